@@ -1,9 +1,14 @@
 //! Compiles components, and gives back the memory that this took.
 
-use crate::{EngineConfig, depth, execution::Rules, function_cache::FunctionCache, settings};
-use quorate_types::ExecutionVersion;
+use crate::{
+    CheckedPlugin, EngineConfig, depth, execution::Rules, function_cache::FunctionCache, rewind, settings,
+};
+use quorate_types::{ExecutionVersion, MachineKind, PluginDigest};
 use std::{sync::Arc, thread};
 use wasmtime::{Engine, Result, component::Component};
+
+/// Part of the code cache's key. Increment it when plugins are rewritten differently within a release.
+pub(crate) const INSTRUMENTATION_REVISION: u32 = 1;
 
 /// Compiles a component for this engine, which was made with this configuration.
 ///
@@ -16,13 +21,29 @@ pub(crate) fn compile(
     functions: Option<&Arc<FunctionCache>>,
     version: ExecutionVersion,
     bytes: &[u8],
+    checked: &CheckedPlugin,
 ) -> Result<Component> {
-    let code = precompile(config, functions, version, bytes);
+    let build = |rewind_as| {
+        let code = precompile(config, functions, version, bytes, rewind_as)?;
+        // SAFETY: the bytes are those that wasmtime has just made.
+        unsafe { Component::deserialize(engine, code) }
+    };
+    // The instances of a memory machine are long-lived, and version 1 runs components unchanged.
+    let may_rewind = checked.kind == MachineKind::Store
+        && Rules::of(version).counts_depth
+        && version <= checked.newest_execution;
+    let component = if may_rewind {
+        // This also covers a component that its accessors push over a limit of the engine.
+        build(Some(checked.digest)).or_else(|reason| {
+            tracing::debug!(plugin = %checked.digest, %reason, "cannot rewind a plugin's instances");
+            build(None)
+        })
+    } else {
+        build(None)
+    };
     if let Some(total) = functions.map(|cache| cache.lookups()) {
         tracing::debug!(total.hits, total.misses, "compiled with the function cache");
     }
-    // SAFETY: the bytes are those that wasmtime has just made.
-    let component = code.and_then(|code| unsafe { Component::deserialize(engine, code) });
     return_free_memory(config);
     component
 }
@@ -39,27 +60,33 @@ pub(crate) fn warm_up(
         let (config, functions, bytes) = (config.clone(), functions.clone(), bytes.to_vec());
         // A failure only makes the next compilation slower.
         let _ = thread::Builder::new().name("warm-up".to_owned()).spawn(move || {
-            let _ = precompile(&config, Some(&functions), version, &bytes);
+            let _ = precompile(&config, Some(&functions), version, &bytes, None);
             return_free_memory(&config);
         });
     }
 }
 
+/// Instruments and compiles a component. With `rewind_as`, its digest, it also gets the accessors for rewinding.
 pub(crate) fn precompile(
     config: &EngineConfig,
     functions: Option<&Arc<FunctionCache>>,
     version: ExecutionVersion,
     bytes: &[u8],
+    rewind_as: Option<PluginDigest>,
 ) -> Result<Vec<u8>> {
     let mut settings = settings::config(config, version)?;
     if let Some(functions) = functions {
         settings.enable_incremental_compilation(functions.clone())?;
     }
     let compiler = Engine::new(&settings)?;
-    if Rules::of(version).counts_depth {
-        return compiler.precompile_component(&depth::instrument(bytes)?);
+    if !Rules::of(version).counts_depth {
+        return compiler.precompile_component(bytes);
     }
-    compiler.precompile_component(bytes)
+    let counted = depth::instrument(bytes)?;
+    match rewind_as {
+        Some(plugin) => compiler.precompile_component(&rewind::instrument(&counted, plugin)?),
+        None => compiler.precompile_component(&counted),
+    }
 }
 
 /// The node's allocator returns freed memory only during later activity, which an idle node lacks.

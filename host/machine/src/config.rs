@@ -31,6 +31,12 @@ pub struct EngineConfig {
     /// How much of a store machine's memory, from its beginning, stays resident and is overwritten when its instance
     /// ends. The rest goes back to the system, and costs the next instance a page fault for each page that it uses.
     pub memory_keep_resident_bytes: usize,
+    /// Whether instances of store machines are rewound and reused where possible.
+    pub rewinds: bool,
+    /// Whether rewinding may use the page scan of Linux 6.7.
+    pub scans_pages: bool,
+    /// For tests: compare each rewound instance with a new one before its reuse. A difference is a host fault.
+    pub verifies_rewinds: bool,
     /// Where compiled code is kept, if it is.
     pub code_cache: Option<CodeCacheConfig>,
     /// Memory for compiled functions, which speeds up compiling a plugin that resembles an earlier one. `None` disables
@@ -63,6 +69,9 @@ impl Default for EngineConfig {
             memory_reservation_bytes: 4 * GIB,
             table_elements_max: TABLE_ELEMENTS_MAX,
             memory_keep_resident_bytes: 512 * KIB,
+            rewinds: true,
+            scans_pages: true,
+            verifies_rewinds: false,
             code_cache: None,
             function_cache_bytes_max: None,
             parallel_compilation: true,

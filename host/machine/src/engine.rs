@@ -5,10 +5,11 @@ use crate::{
     compiler,
     function_cache::FunctionCache,
     imports,
-    instance_pool::InstancePool,
+    instance_pool::{InstancePool, InstanceStats},
     map_limit,
     memory::MemoryByTenant,
     plugin::{CodeOrigin, Exports, Inner},
+    rewind::{Accessors, PageMap, Rewinder},
     slots::SlotsByKind,
     text::shown,
 };
@@ -39,6 +40,8 @@ struct EngineInner {
     config: Arc<EngineConfig>,
     fingerprint: EngineFingerprint,
     instance_pool: Arc<InstancePool>,
+    /// `None` if instances are not rewound.
+    page_map: Option<Arc<PageMap>>,
     code_cache: Option<CodeCache>,
     function_cache: Option<Arc<FunctionCache>>,
 }
@@ -100,6 +103,7 @@ impl Engine {
                 slots,
                 fingerprint,
                 instance_pool: Arc::new(InstancePool::new(&config)),
+                page_map: page_map(&config),
                 function_cache: config.function_cache_bytes_max.map(FunctionCache::new).map(Arc::new),
                 config: Arc::new(config),
                 code_cache,
@@ -135,9 +139,10 @@ impl Engine {
     }
 
     /// Advances the watchdog's clock. To be called at a steady rate (every 100 ms for the default limits);
-    /// without it no query, callback or command is ever ended by the watchdog.
+    /// without it no query, callback or command is ever ended by the watchdog, and idle instances do not expire.
     pub fn tick(&self) {
         self.inner.slots.tick();
+        self.inner.instance_pool.tick();
     }
 
     /// Checks bytes that are uploaded as a plugin, without compiling them.
@@ -148,7 +153,13 @@ impl Engine {
         check::check(bytes, &self.inner.config.plugin)
     }
 
-    /// How many instances of plugins live.
+    /// How often instances were created and reused.
+    #[must_use]
+    pub fn instance_stats(&self) -> InstanceStats {
+        self.inner.instance_pool.stats()
+    }
+
+    /// The number of instances that are in use.
     #[must_use]
     pub fn instances(&self) -> u32 {
         self.inner.instance_pool.instances()
@@ -216,8 +227,22 @@ impl Engine {
         })?;
         let (config, instance_pool) = (self.inner.config.clone(), self.inner.instance_pool.clone());
         let (state_version, memory) = (OnceLock::new(), self.memory.clone());
-        let inner =
-            Inner { checked, execution, origin, pre, exports, config, instance_pool, memory, state_version };
+        let rewinder =
+            self.inner.page_map.clone().and_then(|page_map| {
+                Some(Rewinder::new(Accessors::of(&component, checked.digest)?, page_map))
+            });
+        let inner = Inner {
+            checked,
+            execution,
+            origin,
+            pre,
+            exports,
+            config,
+            instance_pool,
+            memory,
+            state_version,
+            rewinder,
+        };
         let plugin = CompiledPlugin::new(inner);
         plugin.try_start()?;
         Ok(Arc::new(plugin))
@@ -252,7 +277,8 @@ impl Engine {
         if let Some(component) = cached() {
             return Ok((component, CodeOrigin::Cached));
         }
-        let component = compiler::compile(engine, config, function_cache.as_ref(), execution, bytes)?;
+        let component =
+            compiler::compile(engine, config, function_cache.as_ref(), execution, bytes, checked)?;
         if let Some(cache) = code_cache {
             cache.keep(code, &component);
         }
@@ -260,10 +286,17 @@ impl Engine {
     }
 }
 
+fn page_map(config: &EngineConfig) -> Option<Arc<PageMap>> {
+    let opened = config.rewinds.then(|| PageMap::open(config.scans_pages))?;
+    let log = |error: &io::Error| tracing::info!(%error, "cannot use /proc/self/pagemap, so plugin instances are not rewound");
+    opened.inspect_err(log).ok().map(Arc::new)
+}
+
 /// Identifies everything but the plugin that compiled code depends on: the releases of Quorate, which instruments it,
 /// and of wasmtime, and the compiler's target and settings.
 fn build_id(slots: &SlotsByKind) -> String {
     let mut settings = DefaultHasher::new();
+    compiler::INSTRUMENTATION_REVISION.hash(&mut settings);
     for version in ExecutionVersion::ALL {
         slots.of(MachineKind::Memory, version).engine.precompile_compatibility_hash().hash(&mut settings);
     }

@@ -116,7 +116,7 @@ mod tests {
                 .collect();
             let component = wat(&format!("(component (core module {functions}))"));
             let config = EngineConfig { parallel_compilation: false, ..small() };
-            precompile(&config, cache, ExecutionVersion::LATEST, &component).expect("it compiles")
+            precompile(&config, cache, ExecutionVersion::LATEST, &component, None).expect("it compiles")
         };
         compile(1, Some(&cache));
         let before = cache.lookups();

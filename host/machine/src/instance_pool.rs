@@ -5,12 +5,22 @@
 //! room: whoever can wait asks first whether there is room to stay. What is left is for store machines, and
 //! for instances that are made in the place of others or go soon, so that a machine that trapped, or is asked
 //! something, does not have to wait until another group sleeps.
+//!
+//! Idle instances hold no permit. They are evicted as soon as another instance needs their slots.
 
-use crate::{EngineConfig, memory::memory_bytes};
-use quorate_replica::ports::HostFault;
+use crate::{
+    EngineConfig,
+    instance::Sandbox,
+    memory::memory_bytes,
+    rewind::{Idle, IdleInstances, PluginKey},
+};
+use quorate_replica::ports::{GroupInfo, GroupLimits, HostFault};
 use quorate_types::MachineKind;
 use std::{
-    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Condvar, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -28,6 +38,20 @@ pub(crate) struct InstancePool {
     wait: Duration,
     taken: Mutex<Taken>,
     freed: Condvar,
+    idle: Mutex<IdleInstances>,
+    created: AtomicU64,
+    reused: AtomicU64,
+}
+
+/// How an engine has obtained the instances of groups.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct InstanceStats {
+    /// The total number of new instances.
+    pub created: u64,
+    /// The total number of times that a rewound instance replaced a new one.
+    pub reused: u64,
+    /// The number of rewound instances that wait to be reused.
+    pub idle: u64,
 }
 
 #[derive(Default)]
@@ -57,6 +81,9 @@ impl InstancePool {
             wait: config.instance_wait,
             taken: Mutex::default(),
             freed: Condvar::new(),
+            idle: Mutex::new(IdleInstances::new(config)),
+            created: AtomicU64::new(0),
+            reused: AtomicU64::new(0),
         }
     }
 
@@ -86,6 +113,54 @@ impl InstancePool {
             }
             permit.leave_unused();
             seen = Some(ended);
+            self.evict(|idle| idle.evict(1));
+        }
+    }
+
+    /// Takes a rewound instance that equals a new one for this group. The caller must hold a permit.
+    pub(crate) fn take_idle(
+        &self,
+        plugin: PluginKey,
+        group: &GroupInfo,
+        limits: &GroupLimits,
+    ) -> Option<Box<Sandbox>> {
+        let sandbox = self.idle().take(plugin, group, limits)?;
+        self.reused.fetch_add(1, Ordering::Relaxed);
+        Some(sandbox)
+    }
+
+    pub(crate) fn keep_idle(&self, plugin: PluginKey, sandbox: Box<Sandbox>) {
+        self.evict(|idle| idle.push(plugin, sandbox));
+    }
+
+    /// Drops instances that have been idle for too long.
+    pub(crate) fn tick(&self) {
+        self.evict(IdleInstances::tick);
+    }
+
+    /// Drops the instances that `select` removes, and wakes the threads that wait for a slot.
+    fn evict(&self, select: impl FnOnce(&mut IdleInstances) -> Vec<Idle>) {
+        let evicted = select(&mut self.idle());
+        if !evicted.is_empty() {
+            drop(evicted);
+            self.lock().ended += 1;
+            self.freed.notify_all();
+        }
+    }
+
+    fn idle(&self) -> MutexGuard<'_, IdleInstances> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn note_created(&self) {
+        self.created.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn stats(&self) -> InstanceStats {
+        InstanceStats {
+            created: self.created.load(Ordering::Relaxed),
+            reused: self.reused.load(Ordering::Relaxed),
+            idle: self.idle().len() as u64,
         }
     }
 

@@ -49,6 +49,8 @@ pub(crate) struct MemoryLimiter {
     memory_bytes: u64,
     /// What all instances of the tenant have, this one among them.
     of_tenant: Arc<AtomicU64>,
+    /// Whether the instance is idle, and its memory is left out of the counters.
+    is_suspended: bool,
     table_elements_max: u64,
     table_elements: u64,
     /// Whether a growth was refused since the call began. A trap after that is taken for the plugin's running
@@ -64,6 +66,7 @@ impl MemoryLimiter {
             memory_bytes_max: limits.memory_bytes_max,
             memory_bytes: 0,
             of_tenant,
+            is_suspended: false,
             table_elements_max: limits.table_elements_max,
             table_elements: 0,
             refused: false,
@@ -74,6 +77,23 @@ impl MemoryLimiter {
     /// The total size of the instance's linear memories.
     pub(crate) fn bytes(&self) -> u64 {
         self.memory_bytes
+    }
+
+    /// The total size of the instance's tables.
+    pub(crate) fn table_bytes(&self) -> u64 {
+        self.table_elements * size_of::<usize>() as u64
+    }
+
+    /// A limiter for the same instance that does not count its memory until it is [resumed](Self::resume).
+    pub(crate) fn suspended(&self) -> Self {
+        Self { of_tenant: self.of_tenant.clone(), is_suspended: true, refused: false, fault: None, ..*self }
+    }
+
+    pub(crate) fn resume(&mut self) {
+        self.is_suspended = false;
+        for counter in self.counters() {
+            counter.fetch_add(self.memory_bytes, Ordering::Relaxed);
+        }
     }
 
     /// Applies other limits to future growth.
@@ -90,6 +110,9 @@ impl MemoryLimiter {
 
 impl Drop for MemoryLimiter {
     fn drop(&mut self) {
+        if self.is_suspended {
+            return;
+        }
         for counter in self.counters() {
             counter.fetch_sub(self.memory_bytes, Ordering::Relaxed);
         }

@@ -1,9 +1,10 @@
 use crate::{
     CheckedPlugin, EngineConfig, PluginRefusal,
     check::{LIFECYCLE, MACHINE, RESHARDING, SNAPSHOT, TIMERS, UPGRADE},
-    instance::{TrappedOnStart, WasmInstance},
+    instance::{Purpose, TrappedOnStart, WasmInstance},
     instance_pool::InstancePool,
     memory::MemoryByTenant,
+    rewind::Rewinder,
     state::State,
     text::shown,
 };
@@ -43,6 +44,8 @@ pub(crate) struct Inner {
     pub(crate) instance_pool: Arc<InstancePool>,
     /// Where the memory of its instances counts.
     pub(crate) memory: MemoryByTenant,
+    /// `None` if its instances are never rewound.
+    pub(crate) rewinder: Option<Rewinder>,
 }
 
 /// Where the plugin's functions are, so that no call looks up a name.
@@ -137,8 +140,7 @@ impl CompiledPlugin {
                 .min(self.inner.config.memory_reservation_bytes),
             ..GroupLimits::default()
         };
-        // Gone at once, so it may wait for room, takes none of a memory machine's, and counts for no tenant.
-        match WasmInstance::start(self.inner.clone(), &group, &limits, MachineKind::Store, &Arc::default()) {
+        match WasmInstance::start(self.inner.clone(), &group, &limits, Purpose::Trial) {
             Ok(Ok(mut instance)) => {
                 let version = instance.state_version().map_err(|fault| refused(&fault))?;
                 let version = version.map_err(|trap| refused(&format!("state-version: {trap}")))?;
@@ -154,7 +156,7 @@ impl CompiledPlugin {
     /// An instance whose fuel can be looked at.
     #[cfg(test)]
     pub(crate) fn start_measured(&self, group: &GroupInfo, limits: &GroupLimits) -> WasmInstance {
-        WasmInstance::start(self.inner.clone(), group, limits, self.kind(), &Arc::default())
+        WasmInstance::start(self.inner.clone(), group, limits, Purpose::Trial)
             .expect("no fault")
             .expect("it starts")
     }
@@ -232,8 +234,7 @@ impl Plugin for CompiledPlugin {
                 format!("its components call each other, which only execution version {newest} supports");
             return Ok(Box::new(TrappedOnStart::new(Trap { kind: TrapKind::NotAllowed, message })));
         }
-        let of_tenant = self.inner.memory.of(group.name.tenant());
-        Ok(match WasmInstance::start(self.inner.clone(), group, limits, self.kind(), &of_tenant)? {
+        Ok(match WasmInstance::start(self.inner.clone(), group, limits, Purpose::Group)? {
             Ok(instance) => Box::new(instance),
             // It started when it was uploaded: something in this group is different, such as its limits.
             Err(trap) => Box::new(TrappedOnStart::new(trap)),

@@ -1,8 +1,8 @@
 //! The slots in which instances live: those of each kind of machine on an engine of wasmtime, with its own way to
 //! reset them.
 //!
-//! A store machine has another instance for every entry, so its slot keeps its first pages, and they are overwritten.
-//! That writes also to pages that no instance has touched. The slots of memory machines are thousands, and are seldom
+//! A store machine that is not rewound has a new instance for every entry, so its slot keeps its first pages, and they
+//! are overwritten. That writes also to pages that no instance has touched. The slots of memory machines are thousands, and are seldom
 //! left: they give all pages back to the system.
 
 use crate::{EngineConfig, imports, settings, state::State};

@@ -65,7 +65,11 @@ impl Phase {
 
 /// The data of one wasmtime store: one instance and the call that runs on it.
 pub(crate) struct State {
-    pub(crate) group: Arc<GroupInfo>,
+    group: Arc<GroupInfo>,
+    /// Whether the plugin has received a value that depends on the group.
+    pub(crate) has_read_group: bool,
+    /// Whether the plugin has received or dropped a resource handle, which rewinding cannot undo.
+    pub(crate) has_changed_handles: bool,
     pub(crate) limits: Arc<GroupLimits>,
     pub(crate) memory: MemoryLimiter,
     pub(crate) phase: Phase,
@@ -111,8 +115,14 @@ impl State {
     /// For an instance whose memory counts here, too.
     pub(crate) fn new(group: Arc<GroupInfo>, limits: Arc<GroupLimits>, of_tenant: Arc<AtomicU64>) -> Self {
         let memory = MemoryLimiter::new(&limits, of_tenant);
+        Self::with_memory(group, limits, memory)
+    }
+
+    fn with_memory(group: Arc<GroupInfo>, limits: Arc<GroupLimits>, memory: MemoryLimiter) -> Self {
         Self {
             group,
+            has_read_group: false,
+            has_changed_handles: false,
             limits,
             memory,
             phase: Phase::Start,
@@ -137,6 +147,30 @@ impl State {
             source: None,
             stop: None,
         }
+    }
+
+    /// Forgets all calls of a rewound instance, and stops counting its memory as in use.
+    pub(crate) fn suspend(&mut self) {
+        *self = Self::with_memory(self.group.clone(), self.limits.clone(), self.memory.suspended());
+    }
+
+    /// Assigns a suspended instance to a group of the same tenant.
+    pub(crate) fn resume(&mut self, group: &GroupInfo) {
+        if *self.group != *group {
+            self.group = Arc::new(group.clone());
+        }
+        self.memory.resume();
+    }
+
+    /// The group, for the host's own use. Values for the plugin must come from [`Self::read_group`].
+    pub(crate) fn owner(&self) -> &GroupInfo {
+        &self.group
+    }
+
+    /// The group, for a value that the plugin receives.
+    pub(crate) fn read_group(&mut self) -> &Arc<GroupInfo> {
+        self.has_read_group = true;
+        &self.group
     }
 
     /// Forgets the call before this one.
@@ -212,7 +246,7 @@ impl State {
 
     /// The next number of the call's stream.
     pub(crate) fn draw(&mut self) -> u64 {
-        let (group, position) = (self.group.id, self.position);
+        let (group, position) = (self.read_group().id, self.position);
         self.random.get_or_insert_with(|| RandomStream::new(group, position)).next()
     }
 }

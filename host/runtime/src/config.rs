@@ -223,6 +223,10 @@ node_config! {
     plugin_instances_max = 2_000 in 16..=30_000 => plugin_instances_max: u32, auto;
     /// Total memory of plugin instances above which no new instance starts; 0: no limit.
     plugin_memory_bytes_max = 0 in 64 * MIB..=MIB * MIB, or 0 => plugin_memory_bytes_max: Option<u64>, auto;
+    /// Whether instances of store machines are rewound and reused. Affects only speed.
+    plugin_rewind = true => plugin_rewind: bool;
+    /// Whether rewinding uses the page scan of Linux 6.7, where available.
+    plugin_page_scan = true => plugin_page_scan: bool;
     /// Rate limit on plugin log lines, per group.
     plugin_log_lines_per_second_max = 100 in 0..=100_000 => plugin_log_lines_per_second_max: u32, reloadable;
     /// Maximum size of the disk cache of compiled plugins.

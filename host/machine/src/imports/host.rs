@@ -71,7 +71,7 @@ pub(super) fn add(linker: &mut Linker<State>) -> Result<()> {
 }
 
 fn group(mut context: Context<'_>) -> Result<(Group,)> {
-    let group = context.data().group.clone();
+    let group = context.data_mut().read_group().clone();
     let name = group.name.to_string();
     fuel::charge(&mut context, fuel::CALL + fuel::bytes(name.len()))?;
     Ok((Group { id: group.id.0, name },))

@@ -14,7 +14,7 @@ impl WasmInstance {
     ) -> Result<Callback, HostFault> {
         self.lend_view(store);
         let ended = self.call_back(at, event);
-        let state = self.store.data_mut();
+        let state = self.sandbox.store.data_mut();
         state.store = None;
         let failure = ended?.err();
         let proposals = mem::take(&mut state.proposals);
@@ -37,7 +37,7 @@ impl WasmInstance {
         let terms = Terms {
             phase: Phase::Lifecycle { leads },
             position: at,
-            fuel: self.store.data().limits.fuel_per_callback,
+            fuel: self.sandbox.store.data().limits.fuel_per_callback,
             ticks: plugin.config.lifecycle_ticks_max,
             watchdog: Watchdog::IsTrap,
         };

@@ -1,19 +1,20 @@
+mod lease;
 mod lifecycle;
 mod resharding;
+mod sandbox;
 mod timers;
 mod trapped_on_start;
 mod upgrade;
 
 use crate::{
     execution::Rules,
-    fuel,
-    instance_pool::InstancePermit,
     outcome::{Watchdog, classify, with_words},
     plugin::Inner,
     stack,
     state::{Phase, State},
 };
 use bytes::Bytes;
+use lease::Lease;
 use quorate_replica::{
     Overlay,
     ports::{
@@ -25,11 +26,11 @@ use quorate_types::{Caller, ExecutionVersion, MachineKind, Position, RangeState,
 use std::{
     io::{Read, Write},
     mem,
-    sync::{Arc, atomic::AtomicU64},
+    sync::Arc,
 };
 use wasmtime::{
-    PoolConcurrencyLimitError, Store,
-    component::{self, ComponentExportIndex, ComponentNamedList, Lift, Lower, TypedFunc},
+    Store,
+    component::{ComponentExportIndex, ComponentNamedList, Lift, Lower, TypedFunc},
 };
 
 /// What `apply` and `query` answer.
@@ -39,22 +40,11 @@ type Answer = (Result<Vec<u8>, Vec<u8>>,);
 type Command<'a> = (u64, u32, u64, &'a [u8]);
 /// What `query` takes, likewise.
 type Query<'a> = (&'a [u8],);
-/// What wasmtime holds of an instance.
-type Made = (Store<State>, component::Instance);
 
-/// One instance of a plugin, with its wasmtime store.
+/// One instance of a plugin. Its user cannot tell whether it is new or rewound.
 pub(crate) struct WasmInstance {
     plugin: Arc<Inner>,
-    store: Store<State>,
-    instance: component::Instance,
-    /// Found and checked at the first command.
-    apply: Option<TypedFunc<Command<'static>, Answer>>,
-    /// The same at the first query.
-    query: Option<TypedFunc<Query<'static>, Answer>>,
-    /// Whether a call trapped or met a fault, after which nothing may be called.
-    spent: bool,
-    /// Given back behind the store, which holds what it stands for.
-    _permit: InstancePermit,
+    sandbox: Lease,
 }
 
 /// How one call is run.
@@ -66,57 +56,20 @@ struct Terms {
     watchdog: Watchdog,
 }
 
+pub(crate) use lease::Purpose;
+pub(crate) use sandbox::Sandbox;
 pub(crate) use trapped_on_start::TrappedOnStart;
 
 impl WasmInstance {
-    /// An instance, or the trap that it met as it started. Its memory is added to `of_tenant` while it lives.
+    /// Returns an instance in its initial state, or the trap that ended its start.
     pub(crate) fn start(
         plugin: Arc<Inner>,
         group: &GroupInfo,
         limits: &GroupLimits,
-        kind: MachineKind,
-        of_tenant: &Arc<AtomicU64>,
+        purpose: Purpose,
     ) -> Result<Result<Self, Trap>, HostFault> {
         check_limits(&plugin, limits)?;
-        let (group, limits) = (Arc::new(group.clone()), Arc::new(limits.clone()));
-        let make = || Self::instantiate(&plugin, group.clone(), limits.clone(), of_tenant.clone());
-        let (made, permit) = plugin.instance_pool.make(kind, make)?;
-        Ok(made.map(|(store, instance)| Self {
-            plugin,
-            store,
-            instance,
-            apply: None,
-            query: None,
-            spent: false,
-            _permit: permit,
-        }))
-    }
-
-    /// None when the pool is short of something.
-    fn instantiate(
-        plugin: &Inner,
-        group: Arc<GroupInfo>,
-        limits: Arc<GroupLimits>,
-        of_tenant: Arc<AtomicU64>,
-    ) -> Result<Option<Result<Made, Trap>>, HostFault> {
-        let host_call_bytes_max = usize::try_from(limits.host_call_bytes_max).unwrap_or(usize::MAX);
-        let mut store = Store::new(plugin.pre.engine(), State::new(group, limits, of_tenant));
-        store.limiter(|state| &mut state.memory);
-        store.set_hostcall_fuel(host_call_bytes_max);
-        store.set_epoch_deadline(plugin.config.apply_ticks_max);
-        let starting = |error: wasmtime::Error| HostFault::because(format!("starting a plugin: {error:#}"));
-        store.set_fuel(fuel::START).map_err(starting)?;
-        let instance = run(plugin.execution, &mut store, |store| plugin.pre.instantiate(store));
-        let instance = match instance {
-            Ok(instance) => instance,
-            // Memories and tables that begin too large for the group are refused without a trap.
-            Err(error) if error.is::<wasmtime::Trap>() || store.data().ended_by_plugin() => {
-                return classify(error, store.data_mut(), Watchdog::IsFault).map(|trap| Some(Err(trap)));
-            }
-            Err(error) if error.is::<PoolConcurrencyLimitError>() => return Ok(None),
-            Err(error) => return Err(starting(error)),
-        };
-        Ok(Some(Ok((store, instance))))
+        Ok(Lease::acquire(&plugin, group, limits, purpose)?.map(|sandbox| Self { plugin, sandbox }))
     }
 
     /// Finds an exported function and checks its type.
@@ -125,7 +78,8 @@ impl WasmInstance {
         P: ComponentNamedList + Lower,
         R: ComponentNamedList + Lift + 'static,
     {
-        let found = self.instance.get_typed_func::<P, R>(&mut self.store, function);
+        let Sandbox { instance, store, .. } = &mut *self.sandbox;
+        let found = instance.get_typed_func::<P, R>(store, function);
         found.map_err(|error| HostFault::because(format!("calling a plugin: {error:#}")))
     }
 
@@ -155,21 +109,21 @@ impl WasmInstance {
         P: ComponentNamedList + Lower,
         R: ComponentNamedList + Lift + 'static,
     {
-        if mem::replace(&mut self.spent, true) {
+        if mem::replace(&mut self.sandbox.spent, true) {
             return Err(HostFault::because("a plugin instance was called again after a trap or a fault"));
         }
         let calling = |error: wasmtime::Error| HostFault::because(format!("calling a plugin: {error:#}"));
-        self.store.data_mut().begin(terms.phase, terms.position);
-        self.store.set_epoch_deadline(terms.ticks);
-        self.store.set_fuel(terms.fuel).map_err(calling)?;
+        self.sandbox.store.data_mut().begin(terms.phase, terms.position);
+        self.sandbox.store.set_epoch_deadline(terms.ticks);
+        self.sandbox.store.set_fuel(terms.fuel).map_err(calling)?;
         let execution = self.plugin.execution;
-        match run(execution, &mut self.store, |store| function.call(store, parameters)) {
+        match run(execution, &mut self.sandbox.store, |store| function.call(store, parameters)) {
             Ok(result) => {
-                let left = self.store.get_fuel().map_err(calling)?;
-                self.spent = false;
+                let left = self.sandbox.store.get_fuel().map_err(calling)?;
+                self.sandbox.spent = false;
                 Ok(Ok((result, terms.fuel.saturating_sub(left))))
             }
-            Err(error) => classify(error, self.store.data_mut(), terms.watchdog).map(Err),
+            Err(error) => classify(error, self.sandbox.store.data_mut(), terms.watchdog).map(Err),
         }
     }
 
@@ -184,10 +138,10 @@ impl WasmInstance {
         P: ComponentNamedList + Lower,
     {
         let ended = self.call_found(function, parameters, terms)?;
-        let max = self.store.data().limits.reply_bytes_max;
+        let max = self.sandbox.store.data().limits.reply_bytes_max;
         let (outcome, fuel) = match ended {
             Ok(((Ok(answer) | Err(answer),), _)) if u64::try_from(answer.len()).unwrap_or(u64::MAX) > max => {
-                self.spent = true;
+                self.sandbox.spent = true;
                 let message =
                     format!("the response is {} bytes, but the group's limit is {max}", answer.len());
                 (Outcome::Trapped(Trap { kind: TrapKind::LimitExceeded, message }), terms.fuel)
@@ -201,7 +155,7 @@ impl WasmInstance {
 
     /// What a call gave and did.
     fn ended(&mut self, outcome: Outcome, fuel: u64) -> Call {
-        let state = self.store.data_mut();
+        let state = self.sandbox.store.data_mut();
         let (events, timers) = (mem::take(&mut state.events), mem::take(&mut state.timers));
         let (event_key, logs) = (state.event_key.take(), state.take_logs());
         let outcome = match outcome {
@@ -221,7 +175,7 @@ impl WasmInstance {
         Terms {
             phase: Phase::Apply,
             position,
-            fuel: self.store.data().limits.fuel_per_command,
+            fuel: self.sandbox.store.data().limits.fuel_per_command,
             ticks: self.plugin.config.apply_ticks_max,
             watchdog: Watchdog::IsFault,
         }
@@ -230,14 +184,14 @@ impl WasmInstance {
     /// What is left of the fuel of the last call, or of the start.
     #[cfg(test)]
     pub(crate) fn fuel_left(&self) -> u64 {
-        self.store.get_fuel().expect("fuel is counted")
+        self.sandbox.store.get_fuel().expect("fuel is counted")
     }
 
     fn snapshot_terms(&self, phase: Phase, position: Position) -> Terms {
         Terms {
             phase,
             position,
-            fuel: self.store.data().limits.fuel_per_snapshot,
+            fuel: self.sandbox.store.data().limits.fuel_per_snapshot,
             ticks: self.plugin.config.snapshot_ticks_max,
             watchdog: Watchdog::IsFault,
         }
@@ -260,7 +214,7 @@ impl WasmInstance {
 
     /// The failure of a call that gives back no lines: they stay for whoever takes them.
     fn trapped(&mut self, trap: Trap) -> CallFailure {
-        let state = self.store.data_mut();
+        let state = self.sandbox.store.data_mut();
         let logs = state.take_logs();
         let trap = with_words(trap, &logs);
         state.logs = logs;
@@ -303,17 +257,18 @@ fn check_limits(plugin: &Inner, limits: &GroupLimits) -> Result<(), HostFault> {
 
 impl Instance for WasmInstance {
     fn set_caller(&mut self, caller: Option<&Caller>) {
-        self.store.data_mut().next_caller = caller.filter(|_| self.plugin.checked.imports_caller).cloned();
+        self.sandbox.store.data_mut().next_caller =
+            caller.filter(|_| self.plugin.checked.imports_caller).cloned();
     }
 
     fn set_route(&mut self, route: &Route) {
         if self.plugin.checked.imports_range {
-            self.store.data_mut().next_routing_key = Some(route.key.clone());
+            self.sandbox.store.data_mut().next_routing_key = Some(route.key.clone());
         }
     }
 
     fn set_range(&mut self, range: &Arc<RangeState>) {
-        self.store.data_mut().range = Some(range.clone());
+        self.sandbox.store.data_mut().range = Some(range.clone());
     }
 
     fn apply(
@@ -323,12 +278,12 @@ impl Instance for WasmInstance {
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
         let terms = self.apply_terms(position);
-        let function: TypedFunc<Command<'_>, Answer> = match self.apply {
+        let function: TypedFunc<Command<'_>, Answer> = match self.sandbox.apply {
             Some(function) => function,
             None => {
                 let index = self.plugin.exports.apply;
                 let function = self.find(&index)?;
-                *self.apply.insert(function)
+                *self.sandbox.apply.insert(function)
             }
         };
         let parameters = (position.index, position.ordinal, position.time_ms, command.as_ref());
@@ -336,7 +291,7 @@ impl Instance for WasmInstance {
             // It has no use for the store.
             return Ok((self.answer(&function, parameters, &terms)?, store));
         }
-        self.store.data_mut().store = Some(store);
+        self.sandbox.store.data_mut().store = Some(store);
         let call = self.answer(&function, parameters, &terms)?;
         Ok((call, self.take_overlay()?))
     }
@@ -369,21 +324,21 @@ impl Instance for WasmInstance {
         let terms = Terms {
             phase: Phase::Query,
             position: at,
-            fuel: self.store.data().limits.fuel_per_query,
+            fuel: self.sandbox.store.data().limits.fuel_per_query,
             ticks: self.plugin.config.query_ticks_max,
             watchdog: Watchdog::IsTrap,
         };
-        let function: TypedFunc<Query<'_>, Answer> = match self.query {
+        let function: TypedFunc<Query<'_>, Answer> = match self.sandbox.query {
             Some(function) => function,
             None => {
                 let index = self.plugin.exports.query;
                 let function = self.find(&index)?;
-                *self.query.insert(function)
+                *self.sandbox.query.insert(function)
             }
         };
         self.lend_view(store);
         let call = self.answer(&function, (request.as_ref(),), &terms);
-        self.store.data_mut().store = None;
+        self.sandbox.store.data_mut().store = None;
         call
     }
 
@@ -394,9 +349,9 @@ impl Instance for WasmInstance {
     ) -> Result<Result<(), CallFailure>, HostFault> {
         let function = self.plugin.exports.snapshot.as_ref().map(|snapshot| snapshot.save);
         let terms = self.snapshot_terms(Phase::Save, at);
-        self.store.data_mut().sink = Some(sink);
+        self.sandbox.store.data_mut().sink = Some(sink);
         let ended = self.save_or_load(function, &terms);
-        let sink = self.store.data_mut().sink.take();
+        let sink = self.sandbox.store.data_mut().sink.take();
         let ended = ended?;
         if let (Ok(()), Some(mut sink)) = (&ended, sink) {
             sink.flush().map_err(|error| HostFault::new("writing a snapshot", error))?;
@@ -411,9 +366,9 @@ impl Instance for WasmInstance {
     ) -> Result<Result<(), CallFailure>, HostFault> {
         let function = self.plugin.exports.snapshot.as_ref().map(|snapshot| snapshot.load);
         let terms = self.snapshot_terms(Phase::Load, at);
-        self.store.data_mut().source = Some(source);
+        self.sandbox.store.data_mut().source = Some(source);
         let ended = self.save_or_load(function, &terms);
-        self.store.data_mut().source = None;
+        self.sandbox.store.data_mut().source = None;
         ended
     }
 
@@ -445,32 +400,36 @@ impl Instance for WasmInstance {
     }
 
     fn memory_bytes(&self) -> u64 {
-        self.store.data().memory.bytes()
+        self.sandbox.store.data().memory.bytes()
     }
 
     fn set_limits(&mut self, limits: &GroupLimits) {
-        self.store.set_hostcall_fuel(usize::try_from(limits.host_call_bytes_max).unwrap_or(usize::MAX));
-        let state = self.store.data_mut();
+        // The start might have gone differently under the new limits.
+        self.sandbox.baseline = None;
+        self.sandbox
+            .store
+            .set_hostcall_fuel(usize::try_from(limits.host_call_bytes_max).unwrap_or(usize::MAX));
+        let state = self.sandbox.store.data_mut();
         state.memory.set_limits(limits);
         state.limits = Arc::new(limits.clone());
     }
 
     fn take_logs(&mut self) -> Vec<LogLine> {
-        self.store.data_mut().take_logs()
+        self.sandbox.store.data_mut().take_logs()
     }
 }
 
 impl WasmInstance {
     /// Gets back what an instance was lent for a call.
     fn take_overlay(&mut self) -> Result<Overlay, HostFault> {
-        let store = self.store.data_mut().store.take();
+        let store = self.sandbox.store.data_mut().store.take();
         store.ok_or_else(|| HostFault::because("the command's store overlay is missing"))
     }
 
     /// Lets a query or callback read the store. The overlay stays empty: writes are refused by the phase.
     fn lend_view(&mut self, view: Arc<dyn StoreView>) {
         if self.plugin.checked.kind == MachineKind::Store {
-            let state = self.store.data_mut();
+            let state = self.sandbox.store.data_mut();
             state.store = Some(Overlay::new(view, &state.limits));
         }
     }

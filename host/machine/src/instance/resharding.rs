@@ -20,12 +20,12 @@ impl WasmInstance {
         sink: Box<dyn Write + Send>,
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
-        let state = self.store.data_mut();
+        let state = self.sandbox.store.data_mut();
         (state.store, state.sink) = (Some(store), Some(sink));
         let (function, parameters) = (self.plugin.exports.release, (position.time_ms, floor, bytes));
         let call =
             self.reshard(function, Phase::Release, position, parameters, |border: Vec<u8>| border.into());
-        if let Some(mut sink) = self.store.data_mut().sink.take() {
+        if let Some(mut sink) = self.sandbox.store.data_mut().sink.take() {
             sink.flush().map_err(|error| HostFault::new("writing a slice", error))?;
         }
         Ok((call?, self.take_overlay()?))
@@ -37,11 +37,11 @@ impl WasmInstance {
         source: Box<dyn Read + Send>,
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
-        let state = self.store.data_mut();
+        let state = self.sandbox.store.data_mut();
         (state.store, state.source) = (Some(store), Some(source));
         let function = self.plugin.exports.adopt;
         let call = self.reshard(function, Phase::Adopt, position, (position.time_ms,), |()| Bytes::new());
-        self.store.data_mut().source = None;
+        self.sandbox.store.data_mut().source = None;
         Ok((call?, self.take_overlay()?))
     }
 
@@ -58,7 +58,7 @@ impl WasmInstance {
         let terms = Terms {
             phase,
             position,
-            fuel: self.store.data().limits.fuel_per_migration,
+            fuel: self.sandbox.store.data().limits.fuel_per_migration,
             ticks: self.plugin.config.migration_ticks_max,
             watchdog: Watchdog::IsFault,
         };

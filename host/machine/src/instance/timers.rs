@@ -21,13 +21,13 @@ impl WasmInstance {
         let function =
             function.ok_or_else(|| HostFault::because("a timer fired for a plugin that has no timers"))?;
         let terms = self.apply_terms(position);
-        self.store.data_mut().store = Some(store);
+        self.sandbox.store.data_mut().store = Some(store);
         let parameters = (position.index, position.ordinal, position.time_ms, id);
         let ended = self.call::<_, Answer>(&function, parameters, &terms)?;
-        let max = self.store.data().limits.reply_bytes_max;
+        let max = self.sandbox.store.data().limits.reply_bytes_max;
         let (outcome, fuel) = match ended {
             Ok(((Err(answer),), _)) if u64::try_from(answer.len()).unwrap_or(u64::MAX) > max => {
-                self.spent = true;
+                self.sandbox.spent = true;
                 let message =
                     format!("the rejection is {} bytes, but the group's limit is {max}", answer.len());
                 (Outcome::Trapped(Trap { kind: TrapKind::LimitExceeded, message }), terms.fuel)

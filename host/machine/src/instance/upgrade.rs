@@ -23,7 +23,7 @@ impl WasmInstance {
         let terms = Terms {
             phase: Phase::StateVersion,
             position: Position::default(),
-            fuel: self.store.data().limits.fuel_per_query,
+            fuel: self.sandbox.store.data().limits.fuel_per_query,
             ticks: plugin.config.query_ticks_max,
             watchdog: Watchdog::IsTrap,
         };
@@ -38,7 +38,7 @@ impl WasmInstance {
         store: Overlay,
     ) -> Result<(Result<(), CallFailure>, Overlay), HostFault> {
         let function = self.migrate_function()?;
-        self.store.data_mut().store = Some(store);
+        self.sandbox.store.data_mut().store = Some(store);
         let migrated = self.migrate(&function, at, from, MigratedState::Store)?;
         Ok((migrated, self.take_overlay()?))
     }
@@ -50,9 +50,9 @@ impl WasmInstance {
         source: Box<dyn Read + Send>,
     ) -> Result<Result<(), CallFailure>, HostFault> {
         let function = self.migrate_function()?;
-        self.store.data_mut().source = Some(source);
+        self.sandbox.store.data_mut().source = Some(source);
         let migrated = self.migrate(&function, at, from, MigratedState::Memory);
-        self.store.data_mut().source = None;
+        self.sandbox.store.data_mut().source = None;
         migrated
     }
 
@@ -73,7 +73,7 @@ impl WasmInstance {
         let terms = Terms {
             phase: Phase::Migrate(state),
             position: at,
-            fuel: self.store.data().limits.fuel_per_migration,
+            fuel: self.sandbox.store.data().limits.fuel_per_migration,
             ticks: self.plugin.config.migration_ticks_max,
             watchdog: Watchdog::IsFault,
         };

@@ -13,6 +13,8 @@ pub(crate) mod kit;
 mod lifecycle;
 mod memory;
 mod resharding;
+#[cfg(target_os = "linux")]
+mod rewind;
 mod slots;
 mod snapshots;
 mod store;

@@ -1,4 +1,4 @@
-use super::kit::{Guest, Run as _, apply, group, reply};
+use super::kit::{Guest, Run as _, apply, group, reply, small};
 use quorate_replica::ports::{GroupLimits, Plugin};
 
 /// Writes to each of 16 pages, and to a table; answers with how many of those places were not as they begin.
@@ -29,14 +29,8 @@ fn an_instance_finds_nothing_of_the_one_before_it() {
     }
 }
 
-/// No test can have the system move a page at the very moment at which a slot is reset.
+/// A slot passes between tenants. No test can have the system move a page at the very moment at which it is reset.
 #[test]
-#[cfg(target_os = "linux")]
 fn no_slot_is_reset_by_what_the_page_tables_say() {
-    for guest in [Guest::store(), Guest::memory()] {
-        drop(guest.start());
-    }
-    let descriptors = std::fs::read_dir("/proc/self/fd").expect("a process sees its files");
-    let files: Vec<_> = descriptors.flatten().flat_map(|open| std::fs::read_link(open.path())).collect();
-    assert!(!files.is_empty() && !files.iter().any(|file| file.ends_with("pagemap")), "{files:?}");
+    assert_eq!(crate::settings::pool(&small(), 0).get_pagemap_scan(), wasmtime::Enabled::No);
 }

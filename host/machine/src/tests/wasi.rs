@@ -35,7 +35,9 @@ const LOWERED: &str = r#"
     (core func $draw-bytes (canon lower (func $rand "get-random-bytes") (memory $libc "memory")
         (realloc (func $libc "realloc"))))
     (core func $draw (canon lower (func $rand "get-random-u64")))
+    (core func $close (canon resource.drop $os))
     (core module $Main
+        (import "wasi" "close" (func $close (param i32)))
         (import "wasi" "get-stdout" (func $get-stdout (result i32)))
         (import "wasi" "print" (func $print (param i32 i32 i32 i32)))
         (import "wasi" "splice" (func $splice (param i32 i64)))
@@ -47,13 +49,16 @@ const LOWERED: &str = r#"
 
 const WITH: &str = r#"(with "wasi" (instance (export "get-stdout" (func $get-stdout)) (export "print" (func $print))
     (export "splice" (func $splice)) (export "exit" (func $end)) (export "now" (func $now)) (export "draw" (func $draw))
-    (export "draw-bytes" (func $draw-bytes))))
+    (export "close" (func $close)) (export "draw-bytes" (func $draw-bytes))))
     (with "libc" (instance $libc))"#;
 
 /// A guest that may call functions of WASI as well.
 fn guest(apply: &str) -> Vec<u8> {
-    let text = Guest::store().apply(apply).text();
-    let text = text.replacen("(component", IMPORTS, 1).replacen("(core module $Main", LOWERED, 1);
+    with_wasi(&Guest::store().apply(apply))
+}
+
+pub(super) fn with_wasi(guest: &Guest) -> Vec<u8> {
+    let text = guest.text().replacen("(component", IMPORTS, 1).replacen("(core module $Main", LOWERED, 1);
     wat(&text.replacen(r#"(with "libc" (instance $libc))"#, WITH, 1))
 }
 

@@ -58,6 +58,7 @@ fn fuzz(kind: MachineKind) -> Fuzz {
     let names = ["n0", "n1", "n2", "n3", "n4", "replied", "emitted", "rejected", "trapped"];
     Fuzz {
         plugin: Arc::new(NativePlugin::new(kind)),
+        variant: None,
         digest: PluginDigest::of(b"native"),
         limits: limits(),
         entries: ENTRIES,

@@ -50,6 +50,7 @@ fn known<V>(value: Option<V>) -> impl Iterator<Item = (Labels, V)> {
 impl NodeMetrics {
     pub(super) fn system(&self) -> Vec<Family> {
         let started = self.metrics.started.duration_since(UNIX_EPOCH).unwrap_or_default();
+        let instances = self.engine.instance_stats();
         let mut families = vec![
             Family::counters(
                 "process_cpu_seconds_total",
@@ -85,8 +86,23 @@ impl NodeMetrics {
             ),
             Family::gauge(
                 "quorate_plugin_instances",
-                "Live plugin instances.",
+                "Plugin instances in use.",
                 u64::from(self.engine.instances()),
+            ),
+            Family::gauge(
+                "quorate_plugin_instances_idle",
+                "Rewound plugin instances that wait to be reused.",
+                instances.idle,
+            ),
+            Family::counter(
+                "quorate_plugin_instances_created_total",
+                "New plugin instances.",
+                instances.created,
+            ),
+            Family::counter(
+                "quorate_plugin_instances_reused_total",
+                "Uses of a rewound plugin instance instead of a new one.",
+                instances.reused,
             ),
             Family::gauge(
                 "quorate_plugin_instances_max",
@@ -95,7 +111,7 @@ impl NodeMetrics {
             ),
             Family::gauge(
                 "quorate_plugin_memory_bytes",
-                "Linear memory of all plugin instances, in bytes.",
+                "Linear memory of the plugin instances in use, in bytes.",
                 quorate_machine::memory_bytes(),
             ),
         ];

@@ -104,6 +104,8 @@ fn engine_config(config: &NodeConfig, code_cache: CodeCacheConfig) -> EngineConf
     let mut engine = EngineConfig {
         instances_max: config.plugin_instances_max,
         instances_memory_bytes_max: config.plugin_memory_bytes_max.unwrap_or(u64::MAX),
+        rewinds: config.plugin_rewind,
+        scans_pages: config.plugin_page_scan,
         code_cache: Some(code_cache),
         function_cache_bytes_max: config.develops_plugin.then_some(FUNCTION_CACHE_BYTES_MAX),
         ..EngineConfig::default()

@@ -9,13 +9,21 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::{env, fs};
 
+pub(crate) fn config() -> EngineConfig {
+    // An interpreter takes longer to compile than all of its tests to run.
+    let code_cache = env::var_os("QUORATE_COMPILED").map(CodeCacheConfig::shared);
+    EngineConfig { instances_max: 128, code_cache, ..EngineConfig::default() }
+}
+
 pub(crate) fn engine() -> &'static Engine {
     static ENGINE: OnceLock<Engine> = OnceLock::new();
-    ENGINE.get_or_init(|| {
-        // An interpreter takes longer to compile than all of its tests to run.
-        let code_cache = env::var_os("QUORATE_COMPILED").map(CodeCacheConfig::shared);
-        Engine::new(&EngineConfig { instances_max: 128, code_cache, ..EngineConfig::default() }).unwrap()
-    })
+    ENGINE.get_or_init(|| Engine::new(&config()).unwrap())
+}
+
+/// The component `NAME.wasm` on another engine than the shared one.
+pub(crate) fn load(engine: &Engine, name: &str) -> Subject {
+    let plugin = engine.compile(&fs::read(folder().join(format!("{name}.wasm"))).unwrap()).unwrap();
+    Subject { digest: plugin.digest(), plugin, limits: GroupLimits::default() }
 }
 
 /// The folder with the components.

@@ -1,10 +1,11 @@
 //! Random histories of real components: three replicas that restart, lose commits, are evicted, install
 //! snapshots, take checkpoints at once and in the background, are asked and told things, must answer, burn
-//! and hold the same.
+//! and hold the same. One replica of a store machine runs without rewinding.
 
-use crate::components::{component, engine, subject};
+use crate::components::{component, config, engine, load, subject};
 use bytes::Bytes;
 use quorate_guests::Guest;
+use quorate_machine::{Engine, EngineConfig};
 use quorate_replica::{
     CheckpointResult,
     ports::{GroupLimits, Outcome},
@@ -136,9 +137,14 @@ fn texts(questions: &[&'static str]) -> Vec<Bytes> {
     questions.iter().copied().map(Bytes::from).collect()
 }
 
+fn without_rewinding() -> Engine {
+    Engine::new(&EngineConfig { rewinds: false, ..config() }).unwrap()
+}
+
 fn balance(subject: Subject, entries: u64) -> Fuzz {
     Fuzz {
         plugin: subject.plugin,
+        variant: None,
         digest: subject.digest,
         limits: subject.limits,
         entries,
@@ -173,11 +179,19 @@ fn faulty() -> Fuzz {
 
 /// A store machine with little memory.
 fn cells() -> Fuzz {
-    let plugin = engine().compile(&Guest::store().lifecycle("").apply(CELLS).query(ADDRESS).bytes()).unwrap();
+    let component = Guest::store().lifecycle("").apply(CELLS).query(ADDRESS).bytes();
+    let plugin = engine().compile(&component).unwrap();
     let limits = GroupLimits { memory_bytes_max: 2 << 16, value_bytes_max: 40_000, ..GroupLimits::default() };
     let subject = Subject { digest: plugin.digest(), plugin, limits };
     let (query, harmless) = (read_cell as fn(&mut Random) -> Bytes, read_cell as fn(&mut Random) -> Bytes);
-    Fuzz { command: write_cell, query, harmless, questions: texts(&[""]), ..balance(subject, ENTRIES) }
+    Fuzz {
+        variant: Some(without_rewinding().compile(&component).unwrap()),
+        command: write_cell,
+        query,
+        harmless,
+        questions: texts(&[""]),
+        ..balance(subject, ENTRIES)
+    }
 }
 
 /// Runs histories, and counts what was met.
@@ -226,7 +240,12 @@ const ACTIONS: [&str; 7] =
 pub(crate) fn agree(language: &str, name: &str) {
     let Some(subject) = subject(language, name) else { return };
     let (seeds, entries) = if matches!(language, "rust" | "c") { COMPILED } else { INTERPRETED };
-    let fuzz = if name == "dictionary" { dictionary(subject, entries) } else { balance(subject, entries) };
+    let fuzz = if name == "dictionary" {
+        let variant = Some(load(&without_rewinding(), &format!("{language}-{name}")).plugin);
+        Fuzz { variant, ..dictionary(subject, entries) }
+    } else {
+        balance(subject, entries)
+    };
     let met = run(&format!("{language}-{name}"), &fuzz, seeds);
     assert_met(&met, &["reply", "rejection", "restart", "query"]);
 }

@@ -14,6 +14,8 @@ mod histories;
 mod naming_expiry;
 mod random;
 mod resharding;
+#[cfg(target_os = "linux")]
+mod rewinding;
 mod scripts;
 mod typed;
 

@@ -23,6 +23,8 @@ use std::{collections::BTreeMap, sync::Arc};
 pub struct Fuzz {
     /// The plugin of all three.
     pub plugin: Arc<dyn Plugin>,
+    /// Replaces `plugin` on the first replica: the same plugin on an engine with other settings.
+    pub variant: Option<Arc<dyn Plugin>>,
     /// What the plugin is known by.
     pub digest: PluginDigest,
     /// The limits of their group.

@@ -24,9 +24,10 @@ pub(super) struct FuzzedReplica {
 }
 
 impl FuzzedReplica {
-    pub(super) fn open(fuzz: &Fuzz, replicas: u64) -> Result<Self, ReplicaFault> {
+    pub(super) fn open(fuzz: &Fuzz, number: u64, replicas: u64) -> Result<Self, ReplicaFault> {
         let (disk, misplaced) = (MemoryDisk::default(), MisplacedQueries::default());
-        let plugin = InterceptedPlugin { plugin: fuzz.plugin.clone(), interceptor: misplaced.clone() };
+        let plugin = fuzz.variant.as_ref().filter(|_| number == 0).unwrap_or(&fuzz.plugin).clone();
+        let plugin = InterceptedPlugin { plugin, interceptor: misplaced.clone() };
         let start = ReplicaStart {
             initial: AppliedPoint::initial(configuration(replicas)),
             ..disk.start(Arc::new(plugin), fuzz.digest, fuzz.limits.clone())

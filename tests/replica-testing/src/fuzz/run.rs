@@ -32,7 +32,7 @@ impl<'a> Run<'a> {
     pub(super) fn new(fuzz: &'a Fuzz, seed: u64) -> Result<Self, String> {
         let mut random = Random::new(seed);
         let log = log(fuzz, &mut random);
-        let replicas = (0..REPLICAS).map(|_| FuzzedReplica::open(fuzz, REPLICAS));
+        let replicas = (0..REPLICAS).map(|number| FuzzedReplica::open(fuzz, number, REPLICAS));
         let replicas = replicas.collect::<Result<_, _>>().map_err(|fault| fault.to_string())?;
         Ok(Self { fuzz, replicas, log, reference: Reference::default(), random, actions: BTreeMap::new() })
     }

@@ -1,7 +1,7 @@
 //! `wasi:cli` and `wasi:filesystem/preopens`: no arguments, no variables, no files, and streams that end in
 //! the log.
 
-use super::resources::{Descriptor, InputStream, OutputStream, TerminalInput, TerminalOutput};
+use super::resources::{Descriptor, InputStream, OutputStream, TerminalInput, TerminalOutput, new_handle};
 use crate::{fuel, state::State};
 use quorate_replica::ports::TrapKind;
 use wasmtime::{
@@ -39,10 +39,7 @@ pub(super) fn exit(instance: &mut Instance<'_>) -> Result<()> {
 }
 
 pub(super) fn stdin(instance: &mut Instance<'_>) -> Result<()> {
-    instance.func_wrap("get-stdin", |context: Context<'_>, (): ()| {
-        fuel::charge(context, fuel::CALL)?;
-        Ok((Resource::<InputStream>::new_own(0),))
-    })
+    instance.func_wrap("get-stdin", |context: Context<'_>, (): ()| new_handle::<InputStream>(context, 0))
 }
 
 pub(super) fn stdout(instance: &mut Instance<'_>) -> Result<()> {
@@ -54,10 +51,7 @@ pub(super) fn stderr(instance: &mut Instance<'_>) -> Result<()> {
 }
 
 fn output(instance: &mut Instance<'_>, name: &str, stream: u32) -> Result<()> {
-    instance.func_wrap(name, move |context: Context<'_>, (): ()| {
-        fuel::charge(context, fuel::CALL)?;
-        Ok((Resource::<OutputStream>::new_own(stream),))
-    })
+    instance.func_wrap(name, move |context: Context<'_>, (): ()| new_handle::<OutputStream>(context, stream))
 }
 
 pub(super) fn terminal_stdin(instance: &mut Instance<'_>) -> Result<()> {

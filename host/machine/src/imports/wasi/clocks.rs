@@ -1,10 +1,10 @@
 //! `wasi:clocks`: the time of the command, and waits that are over at once.
 
-use super::resources::Pollable;
+use super::resources::{Pollable, new_handle};
 use crate::{fuel, state::State};
 use wasmtime::{
     Result, StoreContextMut,
-    component::{ComponentType, LinkerInstance, Lower, Resource},
+    component::{ComponentType, LinkerInstance, Lower},
 };
 
 const NANOSECONDS_PER_MILLISECOND: u64 = 1_000_000;
@@ -54,10 +54,8 @@ pub(super) fn monotonic(instance: &mut Instance<'_>) -> Result<()> {
         Ok((NANOSECONDS_PER_MILLISECOND,))
     })?;
     for name in ["subscribe-instant", "subscribe-duration"] {
-        instance.func_wrap(name, |context: Context<'_>, (_when,): (u64,)| {
-            fuel::charge(context, fuel::CALL)?;
-            Ok((Resource::<Pollable>::new_own(0),))
-        })?;
+        instance
+            .func_wrap(name, |context: Context<'_>, (_when,): (u64,)| new_handle::<Pollable>(context, 0))?;
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! `wasi:io`: an input that is at its end, outputs that become lines of the log, and waits that are over at
 //! once.
 
-use super::resources::{InputStream, OutputStream, Pollable, StreamFailure};
+use super::resources::{InputStream, OutputStream, Pollable, StreamFailure, new_handle};
 use crate::{fuel, imports::copied, state::State};
 use quorate_replica::ports::LogLevel;
 use wasmtime::{
@@ -63,10 +63,7 @@ fn input(instance: &mut Instance<'_>) -> Result<()> {
     }
     instance.func_wrap(
         "[method]input-stream.subscribe",
-        |context: Context<'_>, (_it,): (Resource<InputStream>,)| {
-            fuel::charge(context, fuel::CALL)?;
-            Ok((Resource::<Pollable>::new_own(0),))
-        },
+        |context: Context<'_>, (_it,): (Resource<InputStream>,)| new_handle::<Pollable>(context, 0),
     )
 }
 
@@ -101,9 +98,6 @@ fn output(instance: &mut Instance<'_>) -> Result<()> {
     }
     instance.func_wrap(
         "[method]output-stream.subscribe",
-        |context: Context<'_>, (_it,): (Resource<OutputStream>,)| {
-            fuel::charge(context, fuel::CALL)?;
-            Ok((Resource::<Pollable>::new_own(0),))
-        },
+        |context: Context<'_>, (_it,): (Resource<OutputStream>,)| new_handle::<Pollable>(context, 0),
     )
 }

@@ -1,9 +1,9 @@
 //! The resources of these interfaces. The host keeps nothing for any of them but its number.
 
-use crate::state::State;
+use crate::{fuel, state::State};
 use wasmtime::{
-    Result,
-    component::{LinkerInstance, ResourceType},
+    Result, StoreContextMut,
+    component::{LinkerInstance, Resource, ResourceType},
 };
 
 /// Standard input, which is empty.
@@ -67,7 +67,20 @@ pub(super) fn add(interface: &str, instance: &mut LinkerInstance<'_, State>) -> 
             "terminal-output" => ResourceType::host::<TerminalOutput>(),
             _ => ResourceType::host::<Pollable>(),
         };
-        instance.resource(name, resource, |_, _| Ok(()))?;
+        instance.resource(name, resource, |mut context, _| {
+            context.data_mut().has_changed_handles = true;
+            Ok(())
+        })?;
     }
     Ok(())
+}
+
+/// Implements a host function that returns a new resource. Every handle must come from here, so that rewinding sees it.
+pub(super) fn new_handle<T: 'static>(
+    mut context: StoreContextMut<'_, State>,
+    number: u32,
+) -> Result<(Resource<T>,)> {
+    context.data_mut().has_changed_handles = true;
+    fuel::charge(context, fuel::CALL)?;
+    Ok((Resource::new_own(number),))
 }

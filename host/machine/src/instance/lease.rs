@@ -1,0 +1,98 @@
+//! Obtains a sandbox in its initial state, and rewinds it for the next user when it is released.
+
+use super::sandbox::{Sandbox, Started};
+use crate::{instance_pool::InstancePermit, plugin::Inner};
+use quorate_replica::ports::{GroupInfo, GroupLimits, HostFault, Trap};
+use quorate_types::MachineKind;
+use std::{
+    ops::{Deref, DerefMut},
+    sync::Arc,
+    thread,
+};
+
+/// The reason for starting an instance.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// It runs a group's calls, and its memory counts for the group's tenant.
+    Group,
+    /// It shows that a plugin can start. It is always new, is short-lived, and counts for no tenant.
+    Trial,
+}
+
+/// The exclusive use of a sandbox.
+pub(super) struct Lease {
+    plugin: Arc<Inner>,
+    /// `None` only while the lease is dropped.
+    sandbox: Option<Box<Sandbox>>,
+    /// Released last, so that a waiting thread finds the slot free or the sandbox idle.
+    _permit: InstancePermit,
+}
+
+impl Lease {
+    /// Waits for capacity, and returns a sandbox or the trap that ended its start.
+    pub(super) fn acquire(
+        plugin: &Arc<Inner>,
+        group: &GroupInfo,
+        limits: &GroupLimits,
+        purpose: Purpose,
+    ) -> Result<Result<Self, Trap>, HostFault> {
+        let pool = &plugin.instance_pool;
+        let (started, permit) = match purpose {
+            Purpose::Group => pool.make(plugin.checked.kind, || reuse_or_create(plugin, group, limits)),
+            Purpose::Trial => {
+                pool.make(MachineKind::Store, || Sandbox::create(plugin, group, limits, &Arc::default()))
+            }
+        }?;
+        Ok(started.map(|sandbox| Self { plugin: plugin.clone(), sandbox: Some(sandbox), _permit: permit }))
+    }
+}
+
+fn reuse_or_create(
+    plugin: &Inner,
+    group: &GroupInfo,
+    limits: &GroupLimits,
+) -> Result<Option<Started>, HostFault> {
+    if let Some(rewinder) = &plugin.rewinder
+        && let Some(mut sandbox) = plugin.instance_pool.take_idle(rewinder.key, group, limits)
+    {
+        rewinder.budget.note_reuse();
+        sandbox.store.data_mut().resume(group);
+        if plugin.config.verifies_rewinds {
+            sandbox.verify(plugin, rewinder)?;
+        }
+        return Ok(Some(Ok(sandbox)));
+    }
+    let mut started = Sandbox::create(plugin, group, limits, &plugin.memory.of(group.name.tenant()))?;
+    if let Some(Ok(sandbox)) = &mut started {
+        plugin.instance_pool.note_created();
+        if let Some(rewinder) = plugin.rewinder.as_ref().filter(|rewinder| rewinder.budget.try_capture()) {
+            sandbox.capture(plugin, rewinder);
+        }
+    }
+    Ok(started)
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        if let (Some(mut sandbox), Some(rewinder)) = (self.sandbox.take(), &self.plugin.rewinder)
+            && !thread::panicking()
+            && sandbox.rewind(&self.plugin, rewinder)
+        {
+            self.plugin.instance_pool.keep_idle(rewinder.key, sandbox);
+        }
+    }
+}
+
+impl Deref for Lease {
+    type Target = Sandbox;
+
+    fn deref(&self) -> &Sandbox {
+        self.sandbox.as_ref().expect("a lease has its sandbox until it is dropped")
+    }
+}
+
+impl DerefMut for Lease {
+    fn deref_mut(&mut self) -> &mut Sandbox {
+        self.sandbox.as_mut().expect("a lease has its sandbox until it is dropped")
+    }
+}

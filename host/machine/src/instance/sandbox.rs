@@ -1,0 +1,123 @@
+//! An instantiated component, which may serve many log entries if it is rewound between them.
+
+use super::{Answer, Command, Query, run};
+use crate::{
+    fuel,
+    outcome::{Watchdog, classify},
+    plugin::Inner,
+    rewind::{Baseline, Rewinder},
+    stack,
+    state::State,
+};
+use quorate_replica::ports::{GroupInfo, GroupLimits, HostFault, Trap};
+use std::sync::{Arc, atomic::AtomicU64};
+use wasmtime::{
+    PoolConcurrencyLimitError, Store,
+    component::{Instance, TypedFunc},
+};
+
+/// A sandbox, or the trap that ended its start.
+pub(super) type Started = Result<Box<Sandbox>, Trap>;
+
+pub(crate) struct Sandbox {
+    pub(super) store: Store<State>,
+    pub(super) instance: Instance,
+    /// Looked up and type-checked at the first command.
+    pub(super) apply: Option<TypedFunc<Command<'static>, Answer>>,
+    /// The same at the first query.
+    pub(super) query: Option<TypedFunc<Query<'static>, Answer>>,
+    /// Whether a call trapped or met a fault, after which nothing may be called.
+    pub(super) spent: bool,
+    /// `None` if the sandbox will not be rewound.
+    pub(super) baseline: Option<Baseline>,
+}
+
+impl Sandbox {
+    /// Instantiates a plugin. Returns `None` if wasmtime's pool has no free slot.
+    pub(super) fn create(
+        plugin: &Inner,
+        group: &GroupInfo,
+        limits: &GroupLimits,
+        of_tenant: &Arc<AtomicU64>,
+    ) -> Result<Option<Started>, HostFault> {
+        let state = State::new(Arc::new(group.clone()), Arc::new(limits.clone()), of_tenant.clone());
+        let mut store = Store::new(plugin.pre.engine(), state);
+        store.limiter(|state| &mut state.memory);
+        store.set_hostcall_fuel(usize::try_from(limits.host_call_bytes_max).unwrap_or(usize::MAX));
+        store.set_epoch_deadline(plugin.config.apply_ticks_max);
+        let starting = |error: wasmtime::Error| HostFault::because(format!("starting a plugin: {error:#}"));
+        store.set_fuel(fuel::START).map_err(starting)?;
+        match run(plugin.execution, &mut store, |store| plugin.pre.instantiate(store)) {
+            Ok(instance) => {
+                let sandbox =
+                    Self { store, instance, apply: None, query: None, spent: false, baseline: None };
+                Ok(Some(Ok(Box::new(sandbox))))
+            }
+            // Memories and tables that begin too large for the group are refused without a trap.
+            Err(error) if error.is::<wasmtime::Trap>() || store.data().ended_by_plugin() => {
+                classify(error, store.data_mut(), Watchdog::IsFault).map(|trap| Some(Err(trap)))
+            }
+            Err(error) if error.is::<PoolConcurrencyLimitError>() => Ok(None),
+            Err(error) => Err(starting(error)),
+        }
+    }
+
+    /// Prepares a new sandbox for rewinding, if that is possible.
+    pub(super) fn capture(&mut self, plugin: &Inner, rewinder: &Rewinder) {
+        let baseline =
+            stack::call(plugin.execution, || Baseline::capture(rewinder, &mut self.store, &self.instance));
+        self.baseline = baseline.inspect_err(|reason| self.log_discard(reason)).ok();
+    }
+
+    /// Restores the state after the start. If it returns false, the sandbox must be dropped.
+    pub(super) fn rewind(&mut self, plugin: &Inner, rewinder: &Rewinder) -> bool {
+        let Some(baseline) = self.baseline.as_mut().filter(|_| !self.spent) else { return false };
+        if let Err(reason) = stack::call(plugin.execution, || baseline.restore(rewinder, &mut self.store)) {
+            self.log_discard(&reason);
+            return false;
+        }
+        self.store.data_mut().suspend();
+        true
+    }
+
+    fn log_discard(&self, reason: &wasmtime::Error) {
+        tracing::debug!(group = %self.store.data().owner().name, %reason, "cannot rewind a plugin instance");
+    }
+
+    /// Whether this rewound sandbox may replace a new one. As a second line of defense, it never changes tenants.
+    pub(crate) fn can_serve(&self, group: &GroupInfo, limits: &GroupLimits) -> bool {
+        let state = self.store.data();
+        let is_portable = self.baseline.as_ref().is_some_and(|baseline| !baseline.depends_on_group);
+        let fits = if is_portable {
+            state.owner().name.tenant() == group.name.tenant()
+        } else {
+            state.owner() == group
+        };
+        fits && *state.limits == *limits
+    }
+
+    /// The memory that a rewound sandbox occupies: its private pages, their copies and its tables.
+    pub(crate) fn idle_bytes(&self) -> u64 {
+        let saved_bytes = self.baseline.as_ref().map_or(0, Baseline::saved_bytes);
+        2 * saved_bytes as u64 + self.store.data().memory.table_bytes()
+    }
+
+    /// Compares the memories, globals and tables with those of a new instance for the same group.
+    pub(super) fn verify(&mut self, plugin: &Inner, rewinder: &Rewinder) -> Result<(), HostFault> {
+        let state = self.store.data();
+        let Some(Ok(mut fresh)) = Self::create(plugin, state.owner(), &state.limits, &Arc::default())? else {
+            return Err(HostFault::because("cannot start an instance to verify a rewound one"));
+        };
+        let dump = |sandbox: &mut Self| {
+            let dump = stack::call(plugin.execution, || {
+                rewinder.accessors.dump(&mut sandbox.store, &sandbox.instance)
+            });
+            dump.map_err(|error| HostFault::because(format!("verifying a rewound instance: {error:#}")))
+        };
+        if dump(self)? == dump(&mut fresh)? {
+            Ok(())
+        } else {
+            Err(HostFault::because("a rewound instance differs from a new one"))
+        }
+    }
+}

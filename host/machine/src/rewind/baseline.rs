@@ -1,0 +1,99 @@
+//! Captures the state of a newly started instance, and restores it.
+
+use super::{
+    Rewinder,
+    accessors::{Controls, Operation},
+    saved_pages::SavedPages,
+};
+use crate::state::State;
+use std::{mem, ptr, slice};
+use wasmtime::{
+    Result, Store,
+    component::{Instance, WasmList},
+    ensure,
+};
+
+/// Larger instances are not rewound, because the search for modified pages takes time in proportion to the size.
+const MEMORY_BYTES_MAX: u64 = 256 << 20;
+/// An instance that has modified more memory is discarded.
+const SAVED_BYTES_MAX: usize = 16 << 20;
+/// The first trim drops the pages that the previous user of the slot left resident.
+const FIRST_TRIM_REWINDS: u64 = 16;
+/// Later trims drop the pages that only unusual calls have used.
+const TRIM_INTERVAL_REWINDS: u64 = 1_024;
+
+/// The state of one instance just after its start.
+pub(crate) struct Baseline {
+    controls: Controls,
+    memories: Vec<(WasmList<u8>, SavedPages)>,
+    memory_bytes: u64,
+    rewinds: u64,
+    /// Whether the start depended on the group, so that no other group may use the instance.
+    pub(crate) depends_on_group: bool,
+}
+
+impl Baseline {
+    /// Captures an instance that has not been called yet.
+    ///
+    /// # Errors
+    /// If the instance cannot be rewound. Its state is unchanged.
+    pub(crate) fn capture(
+        rewinder: &Rewinder,
+        store: &mut Store<State>,
+        instance: &Instance,
+    ) -> Result<Self> {
+        let memory_bytes = store.data().memory.bytes();
+        ensure!(memory_bytes <= MEMORY_BYTES_MAX, "its memory is too large");
+        let views = rewinder.accessors.memories(store, instance)?;
+        let reachable_bytes: usize = views.iter().map(WasmList::len).sum();
+        ensure!(u64::try_from(reachable_bytes) == Ok(memory_bytes), "one of its memories has no accessor");
+        let (mut memories, mut bytes_left) = (Vec::new(), SAVED_BYTES_MAX);
+        for view in views {
+            let saved = SavedPages::capture(view.as_le_slice(&*store), &rewinder.page_map, bytes_left)?;
+            bytes_left -= saved.bytes();
+            memories.push((view, saved));
+        }
+        let controls = rewinder.accessors.controls(store, instance)?;
+        controls.run(store, Operation::Save)?;
+        let state = store.data_mut();
+        state.has_changed_handles = false;
+        let depends_on_group = mem::take(&mut state.has_read_group);
+        Ok(Self { controls, memories, memory_bytes, rewinds: 0, depends_on_group })
+    }
+
+    /// Restores the memories and globals of the captured instance, whose calls must all have returned normally.
+    ///
+    /// # Errors
+    /// If the instance must be discarded.
+    pub(crate) fn restore(&mut self, rewinder: &Rewinder, store: &mut Store<State>) -> Result<()> {
+        ensure!(store.data().memory.bytes() == self.memory_bytes, "its memory has grown");
+        ensure!(!store.data().has_changed_handles, "it has created or dropped a WASI resource");
+        self.rewinds += 1;
+        let mut bytes_left = SAVED_BYTES_MAX - self.saved_bytes();
+        for (view, saved) in &mut self.memories {
+            let memory = writable(view, store);
+            if self.rewinds % TRIM_INTERVAL_REWINDS == FIRST_TRIM_REWINDS {
+                saved.trim(memory)?;
+            } else {
+                bytes_left -= saved.extend(memory, &rewinder.page_map, bytes_left)?;
+            }
+            saved.restore(memory);
+        }
+        self.controls.run(store, Operation::Restore).map(drop)
+    }
+
+    /// The size of the saved pages. The instance's private pages take at most as much again.
+    pub(crate) fn saved_bytes(&self) -> usize {
+        self.memories.iter().map(|(_, saved)| saved.bytes()).sum()
+    }
+}
+
+/// Write access to a linear memory, which wasmtime's API for components lacks.
+#[allow(unsafe_code)]
+fn writable<'a>(view: &WasmList<u8>, store: &'a mut Store<State>) -> &'a mut [u8] {
+    let address = view.as_le_slice(&*store).as_ptr().addr();
+    // SAFETY: wasmtime has just checked that these bytes are in a linear memory of this store, which is writable and not
+    // shared. The exclusive borrow of the store excludes all other access, as it does in `Memory::data_mut`. The pointer
+    // has the provenance of the mapping, which wasmtime exposes to compiled code, and not that of the shared slice.
+    unsafe { slice::from_raw_parts_mut(ptr::with_exposed_provenance_mut(address), view.len()) }
+}

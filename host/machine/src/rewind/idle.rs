@@ -1,0 +1,93 @@
+//! The bounded list of rewound instances that wait to be reused.
+
+use crate::{EngineConfig, instance::Sandbox};
+use quorate_replica::ports::{GroupInfo, GroupLimits};
+use std::{
+    collections::VecDeque,
+    sync::atomic::{AtomicU64, Ordering},
+};
+
+/// Few, because each slot that was ever used keeps its first pages resident.
+const INSTANCES_MAX: usize = 64;
+/// The most memory that idle instances occupy together.
+const BYTES_MAX: u64 = 256 << 20;
+/// They occupy at most one part in this many of the node's limit on the memory of instances.
+const MEMORY_SHARE: u64 = 8;
+/// An instance is dropped after this many ticks of the engine without use.
+const IDLE_TICKS_MAX: u64 = 30;
+/// Bounds the time that one tick takes.
+const EXPIRIES_PER_TICK_MAX: usize = 8;
+
+/// Identifies one loaded plugin, without keeping it loaded.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct PluginKey(u64);
+
+impl PluginKey {
+    pub(super) fn unique() -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        Self(NEXT.fetch_add(1, Ordering::Relaxed))
+    }
+}
+
+pub(crate) struct Idle {
+    plugin: PluginKey,
+    sandbox: Box<Sandbox>,
+    since_tick: u64,
+}
+
+/// Methods return evicted instances, so that the caller can drop them without holding a lock.
+pub(crate) struct IdleInstances {
+    /// The least recently used first.
+    instances: VecDeque<Idle>,
+    bytes: u64,
+    bytes_max: u64,
+    tick: u64,
+}
+
+impl IdleInstances {
+    pub(crate) fn new(config: &EngineConfig) -> Self {
+        let bytes_max = BYTES_MAX.min(config.instances_memory_bytes_max / MEMORY_SHARE);
+        Self { instances: VecDeque::new(), bytes: 0, bytes_max, tick: 0 }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.instances.len()
+    }
+
+    /// Removes the most recently used instance that equals a new one for this group.
+    pub(crate) fn take(
+        &mut self,
+        plugin: PluginKey,
+        group: &GroupInfo,
+        limits: &GroupLimits,
+    ) -> Option<Box<Sandbox>> {
+        let fits = |idle: &Idle| idle.plugin == plugin && idle.sandbox.can_serve(group, limits);
+        let index = self.instances.iter().rposition(fits)?;
+        self.remove(index).map(|idle| idle.sandbox)
+    }
+
+    pub(crate) fn push(&mut self, plugin: PluginKey, sandbox: Box<Sandbox>) -> Vec<Idle> {
+        self.bytes += sandbox.idle_bytes();
+        self.instances.push_back(Idle { plugin, sandbox, since_tick: self.tick });
+        let mut evicted = Vec::new();
+        while self.instances.len() > INSTANCES_MAX || self.bytes > self.bytes_max {
+            evicted.extend(self.remove(0));
+        }
+        evicted
+    }
+
+    pub(crate) fn tick(&mut self) -> Vec<Idle> {
+        self.tick += 1;
+        let expired = self.instances.partition_point(|idle| self.tick - idle.since_tick >= IDLE_TICKS_MAX);
+        self.evict(expired.min(EXPIRIES_PER_TICK_MAX))
+    }
+
+    /// Removes up to `count` of the least recently used instances.
+    pub(crate) fn evict(&mut self, count: usize) -> Vec<Idle> {
+        (0..count).map_while(|_| self.remove(0)).collect()
+    }
+
+    fn remove(&mut self, index: usize) -> Option<Idle> {
+        self.instances.remove(index).inspect(|idle| self.bytes -= idle.sandbox.idle_bytes())
+    }
+}

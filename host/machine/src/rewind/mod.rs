@@ -1,0 +1,42 @@
+//! Rewinding: restores a store machine's instance to its state just after its start, so that it can replace a new one.
+//!
+//! | State | How it is restored |
+//! | --- | --- |
+//! | Linear memories | [`saved_pages`] copies back the pages that [`page_map`] reports. |
+//! | Mutable globals | Functions that [`mod@instrument`] appends to each module copy them back. |
+//! | Tables, segments, the plugin's own resources | A plugin whose code can change them is never rewound. |
+//! | Memory sizes, handles of WASI resources | An instance that has changed them is discarded. |
+//! | The host's `State` | It is replaced. |
+//!
+//! An instance that trapped is discarded too. Rewound instances wait in the [`idle`] list.
+
+mod accessors;
+mod baseline;
+mod budget;
+mod idle;
+mod instrument;
+mod page_map;
+mod saved_pages;
+
+pub(crate) use accessors::Accessors;
+pub(crate) use baseline::Baseline;
+pub(crate) use budget::CaptureBudget;
+pub(crate) use idle::{Idle, IdleInstances, PluginKey};
+pub(crate) use instrument::instrument;
+pub(crate) use page_map::PageMap;
+
+use std::sync::Arc;
+
+/// The data that a plugin needs to rewind its instances.
+pub(crate) struct Rewinder {
+    pub(crate) key: PluginKey,
+    pub(crate) accessors: Accessors,
+    pub(crate) page_map: Arc<PageMap>,
+    pub(crate) budget: CaptureBudget,
+}
+
+impl Rewinder {
+    pub(crate) fn new(accessors: Accessors, page_map: Arc<PageMap>) -> Self {
+        Self { key: PluginKey::unique(), accessors, page_map, budget: CaptureBudget::new() }
+    }
+}
