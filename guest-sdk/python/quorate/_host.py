@@ -27,11 +27,11 @@ def _there(interface: Any) -> Any:
 
 
 def host() -> Any:
-    return _there(_host)
+    return _there(_host) if _host is None else _host
 
 
 def store() -> Any:
-    return _there(_store)
+    return _there(_store) if _store is None else _store
 
 
 def caller() -> Any:
@@ -41,7 +41,9 @@ def caller() -> Any:
 
 
 def key_range() -> Any:
-    if _host is not None and _range is None:
+    if _range is not None:
+        return _range
+    if _host is not None:
         raise RuntimeError('quorate.ranges requires imports = ["range"] under [plugin] in quorate.toml')
     return _there(_range)
 

@@ -10,7 +10,7 @@ from . import Callback, Context, Host, Rejection, _check_result, as_bytes
 from ._host import read_stream, write_stream
 
 
-def _machine():
+def _machine_class():
     found = [
         value
         for value in vars(_source).values()
@@ -20,13 +20,15 @@ def _machine():
     ]
     if len(found) != 1:
         raise TypeError(f"machine.py defines {len(found)} machines; expected one")
-    return getattr(found[0], "_quorate_dispatcher", found[0])()
+    return found[0]
 
 
-_machine = _machine()
+_class = _machine_class()
+_is_typed = hasattr(_class, "_quorate_dispatcher")
+_machine = _class._quorate_dispatcher() if _is_typed else _class()
 
 
-class Machine:
+class _RawMachine:
     def apply(self, index, ordinal, time_ms, command):
         try:
             return as_bytes(_machine.apply(Context(index, ordinal, time_ms), *_machine._applying(), command))
@@ -38,6 +40,25 @@ class Machine:
             return as_bytes(_machine.query(Host(), *_machine._reading(), request))
         except Rejection as rejection:
             raise Err(rejection.answer)
+
+
+class _TypedMachine:
+    """Skips the raw context and store, which a typed method does not use."""
+
+    def apply(self, index, ordinal, time_ms, command):
+        try:
+            return _machine.run_command(index, ordinal, time_ms, command)
+        except Rejection as rejection:
+            raise Err(rejection.answer)
+
+    def query(self, request):
+        try:
+            return _machine.run_query(request)
+        except Rejection as rejection:
+            raise Err(rejection.answer)
+
+
+Machine = _TypedMachine if _is_typed else _RawMachine
 
 
 class Snapshot:

@@ -8,8 +8,8 @@ from datetime import datetime
 from decimal import Decimal
 from enum import Enum
 from functools import partial
-from itertools import repeat
-from types import NoneType, UnionType
+from itertools import filterfalse, repeat
+from types import NoneType, SimpleNamespace, UnionType
 from typing import Annotated, Any, Literal, TypeVar, Union, get_args, get_origin, get_type_hints
 
 from . import _json
@@ -17,6 +17,7 @@ from ._json import Mismatch
 
 T = TypeVar("T")
 Convert = Callable[[Any], Any]
+Default = Callable[[], object] | None
 Schema = dict[str, Any]
 
 
@@ -159,20 +160,29 @@ class Definition:
 
 
 class Record:
-    """The fields of a dataclass, or the parameters of a method."""
+    """The fields of a dataclass, or with `SimpleNamespace`, the parameters of a method, which decode to a dict."""
 
     def __init__(self, cls: type[Any]) -> None:
         self._cls = cls
-        self._fields: dict[str, tuple[Codec, Callable[[], object] | None]] = {}
+        self._fields: dict[str, Codec] = {}
+        # The fields again, in the form that is cheapest for each conversion.
+        self._names: set[str] = set()
+        self._encoders: list[tuple[str, Convert, bool]] = []
+        self._decoders: list[tuple[str, Convert, Default]] = []
+        self._loaders: list[tuple[str, Convert, Default]] = []
         schema = {"type": "object", "properties": {}, "required": []}
         self.codec = Codec(self._encode, self._decode, self._load, schema, has_post_init=hasattr(cls, "__post_init__"))
 
-    def add(self, name: str, codec: Codec, default: Callable[[], object] | None) -> None:
+    def add(self, name: str, codec: Codec, default: Default) -> None:
         if codec.nullable:
             if default and default() is not None:
                 raise TypeError("a field that can be None must default to None, because null means absent")
             default = NoneType
-        self._fields[name] = codec, default
+        self._fields[name] = codec
+        self._names.add(name)
+        self._encoders.append((name, codec.encode, codec.nullable))
+        self._decoders.append((name, codec.decode, default))
+        self._loaders.append((name, codec.load, default))
         self.codec.parts.append(codec)
         self.codec.schema["properties"][name] = codec.schema
         if default is None:
@@ -184,7 +194,7 @@ class Record:
         if inspect.signature(self._cls).parameters.keys() != {field.name for field in fields}:
             raise TypeError(f"{self._cls.__name__} must take exactly its fields; remove InitVar and init=False")
         for field in fields:
-            default: Callable[[], object] | None = None
+            default: Default = None
             if field.default_factory is not dataclasses.MISSING:
                 default = field.default_factory
             elif field.default is not dataclasses.MISSING:
@@ -197,42 +207,44 @@ class Record:
         return self
 
     def field(self, name: str) -> Codec:
-        return self._fields[name][0]
+        return self._fields[name]
 
     def _encode(self, record: object) -> dict[str, Any]:
         if not isinstance(record, self._cls):
             raise Mismatch(f"expected {self._cls.__name__}, not {type(record).__name__}")
         encoded = {}
         try:
-            for name, (codec, _) in self._fields.items():
+            for name, encode, nullable in self._encoders:
                 value = getattr(record, name)
-                if value is not None or not codec.nullable:
-                    encoded[name] = codec.encode(value)
+                if value is not None or not nullable:
+                    encoded[name] = encode(value)
         except Mismatch as error:
             raise error.within(name) from None
         return encoded
 
     def _decode(self, source: object) -> Any:
-        for name in source if isinstance(source, dict) else ():
-            if name not in self._fields:
-                raise Mismatch(f"unknown field; expected {', '.join(self._fields) or 'no fields'}").within(name)
-        return self._load(source, strict=True)
+        return self._load(source, True)
 
     def _load(self, source: object, strict: bool = False) -> Any:
         if not isinstance(source, dict):
             raise Mismatch("expected an object")
+        if strict and not self._names.issuperset(source):
+            unknown = next(filterfalse(self._names.__contains__, source))
+            raise Mismatch(f"unknown field; expected {', '.join(self._fields) or 'no fields'}").within(unknown)
         values = {}
         try:
-            for name, (codec, default) in self._fields.items():
+            for name, convert, default in self._decoders if strict else self._loaders:
                 value = source.get(name)
                 if value is None and default:
                     values[name] = default()
-                elif name in source:
-                    values[name] = codec.decode(value) if strict else codec.load(value)
+                elif value is not None or name in source:
+                    values[name] = convert(value)
                 else:
                     raise Mismatch("missing required field")
         except Mismatch as error:
             raise error.within(name) from None
+        if self._cls is SimpleNamespace:
+            return values
         try:
             return self._cls(**values)
         except ValueError as error:

@@ -15,6 +15,8 @@ from ._untyped import UntypedStore
 P = ParamSpec("P")
 T = TypeVar("T")
 
+_NO_ROUTE: tuple[object, bytes] = (object(), b"")
+
 
 @dataclass
 class QueryContext(Host):
@@ -22,6 +24,9 @@ class QueryContext(Host):
 
     #: The value that scopes this call's tables and schedules, or "" if the method has no routing key.
     routing_key: str
+
+    # The routing key and the prefix of its store keys, which takes a host call. Not annotated, so not a field.
+    _route = _NO_ROUTE
 
 
 @dataclass
@@ -45,11 +50,12 @@ class Context(QueryContext):
 
     def emit(self, event: Event[T], payload: T) -> None:
         """Sends an event to the group's watchers and consumers, under this call's routing key."""
-        event._check_defined()
+        if not event._is_defined:
+            raise event._undefined()
         if self.routing_key and not self._has_event_key:
             event_key().set(self.routing_key.encode())
             self._has_event_key = True
-        host().emit(event.name, event._payload.dump(payload, f"payload of the event `{event.name}`"))
+        host().emit(event.name, event._payload.dump(payload, event._payload_label))
 
     def schedule(
         self,

@@ -6,11 +6,12 @@ from collections.abc import Callable
 from copy import deepcopy
 from dataclasses import dataclass, is_dataclass
 from functools import partial
-from types import SimpleNamespace
+from itertools import repeat
+from types import NoneType, SimpleNamespace
 from typing import Any, ClassVar, Generic, TypeVar, dataclass_transform, get_args, get_type_hints, overload
 
 from . import _json
-from ._codec import SPREAD, Codec, Record, Schema, defining, derive, documented, stored_form
+from ._codec import SPREAD, Codec, Default, Record, Schema, defining, derive, documented, stored_form
 
 F = TypeVar("F", bound=Callable[..., object])
 T = TypeVar("T")
@@ -23,6 +24,15 @@ def _check_name(name: str) -> str:
     if not _NAME.fullmatch(name):
         raise TypeError(f"invalid name {name!r}; use an ASCII letter, then up to 63 letters, digits and underscores")
     return name
+
+
+def _default_of(parameter: inspect.Parameter) -> Default:
+    if parameter.default is parameter.empty:
+        return None
+    if type(parameter.default) in (NoneType, str, bool, int, float, bytes):
+        return repeat(parameter.default).__next__
+    # A shared mutable default would carry state from one call to the next.
+    return partial(deepcopy, parameter.default)
 
 
 @dataclass(eq=False)
@@ -56,6 +66,7 @@ class Method:
         if self.section == "scheduled":
             self.args = stored_form(self.args)
         self.result = derive(hints["return"])
+        self._result_label = f"result of `{self.name}`"
         description = {**documented(function), "args": self.args.schema}
         if self.section != "scheduled":
             description["result"] = self.result.schema
@@ -82,9 +93,7 @@ class Method:
                     raise TypeError("arguments are passed by name, so *args, **kwargs and / are not supported")
                 if parameter.name not in hints:
                     raise TypeError("add a type hint")
-                # A shared mutable default would carry state from one call to the next.
-                default = None if parameter.default is parameter.empty else partial(deepcopy, parameter.default)
-                self._record.add(parameter.name, derive(hints[parameter.name]), default)
+                self._record.add(parameter.name, derive(hints[parameter.name]), _default_of(parameter))
         return self._record.codec
 
     def request(self, args: tuple[object, ...], kwargs: dict[str, object]) -> bytes:
@@ -94,12 +103,12 @@ class Method:
         record = bound.arguments[self._spread] if self._spread else SimpleNamespace(**bound.arguments)
         return b'{"method":"%b","args":%b}' % (self.name.encode(), self.args.dump(record, f"call of `{self.name}`"))
 
-    def run(self, machine: object, ctx: object, record: object) -> bytes:
+    def run(self, machine: object, ctx: object, record: Any) -> bytes:
         """Calls the function with decoded arguments, and encodes its result."""
-        result = self._function(machine, ctx, **({self._spread: record} if self._spread else vars(record)))
+        result = self._function(machine, ctx, **({self._spread: record} if self._spread else record))
         if isinstance(result, BaseException):
             raise TypeError(f"`{self.name}` returned an exception instead of raising it: {result!r}")
-        return self.result.dump(result, f"result of `{self.name}`")
+        return self.result.dump(result, self._result_label)
 
 
 def check_synchronous(function: object) -> None:
@@ -163,9 +172,8 @@ class Declaration:
     def _derive(self, types: tuple[Any, ...]) -> Schema:
         raise NotImplementedError
 
-    def _check_defined(self) -> None:
-        if not self._is_defined:
-            raise TypeError(f"declare the {type(self).__name__} `{self.name}` as a class attribute of the machine")
+    def _undefined(self) -> TypeError:
+        return TypeError(f"declare the {type(self).__name__} `{self.name}` as a class attribute of the machine")
 
 
 class Event(Declaration, Generic[T]):
@@ -175,6 +183,7 @@ class Event(Declaration, Generic[T]):
 
     def _derive(self, types: tuple[Any, ...]) -> Schema:
         self._payload = derive(types[0])
+        self._payload_label = f"payload of the event `{self.name}`"
         return {"payload": self._payload.schema}
 
 

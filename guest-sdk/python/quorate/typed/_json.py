@@ -4,12 +4,14 @@ import binascii
 import json
 import re
 import sys
+from _json import encode_basestring, make_encoder, make_scanner
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from itertools import accumulate
-from typing import Any, NoReturn
+from typing import Any, NoReturn, cast
 
-INTEGER_MAX = 2**53 - 1
+INTEGER_BITS = 53
+INTEGER_MAX = 2**INTEGER_BITS - 1
 DECIMAL_CHARACTERS_MAX = 100
 NESTING_LEVELS_MAX = 64
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -18,6 +20,7 @@ MILLISECOND = timedelta(milliseconds=1)
 _WIDE_INTEGER = re.compile(r"0|-?[1-9][0-9]{0,19}")
 _DECIMAL = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?")
 _TIME = re.compile(r"(?ai)\d{4}-\d\d-\d\dT([01]\d|2[0-3]):\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:[0-5]\d)")
+_WHITESPACE = " \t\n\r"
 _BRACKET_STEPS = bytes.maketrans(b"[{]}", b"\x01\x01\xff\xff")
 _NOT_BRACKETS = bytes(byte for byte in range(256) if byte not in b"[{]}")
 
@@ -44,24 +47,34 @@ def _refuse_constant(name: str) -> NoReturn:
     raise ValueError(f"{name} is not a number")
 
 
-_decode = json.JSONDecoder(parse_constant=_refuse_constant).decode
-_encode = json.JSONEncoder(ensure_ascii=False, check_circular=False, separators=(",", ":")).encode
+_DECODER = json.JSONDecoder(parse_constant=_refuse_constant)
+# The C code behind `json`, whose Python wrappers cost more than converting a small value.
+_scan = make_scanner(cast(Any, _DECODER))
+_encode = make_encoder(None, json.JSONEncoder().default, encode_basestring, None, ":", ",", False, False, True)
 
 
 def dump(value: object) -> bytes:
-    return _encode(value).encode()
+    return b"%d" % value if type(value) is int else "".join(_encode(value, 0)).encode()
 
 
 def parse(source: bytes) -> Any:
     try:
-        return _decode(source.decode())
+        document = source.decode()
+        try:
+            value, end = _scan(document, 0)
+            if end == len(document) or not document[end:].strip(_WHITESPACE):
+                return value
+        except StopIteration:
+            pass
+        # Skips leading whitespace, or words the error.
+        return _DECODER.decode(document)
     except ValueError as error:
         raise Mismatch(f"invalid JSON: {error}") from None
 
 
 def check_nesting(source: bytes) -> None:
     """Runs before parsing, because a stack overflow in the parser would trap."""
-    if source.count(b"[") + source.count(b"{") > NESTING_LEVELS_MAX:
+    if len(source) > NESTING_LEVELS_MAX and source.count(b"[") + source.count(b"{") > NESTING_LEVELS_MAX:
         outside_strings = b"".join(source.replace(b"\\\\", b"").replace(b'\\"', b"").split(b'"')[::2])
         steps = memoryview(outside_strings.translate(_BRACKET_STEPS, _NOT_BRACKETS)).cast("b")
         if max(accumulate(steps), default=0) > NESTING_LEVELS_MAX:
@@ -91,6 +104,8 @@ def boolean(value: object) -> bool:
 
 
 def integer(value: Any) -> int:
+    if type(value) is int and value.bit_length() <= INTEGER_BITS:
+        return value
     # JSON does not distinguish 1.0 from 1.
     whole = value.is_integer() if type(value) is float else isinstance(value, int) and type(value) is not bool
     if not whole:

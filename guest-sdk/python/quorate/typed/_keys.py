@@ -1,11 +1,11 @@
 """The order-preserving key encoding that the SDKs of all languages share."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any, get_args, get_origin
 
 from ..ranges import KeySpace, bounds, position_of
 from ..store import Store
-from ._codec import Codec, derive, unalias
+from ._codec import Codec, Convert, derive, unalias
 from ._json import Mismatch
 
 STORE = Store()
@@ -16,7 +16,12 @@ ROUTED = KeySpace(ROUTES, nested=True)
 POSITION = KeySpace(b"", nested=True)
 _TERMINATOR = b"\x00\x01"
 _INTEGER, _STRING = b"\x01", b"\x02"
+_STRING_PART = _STRING + b"%b" + _TERMINATOR
 _SIGN_BIT = 1 << 63
+_OTHER_TYPE = "the key has another type"
+
+#: Encodes one part of a key, and decodes the part at an offset, returning the offset after it.
+_Part = tuple[Callable[[object], bytes], Callable[[bytes, int], tuple[object, int]]]
 
 
 def text(value: str) -> bytes:
@@ -26,7 +31,8 @@ def text(value: str) -> bytes:
 def read_text(source: bytes, start: int) -> tuple[str, int]:
     """Returns the text at `start`, and the offset after it."""
     end = source.index(_TERMINATOR, start)
-    return source[start:end].replace(b"\x00\xff", b"\x00").decode(), end + len(_TERMINATOR)
+    escaped = source[start:end]
+    return (escaped.replace(b"\x00\xff", b"\x00") if 0 in escaped else escaped).decode(), end + len(_TERMINATOR)
 
 
 def encode_route(route: str) -> bytes:
@@ -64,14 +70,41 @@ def has_stray_keys() -> bool:
     return any(any(STORE.range(*gap, page=1)) for gap in gaps)
 
 
-def _part(codec: Codec) -> tuple[Codec, bytes, bool]:
-    """Returns a key part's codec, its tag, and whether it is an integer whose JSON form is a string."""
+def _string_part(check: Convert, load: Convert) -> _Part:
+    def encode(value: object) -> bytes:
+        encoded: bytes = check(value).encode()
+        return _STRING_PART % (encoded.replace(b"\x00", b"\x00\xff") if 0 in encoded else encoded)
+
+    def decode(source: bytes, at: int) -> tuple[object, int]:
+        if not source.startswith(_STRING, at):
+            raise Mismatch(_OTHER_TYPE)
+        string, end = read_text(source, at + 1)
+        return load(string), end
+
+    return encode, decode
+
+
+def _integer_part(check: Convert, load: Convert) -> _Part:
+    def encode(value: object) -> bytes:
+        return _INTEGER + (int(check(value)) + _SIGN_BIT).to_bytes(8)
+
+    def decode(source: bytes, at: int) -> tuple[object, int]:
+        if not source.startswith(_INTEGER, at):
+            raise Mismatch(_OTHER_TYPE)
+        return load(int.from_bytes(source[at + 1 : at + 9]) - _SIGN_BIT), at + 9
+
+    return encode, decode
+
+
+def _part(codec: Codec) -> _Part:
     schema = codec.schema["$ref"].schema if "$ref" in codec.schema else codec.schema
     match schema.get("type"), schema.get("format") or schema.get("contentEncoding"):
         case "string", None:
-            return codec, _STRING, False
-        case ("integer", None) | ("string", "int64"):
-            return codec, _INTEGER, "format" in schema
+            return _string_part(codec.encode, codec.load)
+        case "integer", None:
+            return _integer_part(codec.encode, codec.load)
+        case "string", "int64":
+            return _integer_part(codec.encode, int)
     raise TypeError("a key must be a str, an int, an Int64, an Enum or Literal of strings, or a tuple of these")
 
 
@@ -82,31 +115,32 @@ class KeyCodec:
         hint = unalias(hint)
         self.schema = derive(hint).schema
         self._is_tuple = get_origin(hint) is tuple
-        self._parts = [_part(derive(part)) for part in (get_args(hint) if self._is_tuple else [hint])]
+        parts = [_part(derive(part)) for part in (get_args(hint) if self._is_tuple else [hint])]
+        self._encoders, self._decoders = [encode for encode, _ in parts], [decode for _, decode in parts]
+        self._only_encoder = self._encoders[0] if len(parts) == 1 else None
 
     def encode(self, key: object, is_prefix: bool = False) -> bytes:
-        values = key if isinstance(key, tuple) else (key,)
-        if len(values) > len(self._parts) or (len(values) < len(self._parts) and not is_prefix):
-            raise Mismatch(f"expected {len(self._parts)} key parts, not {len(values)}")
+        if type(key) is str or not isinstance(key, tuple):
+            if self._only_encoder:
+                return self._only_encoder(key)
+            key = (key,)
+        if len(key) != len(self._encoders) and (len(key) > len(self._encoders) or not is_prefix):
+            raise Mismatch(f"expected {len(self._encoders)} key parts, not {len(key)}")
         encoded = b""
-        for index, value in enumerate(values):
-            codec, tag, _ = self._parts[index]
-            plain = codec.encode(value)
-            encoded += tag + (text(plain) if tag is _STRING else (int(plain) + _SIGN_BIT).to_bytes(8))
+        for index, value in enumerate(key):
+            encoded += self._encoders[index](value)
         return encoded
 
     def decode(self, source: bytes, at: int) -> Any:
         """Raises `ValueError` unless the bytes from `at` onwards are exactly one key."""
-        values = []
-        for codec, tag, is_wide in self._parts:
-            if not source.startswith(tag, at):
-                raise Mismatch("the key has another type")
-            if tag is _STRING:
-                string, at = read_text(source, at + 1)
-                values.append(codec.load(string))
-            else:
-                number, at = int.from_bytes(source[at + 1 : at + 9]) - _SIGN_BIT, at + 9
-                values.append(number if is_wide else codec.load(number))
+        if self._is_tuple:
+            values = []
+            for decode in self._decoders:
+                value, at = decode(source, at)
+                values.append(value)
+            key: object = tuple(values)
+        else:
+            key, at = self._decoders[0](source, at)
         if at != len(source):
-            raise Mismatch("the key has another type")
-        return tuple(values) if self._is_tuple else values[0]
+            raise Mismatch(_OTHER_TYPE)
+        return key

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from .. import _check_result, ranges
 from .. import store as raw
+from .._host import key_range
 from . import _json, _scheduler
 from ._codec import Definition, Schema, defining, documented
 from ._context import Context, Migration, QueryContext, ScheduledContext
@@ -95,9 +96,15 @@ class Dispatcher(raw.StoreMachine):
         self._description = _json.dump(_link({"format": 1, "stateVersion": cls.state_version, **sections}))
 
     def apply(self, context: raw.Context, store: raw.Store, command: bytes) -> bytes:
-        return self._call("commands", Context("", context.index, context.ordinal, context.time_ms), command)
+        return self.run_command(context.index, context.ordinal, context.time_ms, command)
 
     def query(self, host: raw.Host, store: raw.StoreView, request: bytes) -> bytes:
+        return self.run_query(request)
+
+    def run_command(self, index: int, ordinal: int, time_ms: int, command: bytes) -> bytes:
+        return self._call("commands", Context("", index, ordinal, time_ms), command)
+
+    def run_query(self, request: bytes) -> bytes:
         return self._call("queries", QueryContext(""), request)
 
     def fired(self, context: raw.Context, store: raw.Store, id: int) -> None:
@@ -140,33 +147,37 @@ class Dispatcher(raw.StoreMachine):
     def _run(self, section: str, ctx: QueryContext, request: bytes) -> bytes:
         try:
             name, args = _parse_request(request)
-            if name == "$describe" and section == "queries":
-                return self._description
-            method = self._find(section, name)
+            method = self._methods.get(name)
+            if method is None or method.section != section:
+                if name == "$describe" and section == "queries":
+                    return self._description
+                raise self._unknown(section, name)
             record = method.args.decode(args)
-            if method.routing_key:
-                ctx.routing_key = args[method.routing_key]
-                if not 1 <= len(ctx.routing_key.encode()) <= ROUTING_KEY_BYTES_MAX:
-                    raise Mismatch(f"expected 1 to {ROUTING_KEY_BYTES_MAX} bytes").within(method.routing_key)
             if self._is_routed and section != "scheduled":
-                _check_route(ctx.routing_key.encode(), method.routing_key)
+                _route(ctx, method.routing_key, args)
         except Mismatch as error:
             raise InvalidArguments(str(error), field=error.field) from None
         return method.run(self._machine, ctx, record)
 
-    def _find(self, section: str, name: str) -> Method:
+    def _unknown(self, section: str, name: str) -> UnknownMethod:
         method = self._methods.get(name)
         if method is None:
             known = ", ".join(other.name for other in self._methods.values() if other.section == section)
-            raise UnknownMethod(f"unknown {_KINDS[section]} {name!r:.80}; the plugin has {known or 'none'}")
-        if method.section != section:
-            raise UnknownMethod(f"{name!r} is a {_KINDS[method.section]}, not a {_KINDS[section]}")
-        return method
+            return UnknownMethod(f"unknown {_KINDS[section]} {name!r:.80}; the plugin has {known or 'none'}")
+        return UnknownMethod(f"{name!r} is a {_KINDS[method.section]}, not a {_KINDS[section]}")
 
 
-def _check_route(route: bytes, field: str | None) -> None:
-    """Refuses a request that was routed by another key than its argument `field`, or sent to another range."""
-    if ranges.routing_key() in (None, route) and ranges.owns(ranges.position_of(route)):
+def _route(ctx: QueryContext, field: str | None, args: dict[str, Any]) -> None:
+    """Scopes a call to its argument `field`. Refuses it if it was routed by another key, or sent to another range."""
+    route = b""
+    if field:
+        ctx.routing_key = args[field]
+        route = ctx.routing_key.encode()
+        if not 1 <= len(route) <= ROUTING_KEY_BYTES_MAX:
+            raise Mismatch(f"expected 1 to {ROUTING_KEY_BYTES_MAX} bytes").within(field)
+    shard = key_range()
+    if shard.key() in (None, route) and ranges.owns(position := shard.position(route)):
+        ctx._route = ctx.routing_key, ROUTED.key(position)
         return
     if field:
         raise Mismatch("send the request with this value as its routing key").within(field)

@@ -6,6 +6,8 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Any, Generic, TypeVar
 
+from .._host import store
+from ..ranges import position_of
 from ..store import KEY_BYTES_MAX
 from . import _json, _keys
 from ._codec import Codec, Schema, derive, stored_form
@@ -22,6 +24,8 @@ Prefix = tuple[str | int | Enum, ...]
 PAGE_ROWS_DEFAULT = 100
 PAGE_ROWS_MAX = 1000
 PAGE_BYTES_MAX = 64 << 10
+
+_WRITERS = (Context, Migration)
 
 
 @dataclass
@@ -51,25 +55,27 @@ class Table(Declaration, Generic[K, V]):
 
     def get(self, ctx: QueryContext, key: K) -> V | None:
         """Returns a row, or None if it does not exist."""
-        stored = STORE.get(self._locate(ctx, key))
+        stored = store().get(self._locate(ctx, key))
         return None if stored is None else self._load(self._row, key, stored)
 
     def put(self, ctx: Context | Migration, key: K, value: V) -> None:
         """Inserts or replaces a row."""
-        self._check_writable(ctx)
-        STORE.put(self._locate(ctx, key), self._row.dump(value, f"row for the table `{self.name}`"))
+        if not isinstance(ctx, _WRITERS):
+            raise self._read_only()
+        store().put(self._locate(ctx, key), self._row.dump(value, self._row_label))
 
     def delete(self, ctx: Context | Migration, key: K) -> None:
         """Deletes a row, if it exists."""
-        self._check_writable(ctx)
-        STORE.delete(self._locate(ctx, key))
+        if not isinstance(ctx, _WRITERS):
+            raise self._read_only()
+        store().delete(self._locate(ctx, key))
 
     def items(self, ctx: QueryContext, *, prefix: Prefix = (), reverse: bool = False) -> Iterator[tuple[K, V]]:
         """Yields the rows whose keys start with the whole parts in `prefix`.
 
         Rows are fetched in batches. The loop may change the current row, but may not see its changes to later ones.
         """
-        offset = len(self._base(ctx.routing_key))
+        offset = len(self._base(ctx))
         for location, stored in STORE.prefix(self._locate(ctx, prefix, is_prefix=True), reverse=reverse):
             key = self._load_key(location, offset)
             yield key, self._load(self._row, key, stored)
@@ -91,19 +97,19 @@ class Table(Declaration, Generic[K, V]):
         limit = PAGE_ROWS_DEFAULT if limit is None else limit
         if not 1 <= limit <= PAGE_ROWS_MAX:
             raise InvalidArguments(f"limit: expected 1 to {PAGE_ROWS_MAX}", field="limit")
-        base, start = self._base(ctx.routing_key), self._locate(ctx, prefix, is_prefix=True)
+        base, start = self._base(ctx), self._locate(ctx, prefix, is_prefix=True)
         end = _keys.end_of(start)
         if after is not None:
             cursor = _cursor(base, after)
             successor = cursor + b"\0" if len(cursor) < KEY_BYTES_MAX else _keys.end_of(cursor)
             start, end = (start, min(end, cursor)) if reverse else (max(start, successor), end)
         rows: list[Row[K, V]] = []
-        size = 0
+        size, offset = 0, len(base)
         for location, stored in STORE.range(start, end, reverse=reverse, page=limit + 1) if start < end else ():
             size += len(stored)
             if len(rows) == limit or (rows and size > PAGE_BYTES_MAX):
                 return Page(rows, _json.encode_bytes(self._key.encode(rows[-1].key)))
-            key = self._load_key(location, len(base))
+            key = self._load_key(location, offset)
             rows.append(Row(key, self._load(self._row, key, stored)))
         return Page(rows)
 
@@ -113,27 +119,33 @@ class Table(Declaration, Generic[K, V]):
             raise TypeError("`convert` is available only in `migrate`")
         codec = derive(old)
         for route in _keys.routes():
-            base = self._base(route)
+            base = self._base(ctx.under(route))
             for location, stored in STORE.prefix(base):
                 row = function(self._load(codec, self._load_key(location, len(base)), stored))
-                STORE.put(location, self._row.dump(row, f"row for the table `{self.name}`"))
+                STORE.put(location, self._row.dump(row, self._row_label))
 
     def _derive(self, types: tuple[Any, ...]) -> Schema:
         self._key, self._row = _keys.KeyCodec(types[0]), stored_form(derive(types[1]))
         self._infix = b"\x01" + _keys.text(self.name)
+        self._row_label = f"row for the table `{self.name}`"
         return {"key": self._key.schema, "row": self._row.schema}
 
-    def _check_writable(self, ctx: object) -> None:
-        if not isinstance(ctx, (Context, Migration)):
-            raise TypeError(f"a query cannot change the table `{self.name}`; use @command")
+    def _read_only(self) -> TypeError:
+        return TypeError(f"a query cannot change the table `{self.name}`; use @command")
 
-    def _base(self, route: str) -> bytes:
-        self._check_defined()
-        return _keys.ROUTES + _keys.encode_route(route) + self._infix
+    def _base(self, ctx: QueryContext) -> bytes:
+        if not self._is_defined:
+            raise self._undefined()
+        route = ctx.routing_key
+        cached_route, prefix = ctx._route
+        if route is not cached_route:
+            prefix = _keys.ROUTED.key(position_of(route))
+            ctx._route = route, prefix
+        return prefix + self._infix
 
     def _locate(self, ctx: QueryContext, key: object, is_prefix: bool = False) -> bytes:
         try:
-            return self._base(ctx.routing_key) + self._key.encode(key, is_prefix)
+            return self._base(ctx) + self._key.encode(key, is_prefix)
         except Mismatch as error:
             raise TypeError(f"invalid key {key!r} for the table `{self.name}`: {error}") from None
 
