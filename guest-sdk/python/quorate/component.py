@@ -26,6 +26,10 @@ def _machine_class():
 _class = _machine_class()
 _is_typed = hasattr(_class, "_quorate_dispatcher")
 _machine = _class._quorate_dispatcher() if _is_typed else _class()
+if _is_typed:
+    from .typed._warm_up import warm_up
+
+    warm_up()
 
 
 class _RawMachine:

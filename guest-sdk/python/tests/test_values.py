@@ -120,3 +120,7 @@ def test_the_description_has_named_types_and_docstrings() -> None:
             "extra": {},
         },
     }
+
+
+def test_the_first_unknown_field_is_reported_before_an_invalid_one() -> None:
+    assert invalid_field(Probe, request("add", {"name": 1, "z": 1, "a": 1})) == "z"

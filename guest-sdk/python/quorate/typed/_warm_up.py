@@ -1,0 +1,81 @@
+"""Runs a sample machine during the build, so that the component's snapshot has the SDK's bytecode specialized.
+
+CPython specializes a function in its first calls. Each log entry starts from the snapshot, and would pay for that
+again. The plugin's own methods are not run, because they may have side effects.
+"""
+
+import sys
+from contextlib import suppress
+from dataclasses import dataclass
+from types import SimpleNamespace
+
+from .. import store as raw
+from ._context import Context, QueryContext
+from ._declarations import Event, command, query
+from ._machine import Dispatcher, Machine
+from ._table import Page, Table
+
+_ROUNDS = 8
+_COMMANDS = [
+    b'{"method":"count","args":{"name":"a"}}',
+    b'{"method":"save","args":{"route":"r","item":{"name":"a","count":1000}}}',
+    b'{"method":"count","args":{}}',
+]
+_QUERY = b'{"method":"counts","args":{}}'
+
+
+@dataclass
+class _Item:
+    name: str
+    count: int
+
+
+class _Sample(Machine):
+    totals = Table[str, int]("totals")
+    items = Table[tuple[str, int], _Item]("items")
+    counted = Event[_Item]("counted")
+
+    @command
+    def count(self, ctx: Context, name: str) -> int:
+        total = (self.totals.get(ctx, name) or 0) + 1
+        self.totals.put(ctx, name, total)
+        ctx.emit(self.counted, _Item(name, total))
+        return total
+
+    @command(routing_key="route")
+    def save(self, ctx: Context, route: str, item: _Item) -> _Item | None:
+        self.items.put(ctx, (item.name, item.count), item)
+        return self.items.get(ctx, (item.name, item.count))
+
+    @query
+    def counts(self, ctx: QueryContext, after: str | None = None) -> Page[str, int]:
+        return self.totals.page(ctx, after)
+
+
+def _interfaces() -> dict[str, SimpleNamespace]:
+    """Returns substitutes for the host's interfaces, which cannot be called during the build."""
+    pairs: dict[bytes, bytes] = {}
+
+    def scan(start: bytes, end: bytes, limit: int, reverse: bool) -> list[SimpleNamespace]:
+        return [SimpleNamespace(key=key, value=value) for key, value in pairs.items() if start <= key < end]
+
+    return {
+        "_host": SimpleNamespace(emit=lambda topic, payload: None),
+        "_store": SimpleNamespace(get=pairs.get, put=pairs.__setitem__, scan=scan),
+        "_range": SimpleNamespace(key=lambda: None, position=lambda key: key, bounds=lambda: (b"", None)),
+    }
+
+
+def warm_up() -> None:
+    dispatcher = Dispatcher(_Sample)
+    host, substitutes = vars(sys.modules["quorate._host"]), _interfaces()
+    originals = {name: host[name] for name in substitutes}
+    host.update(substitutes)
+    try:
+        for index in range(_ROUNDS):
+            for request in _COMMANDS:
+                with suppress(raw.Rejection):
+                    dispatcher.run_command(index, 0, 0, request)
+            dispatcher.run_query(_QUERY)
+    finally:
+        host.update(originals)
