@@ -72,12 +72,13 @@ export function guard(exported) {
   for (const [name, call] of Object.entries(exported)) {
     if (typeof call !== "function") continue;
     const bound = call.bind(exported);
-    Reflect.set(exported, name, (...values) => {
+    // No export has more than four parameters, and spreading them would cost more fuel than the rest of this function.
+    Reflect.set(exported, name, (first, second, third, fourth) => {
       problem = undefined;
       unfinished = 0;
       resetCallStates();
       try {
-        return bound(...values);
+        return bound(first, second, third, fourth);
       } catch (thrown) {
         // The SDK logs the errors that it catches, but the engine would trap on any other without a message.
         if (thrown instanceof Error && !("payload" in thrown)) logLines(`${thrown}\n${thrown.stack}`);

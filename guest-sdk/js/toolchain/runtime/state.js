@@ -24,7 +24,17 @@ export function resetCallStates() {
 
 export function finishBuild() {
   building = false;
+  createBuiltIns();
   postponeCollection();
+}
+
+/** The engine creates each built-in function on first use. Every fresh instance would otherwise pay for that again. */
+function createBuiltIns() {
+  for (const owner of [Array, Date, JSON, Map, Math, Number, Object, Reflect, RegExp, Set, String, Uint8Array]) {
+    Object.getOwnPropertyDescriptors(owner);
+    if (owner.prototype) Object.getOwnPropertyDescriptors(owner.prototype);
+  }
+  Object.getOwnPropertyDescriptors(globalThis);
 }
 
 /**
