@@ -7,11 +7,12 @@ again. The plugin's own methods are not run, because they may have side effects.
 import sys
 from contextlib import suppress
 from dataclasses import dataclass
+from datetime import datetime
 from types import SimpleNamespace
 
 from .. import store as raw
-from ._context import Context, QueryContext
-from ._declarations import Event, command, query
+from ._context import Context, QueryContext, ScheduledContext
+from ._declarations import Event, command, query, scheduled
 from ._machine import Dispatcher, Machine
 from ._table import Page, Table
 
@@ -19,6 +20,7 @@ _ROUNDS = 8
 _COMMANDS = [
     b'{"method":"count","args":{"name":"a"}}',
     b'{"method":"save","args":{"route":"r","item":{"name":"a","count":1000}}}',
+    b'{"method":"plan","args":{"at":"2026-01-01T00:00:00Z"}}',
     b'{"method":"count","args":{}}',
 ]
 _QUERY = b'{"method":"counts","args":{}}'
@@ -47,6 +49,13 @@ class _Sample(Machine):
         self.items.put(ctx, (item.name, item.count), item)
         return self.items.get(ctx, (item.name, item.count))
 
+    @command
+    def plan(self, ctx: Context, at: datetime) -> None:
+        ctx.schedule("a", at, self.expire, "a")
+
+    @scheduled
+    def expire(self, ctx: ScheduledContext, name: str) -> None: ...
+
     @query
     def counts(self, ctx: QueryContext, after: str | None = None) -> Page[str, int]:
         return self.totals.page(ctx, after)
@@ -60,8 +69,8 @@ def _interfaces() -> dict[str, SimpleNamespace]:
         return [SimpleNamespace(key=key, value=value) for key, value in pairs.items() if start <= key < end]
 
     return {
-        "_host": SimpleNamespace(emit=lambda topic, payload: None),
-        "_store": SimpleNamespace(get=pairs.get, put=pairs.__setitem__, scan=scan),
+        "_host": SimpleNamespace(emit=lambda topic, payload: None, set_timer=lambda id, at_ms: None),
+        "_store": SimpleNamespace(get=pairs.get, put=pairs.__setitem__, delete=pairs.pop, scan=scan),
         "_range": SimpleNamespace(key=lambda: None, position=lambda key: key, bounds=lambda: (b"", None)),
     }
 
