@@ -105,6 +105,8 @@ export type Exports = Record<"machine" | "lifecycle" | "resharding" | "timers" |
 
 /** @internal Runs a call from the host. A Rejection rejects it, and any other exception is logged and traps. */
 export function answer<T>(call: () => T): T;
+/** @internal Returns what an export must throw for an exception, which it logs unless it is a Rejection. */
+export function failure(thrown: unknown): unknown;
 /** @internal */
 export function log(level: "trace" | "debug" | "info" | "warn" | "error", ...values: unknown[]): void;
 /** @internal The first key after all keys with this prefix, or null if there is none. */

@@ -209,20 +209,29 @@ function small(id) {
   return number;
 }
 
+function rejectionBytes(rejection) {
+  return rejection.bytes;
+}
+
 /** Runs a call: a rejection is the error of its result, and anything else that is thrown is logged and traps. */
-export function answer(call, failed = (rejection) => rejection.bytes) {
+export function answer(call, failed = rejectionBytes) {
   try {
     const result = call();
     // The result of `fired`, `load` or `migrate` is ignored, so a returned error would count as success.
     if (result instanceof Error) throw new TypeError(`an error was returned instead of thrown: ${result.message}`);
     return result;
   } catch (thrown) {
-    if (thrown instanceof Rejection) throw failed(thrown);
-    const words = thrown instanceof Error ? `${thrown}\n${thrown.stack}` : `thrown: ${shown(thrown)}`;
-    for (const line of words.split("\n")) if (line.trim()) log("error", line);
-    // The engine takes text, bytes and an Error for the error of a result, or repeats them. This traps.
-    throw 0;
+    throw failure(thrown, failed);
   }
+}
+
+/** Returns what an export must throw for an exception: the error of its result, or after logging, a value that traps. */
+export function failure(thrown, failed = rejectionBytes) {
+  if (thrown instanceof Rejection) return failed(thrown);
+  const words = thrown instanceof Error ? `${thrown}\n${thrown.stack}` : `thrown: ${shown(thrown)}`;
+  for (const line of words.split("\n")) if (line.trim()) log("error", line);
+  // The engine converts text, bytes and errors to the error of a result. A number traps.
+  return 0;
 }
 
 /** The functions of a definition that the host calls. */

@@ -5,6 +5,12 @@
 export type Binary = string;
 
 const ASCII = /^[^\x80-\uffff]*$/;
+/** Enough for a UUID. The limit bounds the fuel that a failed test wastes. */
+const PLAIN_CHARACTERS_MAX = 40;
+/** Passing more bytes as arguments would allocate too much memory. */
+const ARGUMENT_BYTES_MAX = 1024;
+const { apply } = Reflect;
+const { max } = Math;
 /** Missing in Node.js 20, where unit tests may run. */
 const { fromBase64 } = Uint8Array as { fromBase64?: (base64: string) => Uint8Array };
 
@@ -26,6 +32,20 @@ export function toUtf8(text: string): Binary {
 export function fromUtf8(binary: Binary): string {
   // eslint-disable-next-line @typescript-eslint/no-deprecated -- The engine has no other native UTF-8 decoder.
   return ASCII.test(binary) ? binary : decodeURIComponent(escape(binary));
+}
+
+/** True for typical names and IDs, and only for strings that need no encoding in UTF-8, JSON strings or keys. */
+export function isPlainText(value: unknown): value is string {
+  if (typeof value !== "string" || value.length > PLAIN_CHARACTERS_MAX) return false;
+  // `encodeURI` is much cheaper than a regular expression, unless it has to escape text in another script.
+  if (value >= "\x80" || !value.isWellFormed()) return false;
+  const escaped = encodeURI(value);
+  return escaped === value || escaped.replaceAll("%20", " ") === value;
+}
+
+/** Costs half the fuel of a regular expression. Always false for more than `ARGUMENT_BYTES_MAX` bytes. */
+export function isShortAscii(bytes: Uint8Array): boolean {
+  return bytes.length <= ARGUMENT_BYTES_MAX && apply(max, undefined, bytes) < 0x80;
 }
 
 /** Returns undefined unless `base64` is in the standard form, with padding. */

@@ -2,9 +2,10 @@
 
 import * as eventKey from "quorate:machine/event-key@0.1.0";
 import * as host from "quorate:machine/host@0.1.0";
+import * as range from "quorate:machine/range@0.1.0";
 import * as store from "quorate:machine/store@0.1.0";
-import { answer, Host, log, Rejection as RawRejection } from "../core.js";
-import { owns, positionOf, routingKey } from "../ranges.ts";
+import { answer, failure, Host, log } from "../core.js";
+import { owns, routingKey } from "../ranges.ts";
 import { Rejection } from "./errors.ts";
 import { compile } from "./plugin.ts";
 import { resharding } from "./resharding.ts";
@@ -15,7 +16,7 @@ export function component(definition: unknown) {
   const raw = new Host();
   const runtime = new Runtime(compile(definition), {
     store,
-    range: { owns, positionOf, routingKey },
+    range: { owns, positionOf: range.position, routingKey },
     emit: host.emit,
     setEventKey: eventKey.set,
     setTimer: host.setTimer,
@@ -25,25 +26,43 @@ export function component(definition: unknown) {
     random: () => raw.random(),
   });
 
-  const respond = <T>(call: () => T) =>
-    answer(() => {
-      try {
-        return call();
-      } catch (error) {
-        throw error instanceof Rejection ? new RawRejection(runtime.encodeRejection(error)) : error;
-      }
-    });
+  /** Returns what an export must throw for an exception. */
+  function thrownFor(error: unknown): unknown {
+    if (!(error instanceof Rejection)) return failure(error);
+    try {
+      return runtime.encodeRejection(error);
+    } catch (invalidRejection) {
+      return failure(invalidRejection);
+    }
+  }
 
+  // Each export has its own `try`, because passing a closure to a shared one would cost fuel in every call.
   return {
     machine: {
-      apply: (index: number, ordinal: number, timeMs: number, command: Uint8Array) =>
-        respond(() => runtime.call(command, { index, ordinal, timeMs })),
-      query: (request: Uint8Array) => respond(() => runtime.call(request)),
+      apply(index: number, ordinal: number, timeMs: number, command: Uint8Array): Uint8Array {
+        try {
+          return runtime.call(command, { index, ordinal, timeMs });
+        } catch (error) {
+          throw thrownFor(error);
+        }
+      },
+      query(request: Uint8Array): Uint8Array {
+        try {
+          return runtime.call(request);
+        } catch (error) {
+          throw thrownFor(error);
+        }
+      },
     },
     resharding: resharding(runtime),
     timers: {
-      fired: (index: number, ordinal: number, timeMs: number, id: number) =>
-        respond(() => runtime.fired(id, { index, ordinal, timeMs })),
+      fired(index: number, ordinal: number, timeMs: number, id: number): void {
+        try {
+          runtime.fired(id, { index, ordinal, timeMs });
+        } catch (error) {
+          throw thrownFor(error);
+        }
+      },
     },
     upgrade: {
       stateVersion: () => runtime.plugin.stateVersion,

@@ -10,7 +10,7 @@ import { TIME_MS_MAX } from "./scalars.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { Schema } from "./schema.ts";
 import { type Scope, TableAccess } from "./tables.ts";
-import type { MigrationStore } from "./types.ts";
+import type { MigrationStore, Position } from "./types.ts";
 
 const LOG_LEVELS = ["trace", "debug", "info", "warn", "error"] as const;
 
@@ -34,12 +34,12 @@ function tables(plugin: Plugin, store: Store, scope: Scope) {
   return Object.fromEntries(Array.from(plugin.tables, ([name, table]) => [name, new TableAccess(table, store, scope)]));
 }
 
-export function queryContext(plugin: Plugin, host: Host, current: Current) {
+function queryParts(plugin: Plugin, host: Host, current: Current) {
   return {
     ...environment(host),
     db: tables(plugin, new Store(host.store), current),
     caller: host.caller,
-    reject(code: string, ...details: unknown[]): never {
+    reject: (code: string, ...details: unknown[]): never => {
       const { description, data } = plugin.rejections.get(code) ?? undeclared("rejection", code);
       const message = details[data ? 1 : 0] ?? (description || code);
       if (typeof message !== "string") undeclared("data for the rejection", code);
@@ -48,22 +48,22 @@ export function queryContext(plugin: Plugin, host: Host, current: Current) {
   };
 }
 
-export function commandContext(plugin: Plugin, host: Host, current: Current, scheduler: Scheduler) {
+function commandParts(plugin: Plugin, host: Host, current: Current, scheduler: Scheduler) {
   return {
-    ...queryContext(plugin, host, current),
-    emit(event: string, payload: unknown) {
+    ...queryParts(plugin, host, current),
+    emit: (event: string, payload: unknown): void => {
       const codec = plugin.events.get(event) ?? undeclared("event", event);
       if (current.unsentEventKey) {
         host.setEventKey(toBytes(toUtf8(current.unsentEventKey)));
         current.unsentEventKey = "";
       }
       try {
-        host.emit(event, serialize(codec.encode(payload)));
+        host.emit(event, toBytes(codec.write(payload)));
       } catch (error) {
         throw invalid(`event ${event}`, error);
       }
     },
-    schedule(id: string, time: unknown, name: string, args: unknown = {}) {
+    schedule: (id: string, time: unknown, name: string, args: unknown = {}): void => {
       const method = plugin.methods.get(name);
       if (method?.kind !== "scheduled method") undeclared("scheduled method", name);
       try {
@@ -78,6 +78,43 @@ export function commandContext(plugin: Plugin, host: Host, current: Current, sch
     },
     cancel: (id: string) => scheduler.cancel(current.route, text(id)),
   };
+}
+
+/** Returns a function that creates the context of a query. An object literal costs half the fuel of a spread. */
+export function queryContexts(plugin: Plugin, host: Host, current: Current): (routingKey: string) => object {
+  const { log, group, random, db, caller, reject } = queryParts(plugin, host, current);
+  return (routingKey) => ({ log, group, random, db, caller, reject, routingKey });
+}
+
+/** Returns a function that creates the context of a command or scheduled method. */
+export function commandContexts(
+  plugin: Plugin,
+  host: Host,
+  current: Current,
+  scheduler: Scheduler,
+): (routingKey: string, position: Position) => object {
+  const { log, group, random, db, caller, reject, emit, schedule, cancel } = commandParts(
+    plugin,
+    host,
+    current,
+    scheduler,
+  );
+  return (routingKey, { index, ordinal, timeMs }) => ({
+    log,
+    group,
+    random,
+    db,
+    caller,
+    reject,
+    emit,
+    schedule,
+    cancel,
+    index,
+    ordinal,
+    timeMs,
+    time: new Date(timeMs),
+    routingKey,
+  });
 }
 
 export function migrationStore(store: Store): MigrationStore {

@@ -89,7 +89,9 @@ export class Converters {
       const nullable = this.schemas.allows(json, "null");
       return { name, convert: this.of(json), nullable, optional: !required.includes(name) };
     });
-    const names = new Set(fields.map(({ name }) => name));
+    // A property lookup costs less than `Set.has`.
+    const known = Object.create(null) as Record<string, boolean>;
+    for (const { name } of fields) known[name] = true;
     const others = additionalProperties || !properties ? this.of(additionalProperties) : undefined;
     const dropsOthers = !others && this.strict !== undefined;
     // A Date or Set would pass for an empty map.
@@ -103,7 +105,7 @@ export class Converters {
         // Unknown fields come first, so that a misspelled field is not reported as missing.
         if (!dropsOthers) {
           for (key in value) {
-            if (names.has(key) || value[key] === undefined) continue;
+            if (known[key] || value[key] === undefined) continue;
             if (!others) throw new Mismatch("unknown field");
             // Schema libraries would silently drop it.
             if (key === "__proto__") throw new Mismatch("this key is reserved");
@@ -113,7 +115,7 @@ export class Converters {
         for (let at = 0, field; (field = fields[at]); at++) {
           key = field.name;
           const item = value[key];
-          if (item !== undefined && item !== null) record[key] = field.convert(item);
+          if (item != null) record[key] = field.convert(item);
           else if (field.nullable && (item === null || !field.optional)) record[key] = null;
           else if (!field.optional) throw new Mismatch("missing required field");
         }

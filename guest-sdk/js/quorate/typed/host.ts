@@ -40,7 +40,7 @@ const BATCH_PAIRS = 32;
 
 /** The store, with binary strings as keys and values. */
 export class Store {
-  constructor(private readonly raw: RawStore) {}
+  constructor(readonly raw: RawStore) {}
 
   get(key: Binary): Binary | undefined {
     const value = this.raw.get(toBytes(key));
@@ -62,6 +62,11 @@ export class Store {
 
   /** Yields the pairs of a range, which it fetches in batches. */
   *scan(start: Binary, end: Binary | null, reverse = false, batch = BATCH_PAIRS): Generator<Pair, void> {
+    for (const pairs of this.batches(start, end, reverse, batch)) yield* pairs;
+  }
+
+  /** Like `scan`, but cheaper for each pair. */
+  *batches(start: Binary, end: Binary | null, reverse: boolean, batch = BATCH_PAIRS): Generator<Pair[], void> {
     while (end === null || start < end) {
       const pairs = this.raw.scan(toBytes(start), end === null ? null : toBytes(end), batch, reverse);
       const last = pairs.at(-1);
@@ -69,7 +74,7 @@ export class Store {
       const key = fromBytes(last.key);
       if (reverse) end = key;
       else start = key.length < KEY_BYTES_MAX || this.isExtended(key) ? key + "\0" : successor(key);
-      yield* pairs;
+      yield pairs;
     }
   }
 

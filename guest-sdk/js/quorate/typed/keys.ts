@@ -1,6 +1,6 @@
 // The layout of store keys, which all typed SDKs share.
 
-import { type Binary, fromBytes, fromUtf8, HIGH_WORD, readU32, toBytes, toUtf8, u32 } from "./binary.ts";
+import { type Binary, fromBytes, fromUtf8, HIGH_WORD, isPlainText, readU32, toBytes, toUtf8, u32 } from "./binary.ts";
 import type { Codecs } from "./codecs.ts";
 import { expected } from "./errors.ts";
 import type { Range } from "./host.ts";
@@ -21,9 +21,11 @@ const INTEGER_PART_BYTES = 9;
 const TEXT_PART = "\x02";
 const TERMINATOR = "\0\x01";
 const SIGN_BIT = 2 ** 31;
+const NO_BYTES = new Uint8Array(0);
 
 /** Encodes a string so that the order is kept, and no encoding is a prefix of another. */
-export function text(value: string): Binary {
+export function text(value: unknown): Binary {
+  if (isPlainText(value)) return value + TERMINATOR;
   return toUtf8(checkedText(value)).replaceAll("\0", "\0\xff") + TERMINATOR;
 }
 
@@ -39,16 +41,16 @@ export function readText(key: Binary, start: number, end = textEnd(key, start)):
 }
 
 export function encodePosition(position: Uint8Array): Binary {
-  return fromBytes(position).replaceAll("\0", "\0\xff") + TERMINATOR;
+  return position.length ? fromBytes(position).replaceAll("\0", "\0\xff") + TERMINATOR : TERMINATOR;
 }
 
 /** Encodes the position of a routing key. */
 export function encodeRoute(range: Range, routingKey: string): Binary {
-  return encodePosition(range.positionOf(toBytes(toUtf8(checkedText(routingKey)))));
+  return encodePosition(range.positionOf(routingKey === "" ? NO_BYTES : toBytes(toUtf8(checkedText(routingKey)))));
 }
 
 export function decodeRoute(range: Range, route: Binary): string {
-  const hashBytes = range.positionOf(new Uint8Array(0)).length;
+  const hashBytes = range.positionOf(NO_BYTES).length;
   return fromUtf8(route.slice(0, -TERMINATOR.length).replaceAll("\0\xff", "\0").slice(hashBytes));
 }
 
@@ -60,12 +62,14 @@ function encodePart(part: string | number | bigint): Binary {
 
 /** Encodes the keys of one table. Its methods throw a Mismatch. */
 export class KeyCodec {
-  private readonly isTuple;
+  /** Undefined if keys are tuples. */
+  private readonly checkScalar;
+  /** Whether a key is any string, which `text` already checks. */
+  private readonly isText;
   private readonly parts;
 
   constructor(json: JsonSchema, { schemas, encoders }: Codecs) {
     const { prefixItems, items } = schemas.resolve(json);
-    this.isTuple = prefixItems !== undefined;
     this.parts = (prefixItems ?? [json]).map((part) => {
       const { "x-native": native, type } = schemas.resolve(part);
       if (items || !["string", "integer", "int64"].includes(native ?? String(type))) {
@@ -73,12 +77,18 @@ export class KeyCodec {
       }
       return { isBigInt: native === "int64", check: encoders.of(part) };
     });
+    this.checkScalar = prefixItems ? undefined : this.parts[0]?.check;
+    this.isText = this.checkScalar === checkedText;
   }
 
   encode(key: unknown): Binary {
-    const parts = this.isTuple ? key : [key];
-    if (!Array.isArray(parts) || parts.length !== this.parts.length) expected(`${this.parts.length} key parts`);
-    return this.encodePrefix(parts);
+    if (this.isText) return TEXT_PART + text(key);
+    if (this.checkScalar) {
+      this.checkScalar(key);
+      return encodePart(key as string | number | bigint);
+    }
+    if (!Array.isArray(key) || key.length !== this.parts.length) expected(`${this.parts.length} key parts`);
+    return this.encodePrefix(key);
   }
 
   encodePrefix(parts: unknown): Binary {
@@ -92,10 +102,11 @@ export class KeyCodec {
   }
 
   decode(key: Binary): unknown {
+    if (this.isText && key.startsWith(TEXT_PART) && textEnd(key, 0) === key.length) return readText(key, 1, key.length);
     const parts = this.split(key);
     if (parts.length !== this.parts.length) expected(`${this.parts.length} key parts`);
     for (let at = 0; at < parts.length; at++) this.parts[at]?.check(parts[at]);
-    return this.isTuple ? parts : parts[0];
+    return this.checkScalar ? parts[0] : parts;
   }
 
   /** Renders any key for an error message, even one of another type. */

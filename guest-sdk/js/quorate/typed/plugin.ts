@@ -1,6 +1,6 @@
 // Checks a definition, and derives its codecs and description. This runs during the build, so it costs no fuel.
 
-import { type Codec, Codecs } from "./codecs.ts";
+import { Codecs, type WritingCodec } from "./codecs.ts";
 import { definitionError, requireSynchronous } from "./errors.ts";
 import { type Definition, type Kind, Machine, type MethodDefinition } from "./machine.ts";
 import { isPlainObject } from "./schema.ts";
@@ -10,12 +10,15 @@ import type { Declarations } from "./types.ts";
 const NAME = /^[A-Za-z]\w{0,63}$/;
 export const BUILT_IN_CODES = ["INVALID_ARGUMENTS", "UNKNOWN_METHOD"];
 
-const NO_RESULT: Codec = {
+function noResult(value: unknown): null {
+  if (value === undefined || value === null) return null;
+  throw new TypeError("the method returned a value, but declares no `result` schema");
+}
+
+const NO_RESULT: WritingCodec = {
   json: { type: "null" },
-  encode(value) {
-    if (value === undefined || value === null) return null;
-    throw new TypeError("the method returned a value, but declares no `result` schema");
-  },
+  encode: noResult,
+  write: (value) => String(noResult(value)),
   decode: () => undefined,
 };
 

@@ -1,21 +1,30 @@
 // JSON as it crosses the plugin's boundary.
 
-import { fromBytes, fromUtf8, toBytes, toUtf8 } from "./binary.ts";
+import { fromBytes, fromUtf8, isShortAscii, toBytes } from "./binary.ts";
 import { expected } from "./errors.ts";
 import { isObject } from "./schema.ts";
+import { stringify } from "./writers.ts";
 
 const NESTING_LEVELS_MAX = 64;
 const BYTE_ORDER_MARK = "\xef\xbb\xbf";
 
+interface Request extends Record<string, unknown> {
+  method: string;
+  args: Record<string, unknown>;
+}
+
 export function serialize(json: unknown): Uint8Array {
-  return toBytes(toUtf8(JSON.stringify(json)));
+  return toBytes(stringify(json));
+}
+
+/** Stops counting once the limit is exceeded. */
+function count(json: string, bracket: string): number {
+  return json.split(bracket, NESTING_LEVELS_MAX + 2).length - 1;
 }
 
 /** Checked before parsing, because the engine's parser would overflow the stack. */
 function nestsTooDeeply(json: string): boolean {
-  if (json.length <= NESTING_LEVELS_MAX) return false;
-  const count = (bracket: string) => json.split(bracket, NESTING_LEVELS_MAX + 2).length - 1;
-  if (count("[") + count("{") <= NESTING_LEVELS_MAX) return false;
+  if (count(json, "[") + count(json, "{") <= NESTING_LEVELS_MAX) return false;
   const pieces = json.replaceAll("\\\\", "").replaceAll('\\"', "").split('"');
   const outsideStrings = pieces.filter((_, at) => at % 2 === 0).join("");
   let depth = 0;
@@ -26,20 +35,24 @@ function nestsTooDeeply(json: string): boolean {
   return false;
 }
 
+function withoutByteOrderMark(json: string): string {
+  return json.startsWith(BYTE_ORDER_MARK) ? json.slice(BYTE_ORDER_MARK.length) : json;
+}
+
 /** Throws a Mismatch with an empty path if the request is malformed. */
-export function parseRequest(bytes: Uint8Array): { method: string; args: Record<string, unknown> } {
+export function parseRequest(bytes: Uint8Array): Request {
   const json = fromBytes(bytes);
-  if (nestsTooDeeply(json)) expected(`at most ${NESTING_LEVELS_MAX} levels of arrays and objects`);
+  if (json.length > NESTING_LEVELS_MAX && nestsTooDeeply(json)) {
+    expected(`at most ${NESTING_LEVELS_MAX} levels of arrays and objects`);
+  }
   let request: unknown;
   try {
-    request = JSON.parse(fromUtf8(json.startsWith(BYTE_ORDER_MARK) ? json.slice(BYTE_ORDER_MARK.length) : json));
+    request = JSON.parse(isShortAscii(bytes) ? json : fromUtf8(withoutByteOrderMark(json)));
   } catch {
     // Reported below, like any other malformed request.
   }
   if (isObject(request) && Object.keys(request).length === ("args" in request ? 2 : 1)) {
-    const { method } = request;
-    const args = request.args ?? {};
-    if (typeof method === "string" && isObject(args)) return { method, args };
+    if (typeof request.method === "string" && isObject((request.args ??= {}))) return request as Request;
   }
   return expected('UTF-8 JSON of the form {"method": "NAME", "args": {...}}');
 }

@@ -1,7 +1,7 @@
 // Dispatches calls to a plugin's methods. A node and the test harness run the same code.
 
 import { type Binary, fromBytes, toBytes, toUtf8 } from "./binary.ts";
-import { commandContext, type Current, migrationContext, queryContext, undeclared } from "./contexts.ts";
+import { commandContexts, type Current, migrationContext, queryContexts, undeclared } from "./contexts.ts";
 import { excerpt, invalid, invalidArguments, Mismatch, Rejection } from "./errors.ts";
 import { type Host, type Range, Store } from "./host.ts";
 import { decodeRoute, encodePosition, encodeRoute, readText } from "./keys.ts";
@@ -13,11 +13,12 @@ import type { Position } from "./types.ts";
 const ROUTING_KEY_BYTES_MAX = 1024;
 
 /** Reads the request as it was sent, so that the key does not depend on the schema's transforms. */
-function routingKeyOf({ routingKey }: Method, args: Record<string, unknown>): string {
-  if (routingKey === undefined) return "";
-  const value = String(args[routingKey]);
-  if (value && toUtf8(value).length <= ROUTING_KEY_BYTES_MAX) return value;
-  throw new Mismatch(`a routing key must have 1 to ${ROUTING_KEY_BYTES_MAX} bytes`, [routingKey]);
+function routingKeyOf(field: string, args: Record<string, unknown>): string {
+  const value = String(args[field]);
+  // A UTF-16 unit has at most three bytes in UTF-8.
+  if (value && (value.length * 3 <= ROUTING_KEY_BYTES_MAX || toUtf8(value).length <= ROUTING_KEY_BYTES_MAX))
+    return value;
+  throw new Mismatch(`a routing key must have 1 to ${ROUTING_KEY_BYTES_MAX} bytes`, [field]);
 }
 
 /** Returns the encoded position. Throws if the request was routed by another key, or sent to another range. */
@@ -32,7 +33,15 @@ function checkedRoute(range: Range, { routingKey: field }: Method, routingKey: s
 
 /** Its methods throw a Rejection to reject a call, and any other error to trap. The host undoes the call either way. */
 export class Runtime {
-  readonly #current: Current = { route: "", writable: false, timeMs: 0, unsentEventKey: "" };
+  readonly #current: Current = {
+    route: "",
+    writable: false,
+    timeMs: 0,
+    unsentEventKey: "",
+    lastTable: undefined,
+    lastKey: undefined,
+    lastStoreKey: undefined,
+  };
   readonly scheduler;
   /** Whether any method has a routing key. */
   readonly isRouted;
@@ -46,8 +55,8 @@ export class Runtime {
   ) {
     this.isRouted = [...plugin.methods.values()].some((method) => method.routingKey !== undefined);
     this.scheduler = new Scheduler(new Store(host.store), host);
-    this.#queryContext = queryContext(plugin, host, this.#current);
-    this.#commandContext = commandContext(plugin, host, this.#current, this.scheduler);
+    this.#queryContext = queryContexts(plugin, host, this.#current);
+    this.#commandContext = commandContexts(plugin, host, this.#current, this.scheduler);
     this.#description = toBytes(toUtf8(describe(plugin)));
   }
 
@@ -59,14 +68,14 @@ export class Runtime {
       if (!position && request.method === "$describe") return this.#description;
       method = this.#find(request.method, position ? "command" : "query");
       args = method.args.decode(request.args);
-      routingKey = routingKeyOf(method, request.args);
+      routingKey = method.routingKey === undefined ? "" : routingKeyOf(method.routingKey, request.args);
       route = this.isRouted ? checkedRoute(this.host.range, method, routingKey) : encodeRoute(this.host.range, "");
     } catch (error) {
       throw invalidArguments(error);
     }
     const result = method.run(this.#enter(routingKey, route, position), args);
     try {
-      return serialize(method.result.encode(result));
+      return toBytes(method.result.write(result));
     } catch (error) {
       throw invalid(`result of ${method.name}`, error);
     }
@@ -122,11 +131,12 @@ export class Runtime {
 
   /** Scopes the tables and schedules to a call, and returns its context. */
   #enter(routingKey: string, route: Binary, position?: Position): object {
-    this.#current.route = route;
-    this.#current.writable = position !== undefined;
-    this.#current.timeMs = position?.timeMs ?? 0;
-    this.#current.unsentEventKey = routingKey;
-    if (!position) return { ...this.#queryContext, routingKey };
-    return { ...this.#commandContext, ...position, time: new Date(position.timeMs), routingKey };
+    const current = this.#current;
+    current.route = route;
+    current.writable = position !== undefined;
+    current.lastTable = undefined;
+    current.timeMs = position?.timeMs ?? 0;
+    current.unsentEventKey = routingKey;
+    return position ? this.#commandContext(routingKey, position) : this.#queryContext(routingKey);
   }
 }

@@ -22,6 +22,8 @@ const TIME = /^(\d{4}-\d\d-(\d\d)T\d\d:\d\d:[0-5]\d)(?:\.(\d+))?(Z|[+-](?:[01]\d
 const TIME_MS_MIN = Date.parse("0001-01-01T00:00:00.000Z");
 export const TIME_MS_MAX = Date.parse("9999-12-31T23:59:59.999Z");
 
+const { isSafeInteger } = Number;
+
 const symmetric = (convert: Convert) => ({ encode: convert, decode: convert });
 
 function integer64(min: bigint, max: bigint) {
@@ -30,7 +32,7 @@ function integer64(min: bigint, max: bigint) {
   return {
     encode: (value: unknown) => (fits(value) ? String(value) : expected(`a bigint ${range}`)),
     decode(json: unknown) {
-      const isInteger = typeof json === "string" ? INTEGER.test(json) : Number.isSafeInteger(json);
+      const isInteger = typeof json === "string" ? INTEGER.test(json) : isSafeInteger(json);
       const value = isInteger && BigInt(json as string | number);
       return fits(value) ? value : expected(`a string with an integer ${range}`);
     },
@@ -61,7 +63,7 @@ export const SCALARS: Partial<Record<string, { encode: Convert; decode: Convert 
   null: symmetric((value) => (value === null ? value : expected("null"))),
   string: symmetric(checkedText),
   boolean: symmetric((value) => (typeof value === "boolean" ? value : expected("true or false"))),
-  integer: symmetric((value) => (Number.isSafeInteger(value) ? value : expected("an integer within ±(2^53 - 1)"))),
+  integer: symmetric((value) => (isSafeInteger(value) ? value : expected("an integer within ±(2^53 - 1)"))),
   number: symmetric((value) => (Number.isFinite(value) ? value : expected("a finite number"))),
   int64: integer64(-(2n ** 63n), 2n ** 63n - 1n),
   uint64: integer64(0n, 2n ** 64n - 1n),

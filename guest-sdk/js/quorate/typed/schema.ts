@@ -4,6 +4,7 @@ import { expected, Mismatch, within } from "./errors.ts";
 import type { JsonSchema, JsonSchemas, Side } from "./json-schema.ts";
 import type { Convert } from "./scalars.ts";
 import { isStructural, zodRewrites } from "./zod-adapter.ts";
+import { objectPrecheck, type Precheck, zodPrecheck } from "./zod-prechecks.ts";
 
 interface Validation {
   value?: unknown;
@@ -53,8 +54,10 @@ export type Input<S> = Infer<S, "input">;
 /** The values that a schema produces. */
 export type Output<S> = Infer<S, "output">;
 
+const { isArray } = Array;
+
 export function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
+  return typeof value === "object" && value !== null && !isArray(value);
 }
 
 export function isPlainObject(value: unknown): value is Record<string, unknown> {
@@ -65,13 +68,26 @@ export function isStandard(schema: Schema): schema is StandardSchema {
   return "~standard" in Object(schema);
 }
 
-const unchanged: Convert = (value) => value;
+export const unchanged: Convert = (value) => value;
 
 /** Returns a function that applies a schema's checks and defaults. It may leave the structure to a converter. */
 export function validator(schema: Schema): Convert {
-  if (schema instanceof BuiltIn) return unchanged;
-  if (!isStandard(schema)) return fieldsValidator(schema);
-  return isStructural(schema) ? unchanged : standardValidator(schema);
+  if (schema instanceof BuiltIn || !needsValidation(schema)) return unchanged;
+  const validate = isStandard(schema) ? standardValidator(schema) : fieldsValidator(schema);
+  const passes = precheck(schema);
+  return passes ? (value) => (passes(value) ? value : validate(value)) : validate;
+}
+
+function needsValidation(schema: Schema): boolean {
+  if (schema instanceof BuiltIn) return false;
+  return isStandard(schema) ? !isStructural(schema) : Object.values(schema).some(needsValidation);
+}
+
+function precheck(schema: Schema): Precheck | undefined {
+  if (schema instanceof BuiltIn) return undefined;
+  if (isStandard(schema)) return zodPrecheck(schema);
+  const fields = Object.entries(schema).filter(([, field]) => needsValidation(field));
+  return objectPrecheck(fields, precheck);
 }
 
 /** Whether validation applies defaults or normalizes values. Only zod can be inspected; others give `otherwise`. */
@@ -98,7 +114,6 @@ function standardValidator(schema: StandardSchema): Convert {
 
 function fieldsValidator(schema: Fields): Convert {
   const fields = Object.entries(schema).map(([name, field]) => ({ name, validate: validator(field) }));
-  if (fields.every(({ validate }) => validate === unchanged)) return unchanged;
   return (value) => {
     if (!isObject(value)) return expected("an object");
     const record: Record<string, unknown> = {};

@@ -1,10 +1,10 @@
-import { type Binary, fromBytes, fromUtf8, parseBase64, toUtf8 } from "./binary.ts";
+import { type Binary, fromBytes, fromUtf8, isShortAscii, parseBase64, toBytes } from "./binary.ts";
 import type { Codecs } from "./codecs.ts";
 import { invalid, invalidArguments, Mismatch } from "./errors.ts";
 import { KEY_BYTES_MAX, type Pair, type Store, successor } from "./host.ts";
 import { KeyCodec, ROUTES, ROW, text } from "./keys.ts";
 import { PAGE_ROWS_DEFAULT, PAGE_ROWS_MAX, PAGE_VALUE_BYTES_MAX } from "./pages.ts";
-import { rewrites, type Schema, validator } from "./schema.ts";
+import { rewrites, type Schema, unchanged, validator } from "./schema.ts";
 
 /** The declaration of a table. Methods reach its rows through `ctx.db`. */
 export interface Table<K extends Schema = Schema, R extends Schema = Schema> {
@@ -60,6 +60,10 @@ export interface Scope {
   /** The encoded routing key. */
   route: Binary;
   writable: boolean;
+  /** The key that this call encoded last, unless `lastTable` is undefined. */
+  lastTable?: CompiledTable | undefined;
+  lastKey?: unknown;
+  lastStoreKey?: Uint8Array | undefined;
 }
 
 /** Greater than the tag of every key part. */
@@ -73,6 +77,10 @@ const KEY_CHANGED =
 
 function sameKey(a: unknown, b: unknown): boolean {
   return Array.isArray(a) && Array.isArray(b) ? a.every((part, at) => part === b[at]) : a === b;
+}
+
+function parseRow(bytes: Uint8Array): unknown {
+  return JSON.parse(isShortAscii(bytes) ? fromBytes(bytes) : fromUtf8(fromBytes(bytes)));
 }
 
 export function compileTable(name: string, { key, row }: Table, codecs: Codecs) {
@@ -92,33 +100,34 @@ export class TableAccess implements TableWriter<unknown, unknown> {
   ) {}
 
   get(key: unknown): unknown {
-    const encoded = this.encode(key);
-    const value = this.store.get(this.base() + encoded);
+    const storeKey = this.storeKey(key);
+    const value = this.store.raw.get(storeKey);
     try {
-      return value === undefined ? undefined : this.table.row.decode(JSON.parse(fromUtf8(value)));
+      return value ? this.table.row.decode(parseRow(value)) : undefined;
     } catch (error) {
-      throw this.outdated(encoded, error);
+      throw this.outdated(storeKey, error);
     }
   }
 
   put(key: unknown, row: unknown): void {
     this.requireWritable();
-    const encoded = this.encode(key, true);
+    if (this.table.validateKey !== unchanged) this.validateKey(key);
+    const storeKey = this.storeKey(key);
     try {
-      this.store.put(this.base() + encoded, toUtf8(JSON.stringify(this.table.row.encode(row))));
+      this.store.raw.put(storeKey, toBytes(this.table.row.write(row)));
     } catch (error) {
-      throw invalid(this.describe(encoded), error);
+      throw invalid(this.describe(storeKey), error);
     }
   }
 
   delete(key: unknown): void {
     this.requireWritable();
-    this.store.delete(this.base() + this.encode(key));
+    this.store.raw.delete(this.storeKey(key));
   }
 
   *entries(options: RangeOptions<unknown> = {}): Generator<{ key: unknown; value: unknown }, void> {
     const baseBytes = this.base().length;
-    for (const pair of this.scan(options)) yield this.decode(pair, baseBytes);
+    for (const pairs of this.scan(options)) for (const pair of pairs) yield this.decode(pair, baseBytes);
   }
 
   page(options: PageOptions<unknown> = {}): Page<unknown, unknown> {
@@ -134,13 +143,15 @@ export class TableAccess implements TableWriter<unknown, unknown> {
     const rows = [];
     let last: Pair | undefined;
     let valueBytes = 0;
-    for (const pair of this.scan(options, cursor, Math.min(limit + 1, PAGE_BATCH_ROWS_MAX))) {
-      valueBytes += pair.value.length;
-      if (last && (rows.length === limit || valueBytes > PAGE_VALUE_BYTES_MAX)) {
-        return { rows, next: btoa(fromBytes(last.key).slice(baseBytes)) };
+    for (const pairs of this.scan(options, cursor, Math.min(limit + 1, PAGE_BATCH_ROWS_MAX))) {
+      for (const pair of pairs) {
+        valueBytes += pair.value.length;
+        if (last && (rows.length === limit || valueBytes > PAGE_VALUE_BYTES_MAX)) {
+          return { rows, next: btoa(fromBytes(last.key).slice(baseBytes)) };
+        }
+        rows.push(this.decode(pair, baseBytes));
+        last = pair;
       }
-      rows.push(this.decode(pair, baseBytes));
-      last = pair;
     }
     return { rows };
   }
@@ -162,27 +173,41 @@ export class TableAccess implements TableWriter<unknown, unknown> {
       if (reverse && key < end) end = key;
       if (!reverse && key >= start) start = successor(key);
     }
-    return this.store.scan(start, end, reverse, batch);
+    return this.store.batches(start, end, reverse, batch);
   }
 
-  private encode(key: unknown, validate = false): Binary {
+  private validateKey(key: unknown): void {
     try {
-      const valid = validate ? this.table.validateKey(key) : key;
+      const valid = this.table.validateKey(key);
       // The build cannot recognize every normalization.
       if (valid !== key && !sameKey(valid, key)) throw new Mismatch(KEY_CHANGED);
-      return this.table.keys.encode(key);
     } catch (error) {
       throw invalid(`key for table ${this.table.name}`, error);
     }
+  }
+
+  /** Remembers the last key, because methods often write the row that they have just read. Tuples are mutable. */
+  private storeKey(key: unknown): Uint8Array {
+    const { scope, table } = this;
+    const isLast = scope.lastTable === table && scope.lastKey === key && typeof key !== "object";
+    if (isLast && scope.lastStoreKey) return scope.lastStoreKey;
+    try {
+      scope.lastStoreKey = toBytes(this.base() + table.keys.encode(key));
+    } catch (error) {
+      throw invalid(`key for table ${table.name}`, error);
+    }
+    scope.lastTable = table;
+    scope.lastKey = key;
+    return scope.lastStoreKey;
   }
 
   private decode(pair: Pair, baseBytes: number) {
     const { keys, row } = this.table;
     const key = fromBytes(pair.key).slice(baseBytes);
     try {
-      return { key: keys.decode(key), value: row.decode(JSON.parse(fromUtf8(fromBytes(pair.value)))) };
+      return { key: keys.decode(key), value: row.decode(parseRow(pair.value)) };
     } catch (error) {
-      throw this.outdated(key, error);
+      throw this.outdated(pair.key, error);
     }
   }
 
@@ -190,13 +215,14 @@ export class TableAccess implements TableWriter<unknown, unknown> {
     if (!this.scope.writable) throw new TypeError(`a query cannot change table ${this.table.name}; use a command`);
   }
 
-  private describe(key: Binary): string {
+  private describe(storeKey: Uint8Array): string {
+    const key = fromBytes(storeKey).slice(this.base().length);
     return `row ${this.table.keys.show(key)} of table ${this.table.name}`;
   }
 
-  private outdated(key: Binary, error: unknown): Error {
+  private outdated(storeKey: Uint8Array, error: unknown): Error {
     return new TypeError(
-      `the stored ${this.describe(key)} does not fit its schema (${String(error)}); ` +
+      `the stored ${this.describe(storeKey)} does not fit its schema (${String(error)}); ` +
         "give new fields a default, or increase stateVersion and convert the table in migrate()",
     );
   }
