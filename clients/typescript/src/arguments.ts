@@ -9,6 +9,8 @@ const KEY_CHARACTERS_MAX = 255;
 const ROUTING_KEY_BYTES_MAX = 4_096;
 const PRINTABLE_ASCII = /^[ -~]+$/;
 
+const encoder = new TextEncoder();
+
 export function origin(address: string, tls: boolean): string {
   const text = address.includes("://") ? address.trim() : `${tls ? "https" : "http"}://${address.trim()}`;
   const url = URL.canParse(text) ? new URL(text) : undefined;
@@ -48,7 +50,7 @@ export function keyHeader(key: string): string {
 
 /** Copies a payload, so that retries send the same bytes even if the caller reuses its buffer. */
 export function bytes(payload: Payload): Uint8Array<ArrayBuffer> {
-  if (typeof payload === "string") return new TextEncoder().encode(payload);
+  if (typeof payload === "string") return encoder.encode(payload);
   if (!ArrayBuffer.isView(payload)) {
     throw invalid("the payload is not a string or Uint8Array", "serialize it, for example with JSON.stringify");
   }

@@ -1,7 +1,7 @@
 import { duration, headerValue } from "./arguments.js";
+import { Cancellation, link } from "./cancellation.js";
 import { timedOut } from "./errors.js";
 import type { CallOptions } from "./options.js";
-import { link } from "./waiting.js";
 
 /** With less time left, a retry would only turn a definite error into an unknown outcome. */
 const RETRY_MS_MIN = 100;
@@ -10,9 +10,9 @@ const RETRY_MS_MIN = 100;
 export class Call {
   readonly timeoutMs: number;
   readonly headers: Record<string, string> = {};
+  readonly signal = new Cancellation();
   /** Whether the call ran out of time, as opposed to failing permanently. */
   expired = false;
-  readonly #controller = new AbortController();
   readonly #deadline: number;
   readonly #signals: (AbortSignal | undefined)[];
 
@@ -21,10 +21,6 @@ export class Call {
     if (options.traceparent) this.headers.traceparent = headerValue("traceparent", options.traceparent);
     this.#deadline = performance.now() + this.timeoutMs;
     this.#signals = [closed, options.signal];
-  }
-
-  get signal(): AbortSignal {
-    return this.#controller.signal;
   }
 
   get remainingMs(): number {
@@ -37,10 +33,10 @@ export class Call {
 
   /** Runs `work`, during which the deadline or a cancellation aborts `signal`. */
   async run<T>(work: (call: Call) => Promise<T>): Promise<T> {
-    const unlink = link(this.#controller, this.#signals);
+    const unlink = link(this.signal, this.#signals);
     const timer = setTimeout(() => {
       this.expired = true;
-      this.#controller.abort(timedOut(this.timeoutMs));
+      this.signal.abort(timedOut(this.timeoutMs));
     }, this.remainingMs);
     try {
       this.signal.throwIfAborted();

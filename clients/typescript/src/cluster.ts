@@ -1,6 +1,7 @@
 import { createHttp } from "#platform";
 import { duration, origin } from "./arguments.js";
 import { Call } from "./call.js";
+import { Cancellation } from "./cancellation.js";
 import {
   invalid,
   OutcomeUnknownError,
@@ -29,7 +30,7 @@ const QUORUM_MARGIN = 0.2;
 
 interface Attempt {
   readonly origin: string;
-  readonly controller: AbortController;
+  readonly signal: Cancellation;
   readonly startedMs: number;
   sent: boolean;
 }
@@ -106,7 +107,7 @@ export class Cluster {
     const start = () => {
       const busy = [...pending.keys()].map((attempt) => attempt.origin);
       while (this.#origins.length > 1 && busy.includes(origin)) origin = this.#after(origin);
-      const attempt = { origin, controller: new AbortController(), startedMs: performance.now(), sent: false };
+      const attempt = { origin, signal: new Cancellation(), startedMs: performance.now(), sent: false };
       pending.set(attempt, this.#attempt(operation, call, attempt));
       waitMs = silenceMs;
     };
@@ -128,7 +129,7 @@ export class Cluster {
           if (operation.keyedGroup) this.#acceptsKeys = true;
           return settled.value;
         }
-        attempt.controller.abort();
+        attempt.signal.abort();
         ambiguous ||= this.#mayHaveRun(attempt, settled.error);
         const retry = retries.after(settled.error, attempt.origin, ambiguous || pending.size > 0);
         if (retry?.sameNode === false) this.avoid(attempt.origin);
@@ -144,7 +145,7 @@ export class Cluster {
       ambiguous ||= [...pending.keys()].some((attempt) => attempt.sent);
       throw operation.command && ambiguous ? new OutcomeUnknownError(failure) : failure;
     } finally {
-      for (const attempt of pending.keys()) attempt.controller.abort();
+      for (const attempt of pending.keys()) attempt.signal.abort();
     }
   }
 
@@ -162,7 +163,7 @@ export class Cluster {
   }
 
   async #attempt<T>(operation: Operation<T>, call: Call, attempt: Attempt): Promise<Settled<T>> {
-    const { signal } = attempt.controller;
+    const { signal } = attempt;
     let credentials;
     try {
       credentials = await this.#tokens.get(signal);
@@ -175,7 +176,7 @@ export class Cluster {
           "connect-timeout-ms": String(call.remainingMs),
         };
         const { method, path, body = null } = request;
-        return this.http.fetch(attempt.origin + path, { method, headers, body, signal }, onSend);
+        return this.http.fetch(attempt.origin + path, { method, headers, body, signal: signal.toSignal() }, onSend);
       };
       if (operation.keyedGroup && !this.#acceptsKeys) {
         const probe = keyProbe(operation.keyedGroup);

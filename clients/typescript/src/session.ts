@@ -1,4 +1,5 @@
 import type { Call } from "./call.js";
+import type { Signal } from "./cancellation.js";
 import type { Cluster } from "./cluster.js";
 import { reasonOf, timedOut } from "./errors.js";
 import { SharedRequests } from "./shared.js";
@@ -24,7 +25,7 @@ class Session {
   ) {}
 
   /** Runs `work` with the next sequence number. Callers wait in order while the window is full. */
-  async withSequence<T>(signal: AbortSignal, work: (sequence: number) => Promise<T>): Promise<T> {
+  async withSequence<T>(signal: Signal, work: (sequence: number) => Promise<T>): Promise<T> {
     let sequence = 0;
     let admit!: () => void;
     const admitted = new Promise<void>((resolve) => {

@@ -1,4 +1,5 @@
 import { headerValue } from "./arguments.js";
+import type { Signal } from "./cancellation.js";
 import { describe, QuorateError } from "./errors.js";
 import type { TokenSource } from "./options.js";
 import { race } from "./waiting.js";
@@ -13,7 +14,7 @@ export class TokenCache {
   }
 
   /** Returns the token, if there is one, and a function that evicts it. */
-  async get(signal: AbortSignal): Promise<{ token?: string | undefined; evict?: () => void }> {
+  async get(signal: Signal): Promise<{ token?: string | undefined; evict?: () => void }> {
     if (this.#source === undefined) return {};
     const current = (this.#current ??= load(this.#source));
     const evict = () => {

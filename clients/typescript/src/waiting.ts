@@ -1,29 +1,10 @@
+import { onAbort, type Signal } from "./cancellation.js";
+
 const BACKOFF_MS_MIN = 20;
 const BACKOFF_MS_MAX = 500;
 
-/** One listener per signal serves all callbacks, because Node.js warns about more than ten listeners. */
-const subscribers = new WeakMap<AbortSignal, Set<() => void>>();
-
-/** Calls `callback` once the signal is aborted. Returns a function that unsubscribes. */
-export function onAbort(signal: AbortSignal, callback: () => void): () => void {
-  const callbacks = subscribers.get(signal) ?? new Set();
-  if (!subscribers.has(signal)) {
-    subscribers.set(signal, callbacks);
-    signal.addEventListener("abort", () => callbacks.forEach((each) => each()), { once: true });
-  }
-  if (signal.aborted) callback();
-  else callbacks.add(callback);
-  return () => callbacks.delete(callback);
-}
-
-/** Aborts `controller` with any of the signals. Unlike with `AbortSignal.any`, the returned function frees the link. */
-export function link(controller: AbortController, signals: (AbortSignal | undefined)[]): () => void {
-  const links = signals.map((signal) => signal && onAbort(signal, () => controller.abort(signal.reason)));
-  return () => links.forEach((unlink) => unlink?.());
-}
-
 /** Waits for the first promise to settle. Returns `undefined` after `ms`, and throws if the signal is aborted. */
-export async function race<T>(promises: Promise<T>[], signal: AbortSignal, ms = Infinity): Promise<T | undefined> {
+export async function race<T>(promises: Promise<T>[], signal: Signal, ms = Infinity): Promise<T | undefined> {
   let timer: ReturnType<typeof setTimeout> | undefined;
   let unsubscribe: (() => void) | undefined;
   const interrupted = new Promise<undefined>((resolve, reject) => {

@@ -1,4 +1,5 @@
 import { routingKey } from "./arguments.js";
+import { link, onAbort } from "./cancellation.js";
 import type { Cluster } from "./cluster.js";
 import { invalid, QuorateError, reasonOf } from "./errors.js";
 import type { WatchOptions } from "./options.js";
@@ -6,7 +7,7 @@ import { routeParameters } from "./range-map.js";
 import type { WatchItem } from "./results.js";
 import { isTransient } from "./retry.js";
 import { readStream, type Stream } from "./stream.js";
-import { backoffMs, link, onAbort, race } from "./waiting.js";
+import { backoffMs, race } from "./waiting.js";
 import type { Operation } from "./wire.js";
 
 function operation(path: string, options: WatchOptions): Operation<Stream> {
