@@ -18,7 +18,7 @@ type Request = Record<
     Record<"token" | "ca_file" | "idempotency_key" | "traceparent" | "after" | "consumer", string> &
       Record<"key" | "filter_key", string> &
       Record<"timeout_ms" | "watch_idle_ms" | "max_staleness_ms" | "after_index" | "replicas" | "hashed", number> &
-      Record<"session" | "progress" | "from_oldest" | "before", boolean> & {
+      Record<"session" | "batch" | "progress" | "from_oldest" | "before", boolean> & {
         topics: string[];
         split_at: string[];
         consistency: QueryOptions["consistency"];
@@ -73,11 +73,12 @@ async function execute(request: Request, signal: AbortSignal): Promise<object | 
   const key = request.filter_key === undefined ? undefined : decode(request.filter_key);
   switch (request.op) {
     case "hello":
-      return { capabilities: ["cancel"] };
+      return { capabilities: ["grpc", "batch", "cancel"] };
     case "connect": {
       tokens.set(request.client, request.token);
       const settings = {
         timeoutMs: request.timeout_ms,
+        batch: request.batch,
         watchIdleMs: request.watch_idle_ms,
         token: request.token === undefined ? undefined : () => get(tokens, request.client),
         tls: request.ca_file !== undefined && { ca: await readFile(request.ca_file) },

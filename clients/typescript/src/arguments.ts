@@ -40,11 +40,13 @@ export function headerValue(name: string, value: string): string {
   throw invalid(`the ${name} is empty or has invalid characters`, "use printable ASCII characters");
 }
 
+export function idempotencyKey(key: string): string {
+  if (headerValue("idempotency key", key).length <= KEY_CHARACTERS_MAX) return key;
+  throw invalid("the idempotency key is too long", `use at most ${KEY_CHARACTERS_MAX} characters`);
+}
+
 /** Quotes a key where necessary, because HTTP strips surrounding spaces and the node strips quotes. */
 export function keyHeader(key: string): string {
-  if (headerValue("idempotency key", key).length > KEY_CHARACTERS_MAX) {
-    throw invalid("the idempotency key is too long", `use at most ${KEY_CHARACTERS_MAX} characters`);
-  }
   return /^[\w-]+$/.test(key) ? key : `"${key.replace(/["\\]/g, "\\$&")}"`;
 }
 

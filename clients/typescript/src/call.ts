@@ -9,7 +9,7 @@ const RETRY_MS_MIN = 100;
 /** The deadline and cancellation that all requests of one library call share. */
 export class Call {
   readonly timeoutMs: number;
-  readonly headers: Record<string, string> = {};
+  readonly traceparent: string | undefined;
   readonly signal = new Cancellation();
   /** Whether the call ran out of time, as opposed to failing permanently. */
   expired = false;
@@ -18,7 +18,7 @@ export class Call {
 
   constructor(options: CallOptions, defaultTimeoutMs: number, closed?: AbortSignal) {
     this.timeoutMs = duration("timeoutMs", options.timeoutMs ?? defaultTimeoutMs);
-    if (options.traceparent) this.headers.traceparent = headerValue("traceparent", options.traceparent);
+    if (options.traceparent) this.traceparent = headerValue("traceparent", options.traceparent);
     this.#deadline = performance.now() + this.timeoutMs;
     this.#signals = [closed, options.signal];
   }

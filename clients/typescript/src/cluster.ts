@@ -1,7 +1,7 @@
 import { createHttp } from "#platform";
 import { duration, origin } from "./arguments.js";
+import { Attempt } from "./attempt.js";
 import { Call } from "./call.js";
-import { Cancellation } from "./cancellation.js";
 import {
   invalid,
   OutcomeUnknownError,
@@ -14,10 +14,11 @@ import {
 import { keyProbe } from "./keys.js";
 import type { CallOptions, ClientOptions } from "./options.js";
 import type { Http } from "./platform/http.js";
-import { isLost, isOutcome, isTransient, Retries } from "./retry.js";
+import { GroupRequest } from "./requests.js";
+import { isBusy, isLost, isOutcome, isQuorumTimeout, isTransient, Retries } from "./retry.js";
 import { TokenCache } from "./token.js";
 import { race } from "./waiting.js";
-import { type Operation, readError } from "./wire.js";
+import { type Operation, readError, requireReply } from "./wire.js";
 
 const TIMEOUT_MS = 10_000;
 const WATCH_IDLE_MS = 15_000;
@@ -28,16 +29,9 @@ const REQUEST_BYTES_PER_MS = 500;
 /** Nodes report a missing quorum shortly before the deadline. No retry follows in this last part of the timeout. */
 const QUORUM_MARGIN = 0.2;
 
-interface Attempt {
-  readonly origin: string;
-  readonly signal: Cancellation;
-  readonly startedMs: number;
-  sent: boolean;
-}
-
 type Settled<T> = { attempt: Attempt } & ({ value: T } | { error: unknown });
 
-/** Sends operations to the node that responded last, and fails over. Nodes forward requests to the leader. */
+/** Sends operations to the node that responded last, and fails over. Nodes forward HTTP requests to the leader. */
 export class Cluster {
   readonly http: Http;
   readonly watchIdleMs: number;
@@ -60,7 +54,11 @@ export class Cluster {
     this.#timeoutMs = duration("timeoutMs", options.timeoutMs ?? TIMEOUT_MS);
     this.watchIdleMs = duration("watchIdleMs", options.watchIdleMs ?? WATCH_IDLE_MS);
     this.closed = closed;
-    this.http = createHttp(typeof options.tls === "object" ? options.tls.ca : undefined, options.useProxy ?? false);
+    this.http = createHttp({
+      ca: typeof options.tls === "object" ? options.tls.ca : undefined,
+      useProxy: options.useProxy ?? false,
+      batch: options.batch ?? true,
+    });
     this.#watchesMax = tls ? Infinity : this.http.plainWatchesMax;
   }
 
@@ -91,8 +89,9 @@ export class Cluster {
   /**
    * Retries an operation until it has a result, a retry is unsafe, or the call ends.
    *
-   * `fetch` cannot tell a frozen node from a slow request. A silent attempt therefore stays open while the next node
-   * is tried, and the first result wins.
+   * A frozen node looks like a slow request. A silent attempt therefore stays open while the next node is tried, and
+   * the first result wins. After a silence or a node's failure, attempts use `fetch`: a stream could lead to the same
+   * node again, through a load balancer or a redirect.
    */
   async send<T>(operation: Operation<T>, call: Call): Promise<T> {
     const once = operation.command === "at-most-once";
@@ -103,11 +102,12 @@ export class Cluster {
     const pendingMax = once ? 1 : Math.max(this.#origins.length, 2);
     let origin = this.#preferred;
     let ambiguous = false;
+    let mayBatch = true;
     let waitMs = Infinity;
     const start = () => {
-      const busy = [...pending.keys()].map((attempt) => attempt.origin);
+      const busy = [...pending.keys()].map((attempt) => attempt.node);
       while (this.#origins.length > 1 && busy.includes(origin)) origin = this.#after(origin);
-      const attempt = { origin, signal: new Cancellation(), startedMs: performance.now(), sent: false };
+      const attempt = new Attempt(origin, mayBatch && pending.size === 0);
       pending.set(attempt, this.#attempt(operation, call, attempt));
       waitMs = silenceMs;
     };
@@ -117,7 +117,19 @@ export class Cluster {
       for (;;) {
         const settled = await race([...pending.values()], call.signal, waitMs);
         if (!settled) {
-          for (const attempt of pending.keys()) this.avoid(attempt.origin);
+          // A full stream applies backpressure. It releases its queue if the node is frozen.
+          if ([...pending.keys()].some((attempt) => attempt.queuedOn?.accepted)) continue;
+          for (const attempt of pending.keys()) {
+            mayBatch = false;
+            this.avoid(attempt.node);
+            this.#redirect(operation, attempt);
+            // Nothing was sent, so even an at-most-once command can move on.
+            if (attempt.queuedOn && call.canRetry) {
+              attempt.signal.abort();
+              pending.delete(attempt);
+              if (attempt.node === origin) origin = this.#after(origin);
+            }
+          }
           if (pending.size < pendingMax && call.canRetry) start();
           else waitMs = Infinity;
           continue;
@@ -125,18 +137,22 @@ export class Cluster {
         const { attempt } = settled;
         pending.delete(attempt);
         if ("value" in settled) {
-          this.#preferred = attempt.origin;
+          if (attempt.node === attempt.origin) this.#preferred = attempt.origin;
           if (operation.keyedGroup) this.#acceptsKeys = true;
           return settled.value;
         }
         attempt.signal.abort();
         ambiguous ||= this.#mayHaveRun(attempt, settled.error);
         const retry = retries.after(settled.error, attempt.origin, ambiguous || pending.size > 0);
-        if (retry?.sameNode === false) this.avoid(attempt.origin);
+        if (retry?.sameNode === false) this.avoid(attempt.node);
+        if (settled.error instanceof QuorateError && !isBusy(settled.error)) {
+          const leader = this.#redirect(operation, attempt, settled.error);
+          mayBatch = leader !== undefined || retry?.sameNode === true;
+        }
         if (!retry || (once && ambiguous)) throw settled.error;
-        origin = retry.sameNode ? attempt.origin : this.#after(attempt.origin);
-        const waitedForQuorum = ["NO_QUORUM", "RIGHTS_OUTDATED"].includes(reasonOf(settled.error));
-        waitMs = waitedForQuorum && call.remainingMs < call.timeoutMs * QUORUM_MARGIN ? Infinity : retry.delayMs;
+        origin = retry.sameNode || attempt.node !== attempt.origin ? attempt.origin : this.#after(attempt.origin);
+        const isTooLate = isQuorumTimeout(settled.error) && call.remainingMs < call.timeoutMs * QUORUM_MARGIN;
+        waitMs = isTooLate ? Infinity : retry.delayMs;
       }
     } catch (error) {
       // The caller may have cancelled with another command's rejection as the reason.
@@ -153,6 +169,10 @@ export class Cluster {
     return this.#origins[(this.#origins.indexOf(origin) + 1) % this.#origins.length] ?? origin;
   }
 
+  #redirect(operation: Operation<unknown>, attempt: Attempt, error?: unknown): string | undefined {
+    return operation instanceof GroupRequest ? this.http.batches?.redirect(operation.group, attempt, error) : undefined;
+  }
+
   #mayHaveRun(attempt: Attempt, error: unknown): boolean {
     if (!attempt.sent) return false;
     if (isLost(error)) return true;
@@ -163,32 +183,44 @@ export class Cluster {
   }
 
   async #attempt<T>(operation: Operation<T>, call: Call, attempt: Attempt): Promise<Settled<T>> {
-    const { signal } = attempt;
     let credentials;
     try {
-      credentials = await this.#tokens.get(signal);
+      credentials = await this.#tokens.get(attempt.signal);
       const { token } = credentials;
-      const transmit = (request: Operation<unknown>, onSend: () => void) => {
-        const headers = {
-          ...call.headers,
-          ...request.headers?.(),
-          ...(token && { authorization: `Bearer ${token}` }),
-          "connect-timeout-ms": String(call.remainingMs),
-        };
-        const { method, path, body = null } = request;
-        return this.http.fetch(attempt.origin + path, { method, headers, body, signal: signal.toSignal() }, onSend);
-      };
+      // The probe says nothing about a leader that is called directly.
       if (operation.keyedGroup && !this.#acceptsKeys) {
         const probe = keyProbe(operation.keyedGroup);
-        await probe.read(await transmit(probe, () => undefined), attempt.origin);
+        await probe.read(await this.#fetch(probe, call, attempt, token, () => undefined), attempt.origin);
+      } else if (attempt.mayBatch && operation instanceof GroupRequest) {
+        const result = await this.http.batches?.send(operation, call, attempt, token);
+        // A `GroupRequest` is an `Operation<Result>`.
+        if (result) return { attempt, value: requireReply(result) as T };
+        attempt.node = attempt.origin;
       }
-      const response = await transmit(operation, () => (attempt.sent = true));
+      const response = await this.#fetch(operation, call, attempt, token, () => (attempt.sent = true));
       if (response.headers.has("quorate-reason")) throw await readError(response, operation.feature);
       return { attempt, value: await operation.read(response, attempt.origin) };
     } catch (error) {
       if (reasonOf(error) === "TOKEN_INVALID") credentials?.evict?.();
       const typed = error instanceof QuorateError || error instanceof RejectionError || error instanceof TrapError;
-      return { attempt, error: typed ? error : unreachable(attempt.origin, error) };
+      return { attempt, error: typed ? error : unreachable(attempt.node, error) };
     }
+  }
+
+  #fetch(
+    operation: Operation<unknown>,
+    call: Call,
+    attempt: Attempt,
+    token: string | undefined,
+    onSend: () => void,
+  ): Promise<Response> {
+    const headers = {
+      ...(call.traceparent && { traceparent: call.traceparent }),
+      ...operation.headers?.(),
+      ...(token && { authorization: `Bearer ${token}` }),
+      "connect-timeout-ms": String(call.remainingMs),
+    };
+    const { method, path, body = null } = operation;
+    return this.http.fetch(attempt.origin + path, { method, headers, body, signal: attempt.signal.toSignal() }, onSend);
   }
 }

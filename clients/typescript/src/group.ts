@@ -1,4 +1,4 @@
-import { bytes, keyHeader, namePath, routingKey } from "./arguments.js";
+import { bytes, idempotencyKey, namePath, routingKey } from "./arguments.js";
 import type { Call } from "./call.js";
 import type { Cluster } from "./cluster.js";
 import { invalid, reasonOf } from "./errors.js";
@@ -11,17 +11,15 @@ import type {
   SubmitOptions,
   WatchOptions,
 } from "./options.js";
-import { rangeId, type Route, routeParameters } from "./range-map.js";
+import { rangeId, type Route } from "./range-map.js";
+import { Command, Query } from "./requests.js";
 import type { Answer, Consumer, FollowItem, Reply } from "./results.js";
 import { isTransient } from "./retry.js";
 import type { Deduplication, Router } from "./router.js";
 import type { Sessions } from "./session.js";
 import { backoffMs, race } from "./waiting.js";
 import { Watch } from "./watch.js";
-import { type Operation, readOutcome, rpc, withContent } from "./wire.js";
-
-/** A query's answer, with the ID of the range that gave it. */
-type RangeAnswer = Omit<Answer, "text"> & { range: bigint | undefined };
+import { type Result, rpc, withContent } from "./wire.js";
 
 /** A handle to one group, from `Client.group`. Calls may run concurrently, and each can throw a `QuorateError`. */
 export class Group {
@@ -67,25 +65,14 @@ export class Group {
    */
   async submit(command: Payload, options: SubmitOptions = {}): Promise<Reply> {
     const body = bytes(command);
-    const operation = (owner: string): Operation<Reply> => ({
-      method: "POST",
-      path: this.#url(owner, "commands"),
-      body,
-      command: options.atMostOnce ? "at-most-once" : "deduplicated",
-      read: readOutcome,
-    });
     if (options.atMostOnce && this.#cluster.http.resends) {
       throw invalid("`atMostOnce` requires Node.js, because browsers resend requests", "use `idempotencyKey` instead");
     }
-    if (options.idempotencyKey !== undefined) {
-      if (options.atMostOnce) throw invalid("`idempotencyKey` conflicts with `atMostOnce`", "set only one of them");
-      const headers = { "idempotency-key": keyHeader(options.idempotencyKey) };
-      const send = (owner: string, call: Call) =>
-        this.#cluster.send({ ...operation(owner), headers: () => headers, keyedGroup: owner }, call);
-      return this.#routed(options, send, "idempotency-key");
+    if (options.atMostOnce && options.idempotencyKey !== undefined) {
+      throw invalid("`idempotencyKey` conflicts with `atMostOnce`", "set only one of them");
     }
-    if (options.atMostOnce) return this.#routed(options, (owner, call) => this.#cluster.send(operation(owner), call));
-    return this.#routed(options, (owner, call) => this.#sessions.send(owner, operation(owner), call), "session");
+    const { payload, index, ordinal, timeMs, repeated } = await this.#submit(body, options);
+    return withContent(payload, { index, ordinal, timeMs, repeated });
   }
 
   /**
@@ -96,7 +83,7 @@ export class Group {
   async query(query: Payload, options: QueryOptions = {}): Promise<Answer> {
     const body = bytes(query);
     const reply = await this.#routed(options, (owner, call) =>
-      this.#cluster.send(this.#query(owner, body, options), call),
+      this.#cluster.send(new Query(owner, body, this.#route, options), call),
     );
     return withContent(reply.payload, { index: reply.index });
   }
@@ -130,7 +117,8 @@ export class Group {
         const { events, payload, index, range } = await this.#routed(settings, async (owner) => {
           watch?.close();
           watch = await this.watch({ ...settings, topics, key });
-          return { events: watch, ...(await this.#cluster.request(this.#query(owner, request, {}), settings)) };
+          const result = await this.#cluster.request(new Query(owner, request, this.#route, {}), settings);
+          return { ...result, events: watch, range: result.range ?? rangeId(owner) };
         });
         started = true;
         yield withContent(payload, { type: "snapshot", index });
@@ -189,20 +177,15 @@ export class Group {
     return this.#cluster.call(options).run(route);
   }
 
-  #url(owner: string, resource: string, parameters: Record<string, string> = {}): string {
-    const query = new URLSearchParams({ ...parameters, ...routeParameters(this.#route) }).toString();
-    return `/v1/groups/${namePath(owner)}/${resource}${query && "?"}${query}`;
-  }
-
-  #query(owner: string, body: Uint8Array<ArrayBuffer>, options: QueryOptions): Operation<RangeAnswer> {
-    const parameters: Record<string, string> = { consistency: options.consistency ?? "linearizable" };
-    if (options.maxStalenessMs !== undefined) parameters.max_staleness_ms = String(options.maxStalenessMs);
-    const read = async (response: Response) => {
-      const { payload, index } = await readOutcome(response);
-      const range = response.headers.get("quorate-range");
-      return { payload, index, range: range ? BigInt(range) : rangeId(owner) };
-    };
-    return { method: "POST", path: this.#url(owner, "queries", parameters), body, read };
+  #submit(body: Uint8Array<ArrayBuffer>, options: SubmitOptions): Promise<Result> {
+    const key = options.idempotencyKey === undefined ? undefined : idempotencyKey(options.idempotencyKey);
+    if (key !== undefined || options.atMostOnce) {
+      const send = (owner: string, call: Call) => this.#cluster.send(new Command(owner, body, this.#route, key), call);
+      return this.#routed(options, send, key === undefined ? undefined : "idempotency-key");
+    }
+    const send = (owner: string, call: Call) =>
+      this.#sessions.send(owner, (ticket) => new Command(owner, body, this.#route, ticket), call);
+    return this.#routed(options, send, "session");
   }
 
   #consumers<T>(method: string, request: object, options: CallOptions): Promise<T> {

@@ -16,6 +16,11 @@ export interface ClientOptions {
   watchIdleMs?: number | undefined;
   /** In Node.js, connects through the proxy in `HTTP_PROXY` or `HTTPS_PROXY`. By default, connections are direct. */
   useProxy?: boolean | undefined;
+  /**
+   * In Node.js, commands and queries share one gRPC stream to each leader, unless `useProxy` is set. With `false`, each is
+   * an HTTP request, as in browsers, and the client connects only to the given addresses.
+   */
+  batch?: boolean | undefined;
 }
 
 /** Settings of any call. */

@@ -40,6 +40,15 @@ export function isLost(error: unknown): boolean {
   return LOST.has(reasonOf(error));
 }
 
+export function isBusy(error: unknown): boolean {
+  return BUSY.has(reasonOf(error));
+}
+
+/** Whether the node waited in vain for other nodes, until shortly before the deadline. */
+export function isQuorumTimeout(error: unknown): boolean {
+  return ["NO_QUORUM", "RIGHTS_OUTDATED"].includes(reasonOf(error));
+}
+
 /** Whether the same request may succeed at another time or on another node. */
 export function isTransient(error: unknown): boolean {
   if (error instanceof TrapError) return !isOutcome(error);
@@ -77,7 +86,7 @@ export class Retries {
     const requestedMs = error instanceof QuorateError ? Number(error.metadata.retry_after_ms) || 0 : 0;
     return {
       delayMs: Math.max(reason === "RANGE_MOVING" ? movingBackoffMs() : backoffMs(this.#failures++), requestedMs),
-      sameNode: BUSY.has(reason) || error instanceof TrapError,
+      sameNode: isBusy(error) || error instanceof TrapError,
     };
   }
 }

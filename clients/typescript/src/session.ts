@@ -2,9 +2,10 @@ import type { Call } from "./call.js";
 import type { Signal } from "./cancellation.js";
 import type { Cluster } from "./cluster.js";
 import { reasonOf, timedOut } from "./errors.js";
+import type { Command, Ticket } from "./requests.js";
 import { SharedRequests } from "./shared.js";
 import { backoffMs, race } from "./waiting.js";
-import { type Operation, readJson, rpc, unexpected } from "./wire.js";
+import { readJson, type Result, rpc, unexpected } from "./wire.js";
 
 interface SessionId {
   term?: string;
@@ -20,7 +21,8 @@ class Session {
   readonly #waiters = new Set<() => void>();
 
   constructor(
-    readonly id: SessionId,
+    readonly term: string,
+    readonly number: string,
     readonly commandsMax: number,
   ) {}
 
@@ -60,7 +62,7 @@ class Session {
 async function readSession(response: Response): Promise<Session> {
   const { session, commandsMax } = await readJson<{ session?: SessionId; commandsMax?: string }>(response);
   if (!session) throw unexpected(response);
-  return new Session(session, Number(commandsMax) || 1);
+  return new Session(session.term ?? "0", session.number ?? "0", Number(commandsMax) || 1);
 }
 
 /** A client's sessions: one per group or range, opened by the first command. */
@@ -74,17 +76,13 @@ export class Sessions {
   }
 
   /** Sends a command with a ticket. */
-  async send<T>(group: string, operation: Operation<T>, call: Call): Promise<T> {
+  async send(group: string, command: (ticket: Ticket) => Command, call: Call): Promise<Result> {
     for (let failures = 0; ; failures++) {
-      const session = await this.#session(group, call);
+      const session = this.#open.get(group) ?? (await this.#session(group, call));
       try {
-        return await session.withSequence(call.signal, (sequence) => {
-          const headers = () => ({
-            "quorate-ticket": `${session.id.term ?? 0}.${session.id.number ?? 0}.${sequence}`,
-            "quorate-answered-below": String(session.answeredBelow),
-          });
-          return this.#cluster.send({ ...operation, headers }, call);
-        });
+        return await session.withSequence(call.signal, (sequence) =>
+          this.#cluster.send(command({ session, sequence }), call),
+        );
       } catch (error) {
         // After an ambiguous attempt, this is an OutcomeUnknownError, so the command never gets a new ticket.
         const expired = reasonOf(error) === "SESSION_EXPIRED";
@@ -99,7 +97,9 @@ export class Sessions {
 
   /** Ignores failures, because an abandoned session expires. */
   async close(call: Call): Promise<void> {
-    const operations = [...this.#open].map(([group, { id }]) => rpc("Commands/CloseSession", { group, session: id }));
+    const operations = [...this.#open].map(([group, { term, number }]) =>
+      rpc("Commands/CloseSession", { group, session: { term, number } }),
+    );
     await Promise.allSettled(operations.map((operation) => this.#cluster.send(operation, call)));
   }
 

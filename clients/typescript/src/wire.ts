@@ -2,10 +2,10 @@
 
 import { QuorateError, reasonOf, RejectionError, TrapError } from "./errors.js";
 import type { HttpRequest } from "./platform/http.js";
-import type { Content, Reply } from "./results.js";
+import type { Content } from "./results.js";
 
 /** The largest reply, 16 MiB, with a margin. */
-const RESPONSE_BYTES_MAX = 17 * 2 ** 20;
+export const RESPONSE_BYTES_MAX = 17 * 2 ** 20;
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
@@ -19,11 +19,25 @@ export interface Operation<T> {
   /** Set if a lost response means an unknown outcome. All other operations are idempotent. */
   command?: "deduplicated" | "at-most-once";
   /** The group of a command that has an idempotency key. */
-  keyedGroup?: string;
+  keyedGroup?: string | undefined;
   /** The feature to report as unsupported if the node does not know `path`. */
   feature?: string;
   /** Reads a response that has no error reason. An exception of a foreign type counts as a lost response. */
   read: (response: Response, origin: string) => Promise<T>;
+}
+
+/** A plugin's outcome, from either transport. */
+export interface Result {
+  outcome: "reply" | "rejection" | "trap";
+  /** The kind of a trap. */
+  trap: string;
+  payload: Uint8Array;
+  index: bigint;
+  ordinal: number;
+  timeMs: number;
+  repeated: boolean;
+  /** The range that answered a query, if the request named a sharded group. */
+  range: bigint | undefined;
 }
 
 /** A unary gRPC method in the protobuf JSON mapping, which omits default values and writes 64-bit integers as text. */
@@ -78,10 +92,20 @@ export async function readJson<T>(response: Response): Promise<T> {
   return JSON.parse(decoder.decode(await readBytes(response))) as T;
 }
 
-/** Parses an error body or an `ended` event. An error without a reason comes from a broken link between nodes. */
-export function parseError(json: string): Error {
-  const { reason, message = "", cause = "", cure = "", ...metadata } = JSON.parse(json) as QuorateError["metadata"];
+/** An error without a reason comes from a proxy, or from a broken link between nodes. */
+export function nodeError({
+  reason,
+  message = "",
+  cause = "",
+  cure = "",
+  ...metadata
+}: QuorateError["metadata"]): Error {
   return reason ? new QuorateError(reason, message, cause, cure, metadata) : new Error(message);
+}
+
+/** Parses an error body or an `ended` event. */
+export function parseError(json: string): Error {
+  return nodeError(JSON.parse(json) as QuorateError["metadata"]);
 }
 
 /** With `feature`, reports an unknown path as a feature that the node's release lacks. */
@@ -96,25 +120,28 @@ export async function readError(response: Response, feature?: string): Promise<E
   );
 }
 
+/** Throws if the result is a rejection or a trap. */
+export function requireReply(result: Result): Result {
+  const { outcome, trap, payload, index, repeated } = result;
+  if (outcome === "rejection") throw new RejectionError(payload, index, repeated);
+  if (outcome === "trap") throw new TrapError(trap, decoder.decode(payload), index, repeated);
+  return result;
+}
+
 /** Reads a plugin's outcome from the headers. The status proves nothing, because a proxy may have generated it. */
-export async function readOutcome(response: Response): Promise<Reply> {
+export async function readResult(response: Response): Promise<Result> {
   const header = (name: string) => response.headers.get(`quorate-${name}`) ?? "";
   const payload = await readBytes(response);
-  const index = BigInt(header("index"));
-  const repeated = header("repeated") === "true";
-  switch (header("outcome")) {
-    case "reply":
-      return withContent(payload, {
-        index,
-        ordinal: Number(header("ordinal")),
-        timeMs: Number(header("time-ms")),
-        repeated,
-      });
-    case "rejection":
-      throw new RejectionError(payload, index, repeated);
-    case "trap":
-      throw new TrapError(header("trap"), decoder.decode(payload), index, repeated);
-    default:
-      throw unexpected(response);
-  }
+  const outcome = header("outcome");
+  if (outcome !== "reply" && outcome !== "rejection" && outcome !== "trap") throw unexpected(response);
+  return requireReply({
+    outcome,
+    trap: header("trap"),
+    payload,
+    index: BigInt(header("index")),
+    ordinal: Number(header("ordinal")),
+    timeMs: Number(header("time-ms")),
+    repeated: header("repeated") === "true",
+    range: header("range") ? BigInt(header("range")) : undefined,
+  });
 }

@@ -25,7 +25,7 @@ async function next(items: AsyncIterator<WatchItem | FollowItem, undefined>): Pr
 await test("in Node.js", { timeout: 120_000 }, async (t) => {
   const node = await startDevNode(t);
   const proxy = await startProxy(t, node.address);
-  const proxied = new Client(proxy.address);
+  const proxied = new Client(proxy.address, { batch: false });
   t.after(() => proxied.close());
 
   await t.test("each result has its own type", async () => {
@@ -80,6 +80,63 @@ await test("in Node.js", { timeout: 120_000 }, async (t) => {
     buffer.write("add 9");
     const { text, repeated } = await pending;
     assert.deepEqual([text, repeated], ["1", true]);
+  });
+
+  await t.test("a command whose stream breaks is applied once", async (t) => {
+    const { name } = await node.deploy("test/broken", COUNTER);
+    const client = new Client(proxy.address);
+    t.after(() => client.close());
+    const group = client.group(name);
+    proxy.loseNext = "1000000";
+    const { text, repeated } = await group.submit("add 1000000");
+    assert.deepEqual([text, repeated], ["1000000", true]);
+    proxy.loseNext = "2000000";
+    await assert.rejects(group.submit("add 1000000", { atMostOnce: true }), OutcomeUnknownError);
+    assert.equal((await group.query("get")).text, "2000000");
+  });
+
+  await t.test("a stream and HTTP give the same results", async (t) => {
+    await node.deploy("test/same", COUNTER);
+    const sharding = { partitioning: "ordered", splitAt: ["m"] } as const;
+    const { name } = await node.client.createGroup("test/same-ranges", "test/same@1", { sharding });
+    // Any command over HTTP will fail through this proxy.
+    const streamsOnly = await startProxy(t, node.address);
+    const streaming = new Client(streamsOnly.address);
+    t.after(() => streaming.close());
+    await streaming.group("test/same").submit("add 1", { idempotencyKey: "first" });
+    streamsOnly.refusal = "HTTP/1.1 502 Bad Gateway\r\n\r\n";
+
+    await proxied.group(name).forKey("m").submit("add 7");
+    const calls: ((client: Client) => Promise<unknown>)[] = [
+      ...["add 1", "subtract 9", "trap"].map((command) => (client: Client) => {
+        return client
+          .group(name)
+          .forKey("a")
+          .submit(command, { idempotencyKey: `"${command}` });
+      }),
+      (client) =>
+        client
+          .group(name)
+          .forKey("m")
+          .query("get")
+          .then(({ text }) => text),
+      (client) =>
+        client
+          .group(name)
+          .beforeKey("m")
+          .query("get")
+          .then(({ text }) => text),
+      (client) => client.group(name).query("get"),
+      (client) => client.group("test/same").query("get", { consistency: "bounded", maxStalenessMs: 2 ** 40 }),
+      (client) => client.group("test/same").query("get", { consistency: "bounded", maxStalenessMs: 0.5 }),
+      (client) => client.group("test/same").query("get", { consistency: "eventual" as "local" }),
+      (client) => client.group("test/none").submit("", { atMostOnce: true }),
+    ];
+    for (const call of calls) {
+      const result = (client: Client): Promise<unknown> => call(client).catch((error: unknown) => error);
+      await result(proxied);
+      assert.deepEqual(await result(streaming), await result(proxied), call.toString());
+    }
   });
 
   await t.test("cancelled callers neither block nor fail others", async () => {

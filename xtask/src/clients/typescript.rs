@@ -110,7 +110,7 @@ fn test(workspace: &Workspace, server: &Server) -> Result<()> {
     let mut tests = Command::new("node");
     tests.current_dir(workspace.cache.join(APPLICATION));
     tests.args(["--test", "--test-reporter=spec"]);
-    tests.args(["node", "browser", "typed", "tutorial"].map(|name| format!("test/{name}.test.js")));
+    tests.args(["node", "batch", "browser", "typed", "tutorial"].map(|name| format!("test/{name}.test.js")));
     tests.env("QUORATE_CHECKOUT", place::checkout());
     match chromium() {
         Ok(path) => {

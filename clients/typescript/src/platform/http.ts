@@ -1,8 +1,28 @@
+import type { Attempt } from "../attempt.js";
+import type { Call } from "../call.js";
+import type { GroupRequest } from "../requests.js";
+import type { Result } from "../wire.js";
+
+/** The client's settings that concern connections. */
+export interface HttpSettings {
+  ca: string | Uint8Array | undefined;
+  useProxy: boolean;
+  batch: boolean;
+}
+
 export interface HttpRequest {
   method: string;
   headers: Record<string, string>;
   body: Uint8Array<ArrayBuffer> | string | null;
   signal: AbortSignal;
+}
+
+/** Sends commands and queries on `Batch` streams, directly to their groups' leaders. */
+export interface Batches {
+  /** Resolves to `undefined` if no node executed the request, and it should be sent with `fetch` instead. */
+  send(request: GroupRequest, call: Call, attempt: Attempt, token: string | undefined): Promise<Result | undefined>;
+  /** Leaves the node at which an attempt failed or stays silent. Returns the leader that `error` names, if any. */
+  redirect(group: string, attempt: Attempt, error?: unknown): string | undefined;
 }
 
 /** The platform's `fetch`. The import `#platform` selects the implementation. */
@@ -11,6 +31,8 @@ export interface Http {
   readonly resends: boolean;
   /** The number of watches over HTTP/1 that still leaves a connection for other calls. */
   readonly plainWatchesMax: number;
+  /** Absent if the platform or the settings rule out `Batch` streams. */
+  readonly batches?: Batches | undefined;
   /** Calls `onSend` before any byte of the request can leave. Never follows redirects. */
   fetch(url: string, request: HttpRequest, onSend: () => void): Promise<Response>;
   close(): Promise<void>;

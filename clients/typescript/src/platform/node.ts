@@ -2,8 +2,9 @@
 
 import { X509Certificate } from "node:crypto";
 import { Agent, EnvHttpProxyAgent, fetch } from "undici";
+import { BatchTransport } from "../batch/transport.js";
 import { invalid } from "../errors.js";
-import type { Http } from "./http.js";
+import type { Http, HttpSettings } from "./http.js";
 
 const CONNECT_TIMEOUT_MS = 2_000;
 
@@ -18,11 +19,15 @@ function certificates(ca: string | Uint8Array): string {
   return pem;
 }
 
-export function createHttp(ca: string | Uint8Array | undefined, useProxy: boolean): Http {
-  const connect = { timeout: CONNECT_TIMEOUT_MS, ...(ca !== undefined && { ca: certificates(ca) }) };
+export function createHttp({ ca, useProxy, batch }: HttpSettings): Http {
+  const pem = ca === undefined ? undefined : certificates(ca);
+  const connect = { timeout: CONNECT_TIMEOUT_MS, ...(pem !== undefined && { ca: pem }) };
   const settings = { connect, requestTls: connect, headersTimeout: 0, bodyTimeout: 0 };
   const agent = useProxy ? new EnvHttpProxyAgent(settings) : new Agent(settings);
+  // Streams would bypass the proxy.
+  const batches = batch && !useProxy ? new BatchTransport(pem) : undefined;
   return {
+    batches,
     resends: false,
     plainWatchesMax: Infinity,
     async fetch(url, request, onSend) {
@@ -37,6 +42,9 @@ export function createHttp(ca: string | Uint8Array | undefined, useProxy: boolea
       });
       return (await fetch(url, { ...request, redirect: "manual", dispatcher })) as unknown as Response;
     },
-    close: () => agent.destroy(),
+    close() {
+      batches?.close();
+      return agent.destroy();
+    },
   };
 }

@@ -1,10 +1,10 @@
 import { invalid } from "../errors.js";
-import type { Http } from "./http.js";
+import type { Http, HttpSettings } from "./http.js";
 
 /** The limit of all major browsers for HTTP/1. */
 const CONNECTIONS_PER_HOST_MAX = 6;
 
-export function createHttp(ca: string | Uint8Array | undefined, useProxy: boolean): Http {
+export function createHttp({ ca, useProxy }: HttpSettings): Http {
   if (useProxy)
     throw invalid("`useProxy` requires Node.js", "omit it, because this platform has its own proxy settings");
   if (ca !== undefined) throw invalid("`tls.ca` requires Node.js", "add the CA to the system's trust store");
