@@ -40,8 +40,10 @@ export function headerValue(name: string, value: string): string {
   throw invalid(`the ${name} is empty or has invalid characters`, "use printable ASCII characters");
 }
 
-export function idempotencyKey(key: string): string {
-  if (headerValue("idempotency key", key).length <= KEY_CHARACTERS_MAX) return key;
+/** JavaScript callers may pass a numeric ID. */
+export function idempotencyKey(key: string | number | bigint): string {
+  const text = typeof key === "number" || typeof key === "bigint" ? String(key) : key;
+  if (headerValue("idempotency key", text).length <= KEY_CHARACTERS_MAX) return text;
   throw invalid("the idempotency key is too long", `use at most ${KEY_CHARACTERS_MAX} characters`);
 }
 

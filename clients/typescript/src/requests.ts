@@ -18,7 +18,7 @@ const decoder = new TextDecoder();
 /** A command's place in a session. */
 export interface Ticket {
   /** `answeredBelow` advances between attempts. */
-  readonly session: { readonly term: string; readonly number: string; readonly answeredBelow: number };
+  readonly session: { readonly term: bigint; readonly number: bigint; readonly answeredBelow: number };
   readonly sequence: number;
 }
 

@@ -21,8 +21,8 @@ class Session {
   readonly #waiters = new Set<() => void>();
 
   constructor(
-    readonly term: string,
-    readonly number: string,
+    readonly term: bigint,
+    readonly number: bigint,
     readonly commandsMax: number,
   ) {}
 
@@ -59,10 +59,14 @@ class Session {
   }
 }
 
+function uint64(text = "0"): bigint {
+  return BigInt.asUintN(64, BigInt(text));
+}
+
 async function readSession(response: Response): Promise<Session> {
   const { session, commandsMax } = await readJson<{ session?: SessionId; commandsMax?: string }>(response);
   if (!session) throw unexpected(response);
-  return new Session(session.term ?? "0", session.number ?? "0", Number(commandsMax) || 1);
+  return new Session(uint64(session.term), uint64(session.number), Number(commandsMax) || 1);
 }
 
 /** A client's sessions: one per group or range, opened by the first command. */

@@ -159,6 +159,8 @@ await test("in Node.js", { timeout: 120_000 }, async (t) => {
         assert.equal((await group.submit("add 1", { idempotencyKey })).repeated, repeated);
       }
     }
+    await group.submit("add 1", { idempotencyKey: 17 as unknown as string });
+    assert((await group.submit("add 1", { idempotencyKey: "17" })).repeated);
     await assert.rejects(group.submit("add 2", { idempotencyKey: "a" }), { reason: "IDEMPOTENCY_KEY_REUSED" });
   });
 

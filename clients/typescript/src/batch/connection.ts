@@ -35,9 +35,9 @@ export interface Listener {
 function openSocket({ origin, ca }: Target): net.Socket {
   const url = new URL(origin);
   const host = url.hostname.replace(/^\[|\]$/g, "");
-  if (url.protocol === "http:") return net.connect({ host, port: Number(url.port) || DEFAULT_PORTS.plain });
+  if (url.protocol === "http:") return net.connect({ host, port: Number(url.port || DEFAULT_PORTS.plain) });
   const servername = net.isIP(host) ? undefined : host;
-  return tls.connect({ host, port: Number(url.port) || DEFAULT_PORTS.tls, servername, ca, ALPNProtocols: ["h2"] });
+  return tls.connect({ host, port: Number(url.port || DEFAULT_PORTS.tls), servername, ca, ALPNProtocols: ["h2"] });
 }
 
 function statusError(trailers: http2.IncomingHttpHeaders): Error {

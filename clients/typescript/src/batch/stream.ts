@@ -43,7 +43,7 @@ export class BatchStream {
   /** A retired stream takes no new requests, and closes once no caller waits for an answer. */
   retired = false;
   readonly #connection: Connection;
-  readonly #ticker = setInterval(() => this.#tick(), TICK_MS).unref();
+  readonly #ticker: NodeJS.Timeout;
   readonly #queue = new Set<Entry>();
   /** The written requests for which a caller still waits, by sequence number. */
   readonly #awaited = new Map<number, Entry>();
@@ -71,6 +71,7 @@ export class BatchStream {
         this.retire();
       },
     });
+    this.#ticker = setInterval(() => this.#tick(), TICK_MS).unref();
   }
 
   /** Whether the peer has ever accepted the stream. */
