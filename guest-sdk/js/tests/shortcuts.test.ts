@@ -62,6 +62,11 @@ test("every field of a plain object of schemas is validated", () => {
   assert.throws(validate({ a: short.optional() }, []), /expected an object/);
 });
 
+test("metadata does not keep the unknown fields that zod strips", () => {
+  const schema = z.object({ a: z.string().max(3) }).meta({ additionalProperties: true });
+  assert.equal(new Codecs().outgoing(schema).write({ a: "x", secret: 1 }), '{"a":"x"}');
+});
+
 test("plain text in keys has the general encoding", () => {
   const samples = new Samples(3);
   const characters = Array.from({ length: 0x101 }, (_, code) => `a${String.fromCharCode(code)}`);

@@ -1,5 +1,4 @@
-"""The interfaces of the contract, which are there in a component and nowhere else: so that a machine can be imported, and
-its own functions tried, by any Python."""
+"""The host's interfaces. They exist only in a component, but any Python can import a machine to test its functions."""
 
 import importlib
 from typing import Any
@@ -26,6 +25,7 @@ def _there(interface: Any) -> Any:
     return interface
 
 
+# `host` and `store` call `_there` only to fail, because every call costs fuel.
 def host() -> Any:
     return _there(_host) if _host is None else _host
 

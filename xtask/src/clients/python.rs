@@ -25,7 +25,9 @@ const TOOLS: &str = "dev";
 /// The environment with only the wheel, its dependencies and pytest.
 const INSTALLED: &str = "test";
 /// The annotated parts of the guest SDK, relative to its directory.
-const SDK_SOURCES: [&str; 9] = [
+const SDK_SOURCES: [&str; 11] = [
+    "quorate/_host.py",
+    "quorate/component.py",
     "quorate/ranges.py",
     "quorate/typed",
     "quorate/__init__.pyi",

@@ -43,7 +43,7 @@ export function isPlainText(value: unknown): value is string {
   return escaped === value || escaped.replaceAll("%20", " ") === value;
 }
 
-/** Costs half the fuel of a regular expression. Always false for more than `ARGUMENT_BYTES_MAX` bytes. */
+/** True for up to `ARGUMENT_BYTES_MAX` bytes of ASCII. Costs half the fuel of a regular expression. */
 export function isShortAscii(bytes: Uint8Array): boolean {
   return bytes.length <= ARGUMENT_BYTES_MAX && apply(max, undefined, bytes) < 0x80;
 }

@@ -14,7 +14,7 @@ import type { MigrationStore, Position } from "./types.ts";
 
 const LOG_LEVELS = ["trace", "debug", "info", "warn", "error"] as const;
 
-/** The call in progress. The runtime overwrites all of it before each method. */
+/** The call in progress. The runtime resets it before each method. */
 export interface Current extends Scope {
   timeMs: number;
   /** The routing key until the first event passes it to the host, and otherwise "". */

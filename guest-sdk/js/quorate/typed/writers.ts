@@ -77,7 +77,7 @@ export class Writers {
     }
   }
 
-  /** Returns undefined for any other union than that of one type and null. */
+  /** Returns undefined unless the union is of one type and null. */
   #nullable(branches: JsonSchema[]): Write | undefined {
     const [present, ...others] = branches.filter(({ type }) => type !== "null");
     if (!present || others.length || branches.length === 1) return undefined;

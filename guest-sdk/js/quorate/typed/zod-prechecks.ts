@@ -2,7 +2,10 @@
 
 import { isObject, type StandardSchema } from "./schema.ts";
 
-/** True only if validation would succeed and keep the value. False proves nothing, so zod decides and words errors. */
+/**
+ * True only if validation would succeed and keep the value. False proves nothing, so zod decides and reports errors.
+ * The value is read again afterwards, so a getter must return the same each time.
+ */
 export type Precheck = (value: unknown) => boolean;
 
 interface Check {
@@ -86,7 +89,11 @@ export function zodPrecheck(schema: StandardSchema, outer: unknown[] = []): Prec
   if (checks.length) return undefined;
   if (def.type === "boolean") return (value) => typeof value === "boolean";
   if (def.type === "enum" && values) return (value) => values.has(value);
-  if (def.type === "object") return objectPrecheck(Object.entries(def.shape), nested);
+  if (def.type === "object") {
+    // With this metadata, the converters keep the unknown fields that zod strips.
+    const metadata = (schema as { meta?: () => object | undefined }).meta?.() ?? {};
+    return "additionalProperties" in metadata ? undefined : objectPrecheck(Object.entries(def.shape), nested);
+  }
   const inner = (def.type === "nullable" || def.type === "optional") && nested(def.innerType);
   if (!inner) return undefined;
   const absent = def.type === "nullable" ? null : undefined;

@@ -25,7 +25,7 @@ class QueryContext(Host):
     #: The value that scopes this call's tables and schedules, or "" if the method has no routing key.
     routing_key: str
 
-    # The routing key and the prefix of its store keys, which takes a host call. Not annotated, so not a field.
+    # Caches the routing key and its store prefix, which takes a host call. Not annotated, so not a field.
     _route = _NO_ROUTE
 
 

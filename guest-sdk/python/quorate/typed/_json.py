@@ -66,7 +66,7 @@ def parse(source: bytes) -> Any:
                 return value
         except StopIteration:
             pass
-        # Skips leading whitespace, or words the error.
+        # Skips leading whitespace, or reports the error.
         return _DECODER.decode(document)
     except ValueError as error:
         raise Mismatch(f"invalid JSON: {error}") from None

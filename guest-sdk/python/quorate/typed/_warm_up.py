@@ -21,8 +21,8 @@ _COMMANDS = [
     b'{"method":"count","args":{"name":"a"}}',
     b'{"method":"save","args":{"route":"r","item":{"name":"a","count":1000}}}',
     b'{"method":"plan","args":{"at":"2026-01-01T00:00:00Z"}}',
-    b'{"method":"count","args":{}}',
 ]
+_INVALID_COMMAND = b'{"method":"count","args":{}}'
 _QUERY = b'{"method":"counts","args":{}}'
 
 
@@ -83,8 +83,9 @@ def warm_up() -> None:
     try:
         for index in range(_ROUNDS):
             for request in _COMMANDS:
-                with suppress(raw.Rejection):
-                    dispatcher.run_command(index, 0, 0, request)
+                dispatcher.run_command(index, 0, 0, request)
+            with suppress(raw.Rejection):
+                dispatcher.run_command(index, 0, 0, _INVALID_COMMAND)
             dispatcher.run_query(_QUERY)
     finally:
         host.update(originals)
