@@ -28,11 +28,7 @@ pub(crate) fn compile(
         // SAFETY: the bytes are those that wasmtime has just made.
         unsafe { Component::deserialize(engine, code) }
     };
-    // The instances of a memory machine are long-lived, and version 1 runs components unchanged.
-    let may_rewind = checked.kind == MachineKind::Store
-        && Rules::of(version).counts_depth
-        && version <= checked.newest_execution;
-    let component = if may_rewind {
+    let component = if may_rewind(checked, version) {
         // This also covers a component that its accessors push over a limit of the engine.
         build(Some(checked.digest)).or_else(|reason| {
             tracing::debug!(plugin = %checked.digest, %reason, "cannot rewind a plugin's instances");
@@ -48,6 +44,13 @@ pub(crate) fn compile(
     component
 }
 
+/// The instances of a memory machine are long-lived, and version 1 runs components unchanged.
+fn may_rewind(checked: &CheckedPlugin, version: ExecutionVersion) -> bool {
+    checked.kind == MachineKind::Store
+        && Rules::of(version).counts_depth
+        && version <= checked.newest_execution
+}
+
 /// Fills an empty function cache in the background, from a plugin whose code was loaded from disk. Otherwise the first
 /// edit after a restart would compile every function.
 pub(crate) fn warm_up(
@@ -55,12 +58,15 @@ pub(crate) fn warm_up(
     functions: &Arc<FunctionCache>,
     version: ExecutionVersion,
     bytes: &[u8],
+    checked: &CheckedPlugin,
 ) {
     if functions.claim_warm_up() {
+        // The accessors shift type indexes, which are part of the cache's keys.
+        let rewind_as = may_rewind(checked, version).then_some(checked.digest);
         let (config, functions, bytes) = (config.clone(), functions.clone(), bytes.to_vec());
         // A failure only makes the next compilation slower.
         let _ = thread::Builder::new().name("warm-up".to_owned()).spawn(move || {
-            let _ = precompile(&config, Some(&functions), version, &bytes, None);
+            let _ = precompile(&config, Some(&functions), version, &bytes, rewind_as);
             return_free_memory(&config);
         });
     }

@@ -268,7 +268,7 @@ impl Engine {
         let cached = || code_cache.as_ref()?.load(engine, code);
         if let Some(component) = cached() {
             if let Some(functions) = function_cache {
-                compiler::warm_up(config, functions, execution, bytes);
+                compiler::warm_up(config, functions, execution, bytes, checked);
             }
             return Ok((component, CodeOrigin::Cached));
         }

@@ -14,6 +14,7 @@ use std::sync::{Arc, atomic::AtomicU64};
 use wasmtime::{
     PoolConcurrencyLimitError, Store,
     component::{Instance, TypedFunc},
+    ensure,
 };
 
 /// A sandbox, or the trap that ended its start.
@@ -108,16 +109,11 @@ impl Sandbox {
         let Some(Ok(mut fresh)) = Self::create(plugin, state.owner(), &state.limits, &Arc::default())? else {
             return Err(HostFault::because("cannot start an instance to verify a rewound one"));
         };
-        let dump = |sandbox: &mut Self| {
-            let dump = stack::call(plugin.execution, || {
-                rewinder.accessors.dump(&mut sandbox.store, &sandbox.instance)
-            });
-            dump.map_err(|error| HostFault::because(format!("verifying a rewound instance: {error:#}")))
-        };
-        if dump(self)? == dump(&mut fresh)? {
-            Ok(())
-        } else {
-            Err(HostFault::because("a rewound instance differs from a new one"))
-        }
+        let verified = stack::call(plugin.execution, || {
+            let dump = |sandbox: &mut Self| rewinder.accessors.dump(&mut sandbox.store, &sandbox.instance);
+            ensure!(dump(self)? == dump(&mut fresh)?, "it differs from a new one");
+            self.baseline.iter().try_for_each(|baseline| baseline.forget_reads(&mut self.store))
+        });
+        verified.map_err(|error| HostFault::because(format!("verifying a rewound instance: {error:#}")))
     }
 }

@@ -3,6 +3,7 @@
 use super::{
     Rewinder,
     accessors::{Controls, Operation},
+    page_map::revert_to_backing,
     saved_pages::SavedPages,
 };
 use crate::state::State;
@@ -80,6 +81,16 @@ impl Baseline {
             saved.restore(memory);
         }
         self.controls.run(store, Operation::Restore).map(drop)
+    }
+
+    /// Unmaps the pages of zeros that reading a rewound instance has mapped, which would count as modified.
+    pub(crate) fn forget_reads(&self, store: &mut Store<State>) -> Result<()> {
+        for (view, saved) in &self.memories {
+            let memory = writable(view, store);
+            revert_to_backing(memory)?;
+            saved.restore(memory);
+        }
+        Ok(())
     }
 
     /// The size of the saved pages. The instance's private pages take at most as much again.

@@ -197,7 +197,7 @@ fn cells() -> Fuzz {
 /// Runs histories, and counts what was met.
 #[track_caller]
 fn run(what: &str, fuzz: &Fuzz, seeds: u64) -> BTreeMap<String, u64> {
-    let mut met = BTreeMap::new();
+    let (mut met, reused_before) = (BTreeMap::new(), engine().instance_stats().reused);
     for seed in 0..seeds {
         let report = fuzz.run(seed).unwrap_or_else(|why| panic!("{what}, seed {seed}: {why}"));
         for (action, count) in report.actions {
@@ -224,6 +224,8 @@ fn run(what: &str, fuzz: &Fuzz, seeds: u64) -> BTreeMap<String, u64> {
             }
         }
     }
+    let has_rewound = engine().instance_stats().reused > reused_before;
+    assert!(has_rewound || fuzz.variant.is_none(), "{what}: no instance was rewound");
     met
 }
 
