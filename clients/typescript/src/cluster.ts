@@ -119,18 +119,20 @@ export class Cluster {
         if (!settled) {
           // A full stream applies backpressure. It releases its queue if the node is frozen.
           if ([...pending.keys()].some((attempt) => attempt.queuedOn?.accepted)) continue;
+          let mayStart = call.canRetry;
           for (const attempt of pending.keys()) {
             mayBatch = false;
             this.avoid(attempt.node);
             this.#redirect(operation, attempt);
-            // Nothing was sent, so even an at-most-once command can move on.
-            if (attempt.queuedOn && call.canRetry) {
+            // Nothing was sent, so even an at-most-once command can move on, however little time is left.
+            if (attempt.queuedOn) {
+              mayStart = true;
               attempt.signal.abort();
               pending.delete(attempt);
               if (attempt.node === origin) origin = this.#after(origin);
             }
           }
-          if (pending.size < pendingMax && call.canRetry) start();
+          if (pending.size < pendingMax && mayStart) start();
           else waitMs = Infinity;
           continue;
         }
@@ -143,14 +145,15 @@ export class Cluster {
         }
         attempt.signal.abort();
         ambiguous ||= this.#mayHaveRun(attempt, settled.error);
-        const retry = retries.after(settled.error, attempt.origin, ambiguous || pending.size > 0);
+        const configured = attempt.node === attempt.origin ? attempt.origin : undefined;
+        const retry = retries.after(settled.error, configured, ambiguous || pending.size > 0);
         if (retry?.sameNode === false) this.avoid(attempt.node);
         if (settled.error instanceof QuorateError && !isBusy(settled.error)) {
           const leader = this.#redirect(operation, attempt, settled.error);
           mayBatch = leader !== undefined || retry?.sameNode === true;
         }
         if (!retry || (once && ambiguous)) throw settled.error;
-        origin = retry.sameNode || attempt.node !== attempt.origin ? attempt.origin : this.#after(attempt.origin);
+        origin = retry.sameNode || !configured ? attempt.origin : this.#after(attempt.origin);
         const isTooLate = isQuorumTimeout(settled.error) && call.remainingMs < call.timeoutMs * QUORUM_MARGIN;
         waitMs = isTooLate ? Infinity : retry.delayMs;
       }

@@ -70,8 +70,15 @@ export class Retries {
     this.#nodes = nodes;
   }
 
-  /** Returns when and where to retry, or `undefined` if the failure is permanent. */
-  after(error: unknown, origin: string, ambiguous: boolean): { delayMs: number; sameNode: boolean } | undefined {
+  /**
+   * Returns when and where to retry, or `undefined` if the failure is permanent. `origin` is the configured address that
+   * failed, or `undefined` for a leader that was called directly.
+   */
+  after(
+    error: unknown,
+    origin: string | undefined,
+    ambiguous: boolean,
+  ): { delayMs: number; sameNode: boolean } | undefined {
     const reason = reasonOf(error);
     if (reason !== "UNREACHABLE" || reasonOf(this.last) !== "NO_QUORUM") this.last = error;
     if (reason === "TOKEN_INVALID" && !this.#tokenRefused) {
@@ -79,7 +86,7 @@ export class Retries {
       return { delayMs: 0, sameNode: true };
     }
     if (!isTransient(error) || reason === "DEADLINE_EXCEEDED") return undefined;
-    if (NODE_FAILED.has(reason) && this.#failedNodes.add(origin).size === this.#nodes) return undefined;
+    if (NODE_FAILED.has(reason) && origin && this.#failedNodes.add(origin).size === this.#nodes) return undefined;
     // The lowest sequence number keeps the group from discarding later replies, so waiting alone may never help.
     if (reason === "SESSION_WINDOW_FULL" && !ambiguous && ++this.#windowRefusals >= WINDOW_REFUSALS_MAX)
       return undefined;
