@@ -36,12 +36,13 @@ impl Variant {
     }
 }
 
-const VARIANTS: [Variant; 8] = [
+const VARIANTS: [Variant; 9] = [
     Variant { session: false, ..Variant::new("Rust, no session", "RUST") },
     Variant { goal: HALF_OF_RUST, ..Variant::new("Go", "GO") },
     Variant::new(RUST, "RUST"),
     Variant { goal: HALF_OF_RUST, warm_up_turns: 8, ..Variant::new("Java", "JAVA") },
-    Variant { warm_up_turns: 3, ..Variant::new("TypeScript (HTTP)", "TYPESCRIPT") },
+    Variant { goal: Goal::RatioAtLeast(0.3), warm_up_turns: 3, ..Variant::new("TypeScript", "TYPESCRIPT") },
+    Variant { batch: false, ..Variant::new("TypeScript, over HTTP", "TYPESCRIPT") },
     Variant::new("Python, threads", "PYTHON"),
     Variant::new(ASYNCIO, "PYTHON_ASYNCIO"),
     Variant { batch: false, ..Variant::new(ASYNCIO_UNARY, "PYTHON_ASYNCIO") },

@@ -18,7 +18,7 @@ pub(super) fn measure(subjects: &Subjects, rounds: u32) -> Table {
     let mut table = Table::new("Instances and compiled code", &["what", "best"]);
     let mut row = |what: String, took: Duration| table.row([what, shown(microseconds(took))]);
     for subject in [&subjects.store, &subjects.memory] {
-        let what = format!("create and drop an instance: {} machine", subject.kind);
+        let what = format!("obtain and release an instance: {} machine", subject.kind);
         row(what, best(rounds, || fresh(subject)));
     }
     let what = "trap and the next command: store machine".to_owned();
