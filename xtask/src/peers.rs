@@ -1,9 +1,8 @@
-//! `cargo xtask bench peers` and `cargo xtask profile`: Quorate beside other replicated logs, and what a node
-//! does under the same load.
+//! `cargo xtask bench peers` and `cargo xtask profile`: builds and runs the harness in `tests/peers`.
 
 use crate::{
     cargo::{self, say},
-    go, place, plugins, release, setup,
+    go, place, release, setup,
     workspaces::{PEERS, cargo_on},
 };
 use anyhow::{Context, Result};
@@ -20,8 +19,6 @@ const BINARY: &str = "QUORATE_BINARY";
 
 /// Passed on to a command of the program as they are; see its `--help`.
 pub(crate) fn run(command: &str, arguments: &[String]) -> Result<()> {
-    // Nothing else builds it, so its tests run here. They are a second's work beside it.
-    cargo::run(&mut cargo_on(PEERS, "test", &["--locked", "--release"])?)?;
     cargo::run(&mut cargo_on(PEERS, "build", &["--locked", "--release", "--example", "peers"])?)?;
     let mut peers = Command::new(place::peers()?);
     peers.arg(command).args(arguments);
@@ -29,6 +26,7 @@ pub(crate) fn run(command: &str, arguments: &[String]) -> Result<()> {
         return cargo::run(&mut peers);
     }
     setup::ready()?;
+    setup::languages();
     let cache = place::cache()?.join("peers");
     // Not the system's folder for temporary files, which may be in memory: a sync would cost nothing there.
     let data = cache.join("data");
@@ -37,7 +35,6 @@ pub(crate) fn run(command: &str, arguments: &[String]) -> Result<()> {
     cargo::run(
         peers
             .env(BINARY, quorate)
-            .env("QUORATE_PLUGINS", plugins::prebuilt().map_or_else(|| plugins::build_only("kv"), Ok)?)
             .env("QUORATE_PEERS", &cache)
             .env("TMPDIR", &data)
             .env("PATH", path_with(&go::programs()?)?),

@@ -1,6 +1,8 @@
-//! Figures of a load, of several rounds, and lines for people.
+//! The figures of a workload, their statistics, and the output.
 
 use anyhow::{Context, Error, ensure};
+use comfy_table::{CellAlignment, ContentArrangement, Table, presets::ASCII_MARKDOWN};
+use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 
 /// Prints a line of the report.
@@ -16,7 +18,7 @@ pub(crate) fn say(text: &str) {
 }
 
 /// What came of a load in one round. The load generators print them in this order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Figures {
     pub(crate) per_second: u64,
     pub(crate) p50_us: u64,
@@ -49,16 +51,40 @@ impl FromStr for Figures {
     }
 }
 
-/// The median, with the least and the most where they differ.
-pub(crate) fn spread(figures: impl IntoIterator<Item = f64>, digits: usize) -> String {
-    let mut sorted: Vec<f64> = figures.into_iter().collect();
+/// Returns `None` if there are no figures.
+pub(crate) fn median(figures: impl IntoIterator<Item = f64>) -> Option<f64> {
+    let mut sorted = Vec::from_iter(figures);
     sorted.sort_by(f64::total_cmp);
-    let (Some(least), Some(most)) = (sorted.first(), sorted.last()) else { return "-".to_owned() };
-    let median = f64::midpoint(sorted[(sorted.len() - 1) / 2], sorted[sorted.len() / 2]);
-    if sorted.len() == 1 {
-        return format!("{median:.digits$}");
+    Some(f64::midpoint(sorted[sorted.len().checked_sub(1)? / 2], sorted[sorted.len() / 2]))
+}
+
+/// Formats a figure with thousands separators, or with three significant digits and at most two decimals.
+pub(crate) fn number(figure: f64) -> String {
+    let decimals = usize::from(figure < 100.0) + usize::from(figure < 10.0);
+    let mut text = format!("{figure:.decimals$}");
+    if decimals == 0 {
+        (1..text.len()).rev().skip(2).step_by(3).for_each(|place| text.insert(place, ','));
     }
-    format!("{median:.digits$} ({least:.digits$} to {most:.digits$})")
+    text
+}
+
+/// The median, followed by the range if there are several figures.
+pub(crate) fn spread(figures: impl IntoIterator<Item = f64>) -> String {
+    let mut sorted = Vec::from_iter(figures);
+    sorted.sort_by(f64::total_cmp);
+    let Some(median) = median(sorted.iter().copied()).map(number) else { return "-".to_owned() };
+    match sorted[..] {
+        [least, .., most] => format!("{median} ({} to {})", number(least), number(most)),
+        _ => median,
+    }
+}
+
+/// A Markdown table whose first `names` columns are aligned left.
+pub(crate) fn table(titles: Vec<&str>, names: usize) -> Table {
+    let mut table = Table::new();
+    table.load_style(ASCII_MARKDOWN).set_content_arrangement(ContentArrangement::Disabled).set_header(titles);
+    table.column_iter_mut().skip(names).for_each(|column| column.set_cell_alignment(CellAlignment::Right));
+    table
 }
 
 #[cfg(test)]
@@ -76,9 +102,9 @@ mod tests {
 
     #[test]
     fn the_middle_round_counts_and_the_others_are_shown() {
-        assert_eq!(spread([3.0, 1.0, 2.5], 1), "2.5 (1.0 to 3.0)");
-        assert_eq!(spread([3.0, 1.0], 1), "2.0 (1.0 to 3.0)");
-        assert_eq!(spread([3.0], 2), "3.00");
-        assert_eq!(spread([], 2), "-");
+        assert_eq!(spread([30.0, 1.0, 2.5]), "2.50 (1.00 to 30.0)");
+        assert_eq!(spread([1_234_567.0, 101.0]), "617,334 (101 to 1,234,567)");
+        assert_eq!(spread([3_000.0]), "3,000");
+        assert_eq!(spread([]), "-");
     }
 }

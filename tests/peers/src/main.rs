@@ -1,10 +1,12 @@
-//! `cargo xtask bench peers` and `cargo xtask profile`: Quorate and other replicated logs, each as three
-//! processes on this machine, under the same load.
+//! `cargo xtask bench peers` and `cargo xtask profile`: Quorate and other systems, each as three nodes on this
+//! machine, under the same load. `README.md` describes the method.
 
 mod compare;
+mod cpu_time;
 mod figures;
 mod load;
 mod profile;
+mod results;
 mod scenario;
 mod systems;
 
@@ -21,7 +23,7 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Compare Quorate with other replicated logs, in alternating rounds of the same workloads
+    /// Compare Quorate with other systems, in paired rounds of the same workloads
     #[command(override_usage = "cargo xtask bench peers [OPTIONS] [SYSTEM]...")]
     Compare(compare::Arguments),
     /// Profile Quorate under load, as a flame graph or as text

@@ -1,5 +1,6 @@
 //! The TypeScript client: an npm package, tested in Node.js and in Chromium.
 
+mod restate;
 mod sdk;
 
 use super::{
@@ -59,10 +60,21 @@ fn build(workspace: &Workspace) -> Result<PathBuf> {
     Ok(source)
 }
 
+/// Makes the library's compiler and linters available below an existing directory. Node.js and npm also look for
+/// packages in parent directories.
+fn share_tools(workspace: &Workspace, directory: &Path) -> Result<()> {
+    let (tools, link) = (build(workspace)?.join("node_modules"), directory.join("node_modules"));
+    if !link.is_symlink() {
+        symlink(tools, link).context("cannot link the TypeScript tools")?;
+    }
+    Ok(())
+}
+
 fn check(workspace: &Workspace) -> Result<()> {
     let source = build(workspace)?;
     workspace.if_changed("lint", &["."], || cargo::run(&mut npm(&source, &["run", "lint"])))?;
-    sdk::check(workspace)
+    sdk::check(workspace)?;
+    restate::check(workspace)
 }
 
 fn install(workspace: &Workspace) -> Result<Vec<Client>> {

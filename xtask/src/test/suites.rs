@@ -51,6 +51,12 @@ fn plugin_workspaces() -> Result<()> {
     workspaces::OF_PLUGINS.into_iter().try_for_each(test)
 }
 
+/// The harness of `bench peers`, and the tables that it generates.
+#[test]
+fn peers_harness() -> Result<()> {
+    cargo::run(&mut cargo_on(workspaces::PEERS, "test", &["--locked"])?)
+}
+
 /// nextest does not run these.
 #[test]
 fn documentation_examples() -> Result<()> {

@@ -1,4 +1,4 @@
-//! The placement driver at scale. `docs/performance.md` describes the method.
+//! The placement driver at scale. `README.md` describes the method.
 
 mod creation;
 mod failures;

@@ -1,4 +1,4 @@
-//! Sharded groups: a split under load, the cost of routing, and scaling. `docs/performance.md` describes the method.
+//! Sharded groups: a split under load, the cost of routing, and scaling. `README.md` describes the method.
 
 mod routing;
 mod scaling;

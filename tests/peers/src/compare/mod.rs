@@ -1,137 +1,208 @@
-//! Quorate against other systems, in rounds of the same loads.
+//! `cargo xtask bench peers`: selects the scenarios and their peers, runs them, and reports the results.
 
-mod apart;
-mod paired;
-mod table;
+mod rounds;
 mod turns;
+mod warm_up;
 
 use crate::{
-    load::{Arrival, Load, Operation, Timed},
-    scenario::{self, Scenario},
+    figures::say,
+    load::Load,
+    results::{self, CpuTicks, Results},
+    scenario::{self, Bulk, LOAD, Plan, THREADS, selects},
     systems::{Shape, System},
 };
 use anyhow::{Result, ensure};
-use clap::{Args, value_parser};
-use std::path::PathBuf;
-use table::Measured;
-
-pub(crate) use table::table;
-pub(crate) use turns::in_turns;
-
-/// What every system does before it counts: a JVM is slow until its compiler is done.
-const WARM_UP: Timed =
-    Timed { load: Load { operation: Operation::Put, arrival: Arrival::Callers(64) }, seconds: 10 };
-/// What is measured when nothing else is asked for.
-const LOADS: [&str; 7] = [
-    "put:callers:1",
-    "put:callers:64",
-    "put:callers:256",
-    "put:pipeline:1000",
-    "linearizable:callers:256",
-    "lease:callers:256",
-    "local:callers:256",
-];
+use clap::{ArgGroup, Args, builder::PossibleValuesParser, value_parser};
+use std::path::{Path, PathBuf};
 
 #[derive(Args)]
+#[command(group(ArgGroup::new("custom").args(["value_bytes", "connections", "groups"]).multiple(true).requires("loads")))]
 pub(crate) struct Arguments {
-    /// Systems to compare Quorate with; all by default
+    /// Compare only with these systems. With --load, `quorate` compares Quorate with itself, which shows the noise
     #[arg(value_enum, value_name = "SYSTEM")]
     systems: Vec<System>,
-    /// Number of times to measure each system
-    #[arg(long, default_value_t = 5, value_parser = value_parser!(u32).range(1..))]
-    rounds: u32,
-    /// Measured duration of each workload, in seconds
-    #[arg(long, default_value_t = 5, value_parser = value_parser!(u32).range(1..=3_600))]
-    seconds: u32,
-    /// Workload: OPERATION:callers:N, put:pipeline:N or OPERATION:rate:N (per second), where OPERATION is put, or one
-    /// of the reads linearizable, lease, bounded and local. Quorate and etcd also support OPERATION:poisson:N, and
-    /// all but dragonboat the operation mixed-PERCENT (linearizable reads among puts)
-    #[arg(long = "load", value_name = "LOAD", value_delimiter = ',', default_values = LOADS)]
+    /// Scenarios or sections to run
+    #[arg(long = "scenario", value_name = "SCENARIO", value_delimiter = ',', default_value = "all")]
+    #[arg(value_parser = PossibleValuesParser::new(scenario::possible_values()))]
+    scenarios: Vec<String>,
+    /// Run key-value workloads instead of scenarios: OPERATION:callers:N, put:pipeline:N or OPERATION:rate:N (per
+    /// second), where OPERATION is put, or one of the reads linearizable, lease, bounded and local. Quorate and etcd
+    /// also support OPERATION:poisson:N, and all but dragonboat the operation mixed-PERCENT (linearizable reads among
+    /// puts). A system that lacks a kind of read uses the next stronger one
+    #[arg(long = "load", value_name = "LOAD", value_delimiter = ',', conflicts_with = "scenarios")]
     loads: Vec<Load>,
-    /// Run Quorate together with one other system, pausing them alternately for short intervals. Ratios then stay
-    /// valid when the machine's speed drifts, but latency is not reported. Compare with `quorate` itself to see the
-    /// noise
-    #[arg(long)]
-    paired: bool,
-    #[command(flatten)]
-    shape: Shape,
-    /// Run named scenarios, each of which fixes the workload, the cluster, the other system and the method
-    #[arg(long = "scenario", value_enum, value_name = "SCENARIO", value_delimiter = ',')]
-    #[arg(conflicts_with_all = ["systems", "loads", "paired", "value_bytes", "connections", "groups"])]
-    scenarios: Vec<Scenario>,
+    /// Number of rounds of each comparison
+    #[arg(long, default_value_t = 3, value_parser = value_parser!(u32).range(1..))]
+    rounds: u32,
+    /// Measured time of each system in a round, in seconds
+    #[arg(long, default_value_t = 2, value_parser = value_parser!(u32).range(1..=3_600))]
+    seconds: u32,
     /// Compare with these Quorate binaries instead of other systems. A wrapper script must `exec` its binary
     #[arg(long = "baseline", value_name = "BINARY", value_delimiter = ',', conflicts_with = "systems")]
     baselines: Vec<PathBuf>,
     /// With --baseline, also measure the latency of throughput workloads, which adds 4 seconds per round
     #[arg(long, requires = "baselines")]
     latency: bool,
+    /// Run all scenarios and, if all succeed, replace tests/peers/results.json and regenerate the tables of docs/performance.md
+    #[arg(long, conflicts_with_all = ["systems", "scenarios", "loads", "baselines", "settings"])]
+    publish: bool,
     #[command(flatten)]
-    bulk: scenario::Bulk,
+    shape: Shape,
+    #[command(flatten)]
+    bulk: Bulk,
 }
 
-pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
-    arguments.check()?;
-    let Arguments { rounds, seconds, latency, ref baselines, ref shape, .. } = *arguments;
-    let run = scenario::Run { rounds, seconds, baselines, shape, latency: latency || baselines.is_empty() };
-    if !arguments.scenarios.is_empty() {
-        return run.scenarios(&arguments.scenarios, &arguments.bulk).await;
-    }
-    if !baselines.is_empty() {
-        return run.loads(&arguments.loads).await;
-    }
-    let quorate = Measured::new(System::Quorate, System::Quorate.build()?);
-    let (mut others, mut left_out) = (Vec::new(), Vec::new());
-    for system in arguments.others() {
-        match system.build() {
-            Ok(version) => others.push(Measured::new(system, version)),
-            Err(error) => left_out.push((system, error)),
+/// The other side of a comparison.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Contender<'a> {
+    System(System),
+    Baseline(&'a Path),
+}
+
+impl Contender<'_> {
+    fn system(self) -> System {
+        match self {
+            Self::System(system) => system,
+            Self::Baseline(_) => System::Quorate,
         }
     }
-    if arguments.paired {
-        paired::run(arguments, &quorate, others, left_out).await
-    } else {
-        apart::run(arguments, quorate, others, left_out).await
+
+    fn title(self) -> String {
+        match self {
+            Self::System(system) => system.title().to_owned(),
+            Self::Baseline(binary) => binary.display().to_string(),
+        }
+    }
+
+    fn shape(self, shape: &Shape) -> Shape {
+        match self {
+            Self::System(_) => shape.clone(),
+            Self::Baseline(binary) => {
+                Shape { binary: Some(Path::new(".").join(binary)), settings: Vec::new(), ..shape.clone() }
+            }
+        }
+    }
+}
+
+/// Measures and reports everything that works, and then fails if anything did not.
+pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
+    arguments.check()?;
+    let (mut results, begun) = (Results::new(arguments.rounds, arguments.seconds)?, CpuTicks::read()?);
+    results.versions.insert(System::Quorate.title().to_owned(), System::Quorate.build()?);
+    for plans in arguments.plans().chunk_by(Plan::shares_cluster_with) {
+        for other in arguments.contenders(&plans[0]) {
+            let name = format!("{} against {}", plans[0].name, other.title());
+            say(&format!("starting {name}"));
+            let outcome = compare(arguments, plans, other, &mut results).await;
+            results.note(name, outcome);
+        }
+    }
+    measure_alone(arguments, &mut results).await;
+    results.cpu_steal_percent = CpuTicks::read()?.steal_percent_since(&begun);
+    results::report(&results, arguments.publish && results.failures.is_empty())?;
+    ensure!(results.failures.is_empty(), "could not measure {}", results.failures.join(", "));
+    Ok(())
+}
+
+async fn compare(
+    arguments: &Arguments,
+    plans: &[Plan],
+    other: Contender<'_>,
+    results: &mut Results,
+) -> Result<()> {
+    let system = other.system();
+    if !results.versions.contains_key(system.title()) {
+        results.versions.insert(system.title().to_owned(), system.build()?);
+    }
+    rounds::compare(arguments, plans, other, &mut results.comparisons).await
+}
+
+/// Runs the scenarios that have no peer, on Quorate and on each baseline.
+async fn measure_alone(arguments: &Arguments, results: &mut Results) {
+    let quorate = Contender::System(System::Quorate);
+    for contender in [quorate].into_iter().chain(arguments.baselines()) {
+        let (title, shape) = (contender.title(), contender.shape(&arguments.shape));
+        if arguments.runs_alone(THREADS) {
+            let seconds = arguments.rounds.saturating_mul(arguments.seconds);
+            results
+                .note(format!("{THREADS} of {title}"), scenario::threads::run(&title, &shape, seconds).await);
+        }
+        if arguments.runs_alone(LOAD) {
+            let usage = results.note(format!("{LOAD} of {title}"), arguments.bulk.run(&title, &shape).await);
+            if contender == quorate {
+                results.disk = usage;
+            }
+        }
     }
 }
 
 impl Arguments {
     fn check(&self) -> Result<()> {
-        let has_rate = self.loads.iter().any(|load| load.arrival.is_open_loop());
         ensure!(
-            !(self.paired && has_rate),
-            "a fixed-rate workload measures latency, which is meaningless while systems are suspended \
-             alternately: omit --paired"
-        );
-        ensure!(
-            self.bulk == scenario::Bulk::default()
-                || Scenario::expand(&self.scenarios).contains(&Scenario::Load),
+            self.bulk == Bulk::default() || self.runs_alone(LOAD),
             "--megabytes, --replicas and --key-order require --scenario load"
         );
         for baseline in &self.baselines {
             ensure!(baseline.is_file(), "the baseline {} is not a file", baseline.display());
         }
-        if self.baselines.is_empty() {
-            for system in self.others() {
-                for load in &self.loads {
-                    ensure!(
-                        system.supports(*load),
-                        "{} cannot run {load}: compare with etcd",
-                        system.title()
-                    );
-                }
+        let plans = self.plans();
+        for plan in plans.iter().filter(|_| !self.loads.is_empty()) {
+            for system in self.contenders(plan).into_iter().map(Contender::system) {
+                ensure!(
+                    system.supports(plan.load),
+                    "{} cannot run {}: compare with etcd",
+                    system.title(),
+                    plan.load
+                );
             }
+        }
+        for system in &self.systems {
+            let is_compared = |plan| self.contenders(plan).contains(&Contender::System(*system));
+            ensure!(plans.iter().any(is_compared), "no selected scenario compares with {}", system.title());
         }
         Ok(())
     }
 
-    /// What Quorate is held against.
-    fn others(&self) -> Vec<System> {
-        let peers = [System::Etcd, System::Sofajraft, System::Rheakv, System::Dragonboat];
-        if self.systems.is_empty() {
-            return peers.into();
+    fn plans(&self) -> Vec<Plan> {
+        if self.loads.is_empty() {
+            let mut plans = Plan::selected(&self.scenarios, &self.shape);
+            // A feature that is turned off on one side would look like a regression.
+            let is_named = |plan: &Plan| self.names(&plan.name) || self.names(plan.section.name());
+            plans.retain(|plan| {
+                self.baselines.is_empty() || plan.shape.setup.setting.is_none() || is_named(plan)
+            });
+            return plans;
         }
-        let itself = self.paired.then_some(System::Quorate);
-        itself.into_iter().chain(peers).filter(|system| self.systems.contains(system)).collect()
+        self.loads.iter().map(|load| Plan::custom(*load, &self.shape)).collect()
+    }
+
+    /// Whether a scenario without a peer is selected. With named systems, `all` does not include it.
+    fn runs_alone(&self, name: &str) -> bool {
+        self.names(name)
+            || (self.loads.is_empty() && self.systems.is_empty() && selects(&self.scenarios, name))
+    }
+
+    fn names(&self, scenario: &str) -> bool {
+        self.scenarios.iter().any(|named| named == scenario)
+    }
+
+    fn baselines(&self) -> impl Iterator<Item = Contender<'_>> {
+        self.baselines.iter().map(|binary| Contender::Baseline(binary))
+    }
+
+    fn contenders(&self, plan: &Plan) -> Vec<Contender<'_>> {
+        if !self.baselines.is_empty() {
+            return self.baselines().collect();
+        }
+        let mut systems = if self.systems.is_empty() { plan.peers.to_vec() } else { self.systems.clone() };
+        systems.retain(|system| !self.loads.is_empty() || plan.peers.contains(system));
+        systems.sort();
+        systems.dedup();
+        systems.into_iter().map(Contender::System).collect()
+    }
+
+    fn measures_latency(&self) -> bool {
+        self.latency || self.baselines.is_empty()
     }
 }
 
@@ -140,39 +211,55 @@ mod tests {
     use super::*;
     use clap::{Command, FromArgMatches};
 
-    fn given(words: &str) -> Arguments {
+    fn parse(words: &str) -> Result<Arguments> {
         let command = Arguments::augment_args(Command::new("compare").no_binary_name(true));
-        let matches = command.try_get_matches_from(words.split_whitespace()).expect("arguments");
-        Arguments::from_arg_matches(&matches).expect("arguments")
+        let arguments =
+            Arguments::from_arg_matches(&command.try_get_matches_from(words.split_whitespace())?)?;
+        arguments.check().map(|()| arguments)
+    }
+
+    fn comparisons(words: &str) -> Vec<String> {
+        let arguments = parse(words).expect(words);
+        let of_plan = |plan: Plan| {
+            let others = arguments.contenders(&plan).into_iter();
+            others.map(move |other| format!("{} {}", plan.name, other.title()))
+        };
+        let alone = [THREADS, LOAD].into_iter().filter(|name| arguments.runs_alone(name));
+        arguments.plans().into_iter().flat_map(of_plan).chain(alone.map(str::to_owned)).collect()
     }
 
     #[test]
-    fn all_are_measured_unless_some_are_named() {
-        assert_eq!(given("").others().len(), 4);
-        assert_eq!(given("--paired").others().len(), 4);
-        assert_eq!(given("rheakv etcd etcd").others(), [System::Etcd, System::Rheakv]);
-        assert!(given("quorate").others().is_empty(), "it is always measured");
-        assert_eq!(given("--paired quorate").others(), [System::Quorate]);
+    fn scenarios_sections_and_systems_select_the_comparisons() {
+        assert_eq!(
+            comparisons("--scenario go,load,distant"),
+            ["wan-50 etcd", "wan-1000 etcd", "go Restate", "load"]
+        );
+        assert_eq!(comparisons("--scenario put-1,go rheakv etcd etcd"), ["put-1 etcd", "put-1 RheaKV"]);
+        assert_eq!(comparisons("--load put:rate:9 quorate"), ["put:rate:9 Quorate"]);
+        assert_eq!(comparisons("--scenario put-1 --baseline Cargo.toml"), ["put-1 Cargo.toml"]);
+        assert!(comparisons("--baseline Cargo.toml").iter().all(|name| !name.contains("-no-")));
+        assert_eq!(comparisons("restate"), comparisons("--scenario typed"));
+        assert_eq!(comparisons("--publish").last().map(String::as_str), Some(LOAD));
     }
 
     #[test]
     fn options_that_would_be_ignored_are_refused() {
-        for words in ["--scenario unary --groups 2", "--scenario all etcd", "--baseline x etcd", "--latency"]
-        {
-            let command = Arguments::augment_args(Command::new("compare").no_binary_name(true));
-            assert!(command.try_get_matches_from(words.split(' ')).is_err(), "{words}");
+        for words in [
+            "--scenario unary --groups 2",
+            "--connections 2",
+            "--scenario unary --load put:callers:1",
+            "--scenario unary --replicas 1",
+            "--scenario unary restate",
+            "--baseline Cargo.toml etcd",
+            "--latency",
+            "--publish --scenario typed",
+            "dragonboat --load mixed-50:callers:1",
+            "restate --load put:callers:1",
+        ] {
+            assert!(parse(words).is_err(), "{words}");
         }
-        for words in ["--scenario unary --replicas 1", "dragonboat --load mixed-50:callers:1"] {
-            assert!(given(words).check().is_err(), "{words}");
+        for words in ["--replicas 1", "etcd --load mixed-50:poisson:1 --groups 2"] {
+            parse(words).expect(words);
         }
-        for words in ["--scenario all --replicas 1", "etcd --load mixed-50:poisson:1"] {
-            given(words).check().expect(words);
-        }
-    }
-
-    #[test]
-    fn a_fixed_rate_is_not_measured_in_pairs() {
-        assert!(given("--paired --load put:callers:1,put:rate:100").check().is_err());
-        assert!(given("--load put:rate:100").check().is_ok() && given("--paired").check().is_ok());
     }
 }

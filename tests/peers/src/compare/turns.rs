@@ -10,7 +10,7 @@ use std::{convert::Infallible, time::Duration};
 use tokio::time::interval;
 
 /// Far below the election timeout of every system. Two of them divide two seconds, so each system has just half of a load.
-pub(super) const TURN: Duration = Duration::from_millis(200);
+const TURN: Duration = Duration::from_millis(200);
 
 /// Processes that stand still until this is dropped.
 struct Stopped(Vec<Pid>);
@@ -37,7 +37,7 @@ impl Drop for Stopped {
 }
 
 /// Has the processes of two systems run in turns until `work` is done. All run again when this ends or is dropped.
-pub(crate) async fn in_turns<T>(systems: [&[u32]; 2], work: impl Future<Output = Result<T>>) -> Result<T> {
+pub(super) async fn in_turns<T>(systems: [&[u32]; 2], work: impl Future<Output = Result<T>>) -> Result<T> {
     tokio::select! {
         done = work => done,
         Err(error) = alternate(systems) => Err(error),

@@ -36,13 +36,6 @@ pub(crate) enum Arrival {
     Poisson(u32),
 }
 
-impl Arrival {
-    /// Whether operations start regardless of responses, so that the result is latency, not throughput.
-    pub(crate) fn is_open_loop(self) -> bool {
-        matches!(self, Self::Rate(_) | Self::Poisson(_))
-    }
-}
-
 /// An operation, and how it comes: `put:callers:64`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Load {
@@ -100,6 +93,10 @@ impl fmt::Display for Operation {
 }
 
 impl Load {
+    pub(crate) fn new(operation: Operation, arrival: Arrival) -> Self {
+        Self { operation, arrival }
+    }
+
     /// As people say it.
     pub(crate) fn title(&self) -> String {
         let operation = self.operation.title();

@@ -1,35 +1,31 @@
 //! Quorate without its client library: one request per put or linearizable read, sent to the leader.
 
-use super::{Dataset, Operation, etcd::connect, generator::Store, group};
+use super::{Dataset, Operation, Pool, etcd::connect, generator::Store, group};
 use anyhow::Result;
-use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
-use hyper::{
-    Request, StatusCode, Uri,
-    client::conn::http1::{SendRequest, handshake},
-    header::HOST,
-};
-use hyper_util::rt::TokioIo;
+use futures::future::try_join_all;
+use hyper::{Request, Uri};
 use quorate_client::{Client, ClientConfig};
 use quorate_cluster::wait::{self, PATIENCE};
 use quorate_proto::v1::{
     Consistency, Outcome, QueryRequest, SubmitRequest, commands_client::CommandsClient, outcome,
 };
-use std::sync::{Arc, Mutex};
-use tokio::net::TcpStream;
+use std::sync::Arc;
 use tonic::transport::Channel;
 
-/// Picks the first group's leader from `addresses`, which are ordered by node ID. The address that the
+/// Returns each group's leader as an index into `addresses`, which are ordered by node ID. The address that a
 /// leader advertises may be that of a delay proxy.
-async fn leader<'a>(addresses: &[&'a str]) -> Result<&'a str> {
+pub(super) async fn leaders(addresses: &[&str], groups: usize) -> Result<Vec<usize>> {
     let client = Client::lazy(addresses, ClientConfig::default())?;
-    let leader = wait::until("the group has a leader", PATIENCE, async || {
-        let described = client.describe_group(&group(0)).await.map_err(|error| error.message)?;
-        let leader = described.group.map(|group| group.leader_node);
-        let found = (1..).zip(addresses).find(|(id, _)| Some(*id) == leader);
-        found.map(|(_, address)| *address).ok_or_else(|| "no node is the leader".to_owned())
-    });
-    Ok(leader.await?)
+    let leader = async |number| {
+        let found = wait::until("the group has a leader", PATIENCE, async || {
+            let described = client.describe_group(&group(number)).await.map_err(|error| error.message)?;
+            let leader = described.group.map(|group| group.leader_node);
+            let found = (1..).take(addresses.len()).position(|id| Some(id) == leader);
+            found.ok_or_else(|| "no node is the leader".to_owned())
+        });
+        found.await
+    };
+    Ok(try_join_all((0..groups).map(leader)).await?)
 }
 
 /// Unary gRPC calls over shared connections.
@@ -42,7 +38,7 @@ pub(super) struct Unary {
 
 impl Unary {
     pub(super) async fn connect(addresses: &[&str], connections: usize, dataset: Dataset) -> Result<Self> {
-        let (leader, mut open) = (leader(addresses).await?, Vec::new());
+        let (leader, mut open) = (addresses[leaders(addresses, 1).await?[0]], Vec::new());
         for _ in 0..connections.max(1) {
             open.push(connect(leader).await?);
         }
@@ -71,13 +67,10 @@ impl Store for Unary {
     }
 }
 
-type Connection = SendRequest<Full<Bytes>>;
-
-/// HTTP/1.1 with a pool of keep-alive connections, which grows to one per concurrent caller.
+/// `kv` over HTTP/1.1.
 #[derive(Clone)]
 pub(super) struct Http {
-    leader: Arc<str>,
-    idle: Arc<Mutex<Vec<Connection>>>,
+    leader: Arc<Pool>,
     commands: Uri,
     queries: Uri,
     dataset: Dataset,
@@ -85,31 +78,14 @@ pub(super) struct Http {
 
 impl Http {
     pub(super) async fn connect(addresses: &[&str], dataset: Dataset) -> Result<Self> {
-        let path = |resource| format!("/v1/groups/{}/{resource}", group(0)).parse::<Uri>();
-        let (commands, queries) = (path("commands")?, path("queries")?);
-        Ok(Self { leader: leader(addresses).await?.into(), idle: Arc::default(), commands, queries, dataset })
+        let leader = Arc::new(Pool::new(addresses[leaders(addresses, 1).await?[0]]));
+        Ok(Self { leader, commands: path(0, "commands")?, queries: path(0, "queries")?, dataset })
     }
+}
 
-    async fn connection(&self) -> Result<Connection> {
-        if let Some(idle) = self.idle.lock().expect("no caller panics").pop() {
-            return Ok(idle);
-        }
-        let stream = TcpStream::connect(&*self.leader).await?;
-        stream.set_nodelay(true)?;
-        let (connection, driver) = handshake(TokioIo::new(stream)).await?;
-        tokio::spawn(driver);
-        Ok(connection)
-    }
-
-    async fn post(&self, path: &Uri, body: Bytes) -> Result<StatusCode> {
-        let request = Request::post(path).header(HOST, &*self.leader).body(Full::new(body))?;
-        let mut connection = self.connection().await?;
-        connection.ready().await?;
-        let (head, body) = connection.send_request(request).await?.into_parts();
-        body.collect().await?;
-        self.idle.lock().expect("no caller panics").push(connection);
-        Ok(head.status)
-    }
+/// The HTTP path of a group's `commands` or `queries`.
+pub(super) fn path(number: usize, resource: &str) -> Result<Uri> {
+    Ok(format!("/v1/groups/{}/{resource}", group(number)).parse()?)
 }
 
 impl Store for Http {
@@ -118,7 +94,7 @@ impl Store for Http {
             Operation::Put => (&self.commands, self.dataset.put_command(key).into()),
             _ => (&self.queries, format!("get key-{key}").into()),
         };
-        self.post(path, body).await.is_ok_and(|status| status == StatusCode::OK)
+        self.leader.send(Request::post(path), body).await.is_ok()
     }
 
     fn dataset(&self) -> Dataset {

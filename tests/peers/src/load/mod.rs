@@ -3,24 +3,27 @@
 //!
 //! `java/load/` and `go/dragonboat/` do the same for clients in those languages.
 
+mod counters;
 mod dataset;
 mod described;
 mod direct;
 mod etcd;
 mod generator;
+mod http;
 mod quorate;
 mod tally;
 
 pub(crate) use dataset::Dataset;
 pub(crate) use described::{Arrival, Load, Operation, Timed};
 pub(crate) use etcd::preload as preload_etcd;
+pub(crate) use http::Pool;
 pub(crate) use quorate::{group, submit_all};
 pub(crate) use tally::LEAD_IN;
 
 use anyhow::Result;
 use clap::{Args, ValueEnum};
 
-/// The number of keys outside scenarios.
+/// The number of keys or counters, unless a scenario draws random keys.
 const KEYS: usize = 1_000;
 
 /// How the Rust load generator sends operations.
@@ -35,6 +38,10 @@ pub(crate) enum Protocol {
     Http,
     /// One gRPC call per operation, to etcd's leader
     Etcd,
+    /// One HTTP/1.1 request per call of a typed template, to the group's leader
+    Typed,
+    /// One HTTP/1.1 request per call of Restate's counter, to the nodes in rotation
+    Restate,
 }
 
 #[derive(Args)]
@@ -51,6 +58,8 @@ pub(crate) struct Arguments {
     connections: usize,
     #[arg(long, default_value_t = 1)]
     groups: usize,
+    #[arg(long)]
+    idempotency_keys: bool,
     /// Comma-separated node addresses
     addresses: String,
     value_bytes: usize,
@@ -58,7 +67,8 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
     let addresses: Vec<&str> = arguments.addresses.split(',').collect();
-    let Arguments { protocol, random_keys, seed, connections, groups, value_bytes, .. } = *arguments;
+    let Arguments { protocol, random_keys, seed, connections, groups, value_bytes, idempotency_keys, .. } =
+        *arguments;
     let dataset = Dataset { random_keys, ranges: arguments.ranges, value_bytes };
     match protocol {
         Protocol::Quorate => {
@@ -74,6 +84,13 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
         }
         Protocol::Etcd => {
             generator::run(seed, async || etcd::Store::connect(&addresses, connections, dataset).await).await
+        }
+        Protocol::Typed => {
+            let connect = async || counters::Counters::typed(&addresses, groups, idempotency_keys).await;
+            generator::run(seed, connect).await
+        }
+        Protocol::Restate => {
+            generator::run(seed, async || Ok(counters::Counters::restate(&addresses, idempotency_keys))).await
         }
     }
 }

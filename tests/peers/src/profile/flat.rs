@@ -1,7 +1,7 @@
 //! A text profile of all nodes and the load generator. It records no call stacks, so it barely slows them.
 
 use super::end;
-use crate::{figures::line, load::Timed, scenario::thread_kind, systems::Generator};
+use crate::{cpu_time::thread_kind, figures::line, load::Timed, systems::Generator};
 use anyhow::{Result, ensure};
 use std::{cmp::Reverse, collections::BTreeMap, fs, path::Path};
 use tempfile::NamedTempFile;

@@ -5,7 +5,7 @@ mod flat;
 use crate::{
     figures::say,
     load::{Load, Timed},
-    scenario::Scenario,
+    scenario::Plan,
     systems::{Nodes, Shape, System},
 };
 use anyhow::{Context, Result, bail};
@@ -38,9 +38,9 @@ pub(crate) struct Arguments {
     /// Workload to run: see `cargo xtask bench peers --help`
     #[arg(long, default_value = "put:callers:256")]
     load: Load,
-    /// Profile the workload and the cluster of a scenario, other than `load` and `all`
-    #[arg(long, value_enum, conflicts_with_all = ["load", "value_bytes", "connections", "groups"])]
-    scenario: Option<Scenario>,
+    /// Profile the workload and the cluster of a scenario that has a peer
+    #[arg(long, conflicts_with_all = ["load", "value_bytes", "connections", "groups"])]
+    scenario: Option<String>,
     /// Print CPU shares of all nodes and the load generator by process, thread, object and symbol, instead of
     /// drawing a flame graph
     #[arg(long, conflicts_with = "output")]
@@ -60,10 +60,10 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
     check_perf().await?;
-    let (load, shape) = match arguments.scenario {
-        Some(scenario) => {
-            let plan = scenario.plan(&arguments.shape).context("`load` and `all` cannot be profiled")?;
-            (plan.load, plan.shape)
+    let (load, shape) = match &arguments.scenario {
+        Some(name) => {
+            let plan = Plan::named(name, &arguments.shape)?;
+            (plan.load, plan.measured_shape())
         }
         None => (arguments.load, arguments.shape.clone()),
     };

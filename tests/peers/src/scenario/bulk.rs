@@ -1,9 +1,9 @@
 //! The scenario `load`: the disk space and the writes that loading a large state costs each replica.
 
 use crate::{
-    compare::table,
-    figures::{line, say},
+    figures::{line, say, table},
     load::{group, submit_all},
+    results::{DiskCost, DiskUsage},
     systems::{Nodes, Setup, Shape, System},
 };
 use anyhow::{Context, Result, bail};
@@ -53,7 +53,7 @@ pub(crate) struct Bulk {
 }
 
 impl Bulk {
-    pub(super) async fn run(&self, title: &str, shape: &Shape) -> Result<()> {
+    pub(crate) async fn run(&self, title: &str, shape: &Shape) -> Result<DiskUsage> {
         let (megabytes, order) =
             (self.megabytes.unwrap_or(DEFAULT_MEGABYTES), self.key_order.unwrap_or_default());
         say(&format!("loading {megabytes} MB into {title}"));
@@ -86,7 +86,7 @@ impl Bulk {
             ],
             2,
         );
-        for (node, cost) in quorate.cluster.nodes().iter().zip(costs) {
+        for (node, cost) in quorate.cluster.nodes().iter().zip(&costs) {
             report.add_row([
                 node.id().to_string(),
                 directories(&node.data())?,
@@ -99,15 +99,8 @@ impl Bulk {
         let (order, rate) = (format!("{order:?}").to_lowercase(), pairs as f64 / seconds);
         line(&format!("\nload, {title}: {megabytes} MB in {pairs} puts, {order} order, {rate:.0} ops/s."));
         line(&format!("Cancelled writes were deleted before they reached the disk.\n\n{report}"));
-        Ok(())
+        Ok(DiskUsage { megabytes, key_order: order, nodes: costs })
     }
-}
-
-/// What the load has cost one node, in bytes.
-struct Cost {
-    on_disk: u64,
-    written: u64,
-    cancelled: u64,
 }
 
 /// Waits until every replica has applied the put of this key.
@@ -127,13 +120,14 @@ async fn replicated(cluster: &Cluster, key: u32) -> Result<()> {
 }
 
 /// Waits for compactions, snapshots and log purges to finish, and returns each node's cost.
-async fn settled(cluster: &Cluster) -> Result<Vec<Cost>> {
+async fn settled(cluster: &Cluster) -> Result<Vec<DiskCost>> {
     let start = Instant::now();
     let (mut reference, mut changed) = (costs(cluster)?, start);
     while start.elapsed() < SETTLE_TIMEOUT {
         sleep(POLL_INTERVAL).await;
         let now = costs(cluster)?;
-        let change = |(a, b): (&Cost, &Cost)| a.written.abs_diff(b.written) + a.on_disk.abs_diff(b.on_disk);
+        let change =
+            |(a, b): (&DiskCost, &DiskCost)| a.written.abs_diff(b.written) + a.on_disk.abs_diff(b.on_disk);
         if now.iter().zip(&reference).map(change).any(|bytes| bytes >= QUIET_BYTES) {
             (reference, changed) = (now, Instant::now());
         } else if changed.elapsed() >= QUIET {
@@ -143,11 +137,11 @@ async fn settled(cluster: &Cluster) -> Result<Vec<Cost>> {
     bail!("the nodes are still writing {SETTLE_TIMEOUT:?} after the load")
 }
 
-fn costs(cluster: &Cluster) -> Result<Vec<Cost>> {
+fn costs(cluster: &Cluster) -> Result<Vec<DiskCost>> {
     let costs = cluster.nodes().iter().map(|node| {
         let path = format!("/proc/{}/io", node.process().context("a node has exited")?);
         let io = fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;
-        Ok(Cost {
+        Ok(DiskCost {
             on_disk: allocated_bytes(&node.data()),
             written: counter(&io, "write_bytes")?,
             cancelled: counter(&io, "cancelled_write_bytes")?,

@@ -1,130 +1,111 @@
-//! Named scenarios, and comparisons between Quorate binaries. All rounds run on the same clusters.
+//! Named scenarios, each of which fixes a workload, a cluster and the systems to compare with.
+
+pub(crate) mod threads;
 
 mod bulk;
-mod catalog;
-mod report;
-mod rounds;
-mod threads;
+mod plans;
 
 pub(crate) use bulk::Bulk;
-pub(crate) use catalog::Scenario;
-pub(crate) use threads::thread_kind;
 
 use crate::{
-    figures::{line, say},
     load::Load,
-    systems::{Shape, System},
+    systems::{Shape, System, setting},
 };
-use anyhow::{Context, Result, ensure};
-use catalog::Plan;
-use std::{
-    collections::BTreeSet,
-    path::{Path, PathBuf},
-};
+use anyhow::{Context, Result};
+use clap::builder::PossibleValue;
+use serde::{Deserialize, Serialize};
 
-/// The options of one invocation.
-pub(crate) struct Run<'a> {
-    pub(crate) rounds: u32,
-    pub(crate) seconds: u32,
-    /// Whether throughput workloads also run uninterrupted, to measure their latency.
-    pub(crate) latency: bool,
-    /// Quorate binaries that replace each scenario's peer.
-    pub(crate) baselines: &'a [PathBuf],
-    pub(crate) shape: &'a Shape,
+/// The scenarios that measure Quorate alone.
+pub(crate) const THREADS: &str = "threads";
+pub(crate) const LOAD: &str = "load";
+const ALL: &str = "all";
+
+/// Scenarios that share a table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Section {
+    Typed,
+    Rewinding,
+    Basic,
+    Demanding,
+    Distant,
 }
 
-/// One side of a comparison.
-#[derive(Clone, Copy)]
-enum Contender<'a> {
-    System(System),
-    Baseline(&'a Path),
-}
+impl Section {
+    pub(crate) const ALL: [Self; 5] =
+        [Self::Typed, Self::Rewinding, Self::Basic, Self::Demanding, Self::Distant];
 
-impl Contender<'_> {
-    const QUORATE: Self = Self::System(System::Quorate);
-
-    fn system(self) -> System {
+    pub(crate) fn name(self) -> &'static str {
         match self {
-            Self::System(system) => system,
-            Self::Baseline(_) => System::Quorate,
-        }
-    }
-
-    fn title(self) -> String {
-        match self {
-            Self::System(system) => system.title().to_owned(),
-            Self::Baseline(binary) => binary.display().to_string(),
-        }
-    }
-
-    fn shape(self, shape: &Shape) -> Shape {
-        match self {
-            Self::System(_) => shape.clone(),
-            Self::Baseline(binary) => {
-                Shape { binary: Some(Path::new(".").join(binary)), settings: Vec::new(), ..shape.clone() }
-            }
+            Self::Typed => "typed",
+            Self::Rewinding => "rewinding",
+            Self::Basic => "basic",
+            Self::Demanding => "demanding",
+            Self::Distant => "distant",
         }
     }
 }
 
-impl Run<'_> {
-    pub(crate) async fn scenarios(&self, named: &[Scenario], bulk: &Bulk) -> Result<()> {
-        let scenarios = Scenario::expand(named);
-        let compared = scenarios.iter().filter(|scenario| **scenario != Scenario::Threads);
-        let plans: Vec<Plan> = compared.filter_map(|scenario| scenario.plan(self.shape)).collect();
-        let compared = self.compare(&plans).await;
-        for contender in [Contender::QUORATE].into_iter().chain(self.baselines()) {
-            let (title, shape) = (contender.title(), contender.shape(self.shape));
-            if scenarios.contains(&Scenario::Threads) {
-                threads::run(&title, &shape, self.rounds.saturating_mul(self.seconds)).await?;
-            }
-            if scenarios.contains(&Scenario::Load) {
-                bulk.run(&title, &shape).await?;
-            }
-        }
-        compared
+/// A workload, the cluster that it runs on, and the systems to compare with.
+#[derive(Clone)]
+pub(crate) struct Plan {
+    pub(crate) name: String,
+    /// Its label in tables.
+    pub(crate) title: String,
+    pub(crate) section: Section,
+    pub(crate) load: Load,
+    pub(crate) shape: Shape,
+    pub(crate) peers: &'static [System],
+}
+
+impl Plan {
+    pub(crate) fn named(name: &str, base: &Shape) -> Result<Self> {
+        let plan = plans::all(base).into_iter().find(|plan| plan.name == name);
+        plan.with_context(|| format!("no scenario with a peer is named {name:?}"))
     }
 
-    /// Compares with the baselines under workloads from the command line.
-    pub(crate) async fn loads(&self, loads: &[Load]) -> Result<()> {
-        let plan = |load: &Load| Plan {
-            name: load.to_string(),
-            load: *load,
-            shape: self.shape.clone(),
-            peer: System::Quorate,
-        };
-        self.compare(&loads.iter().map(plan).collect::<Vec<_>>()).await
+    /// A key-value workload from the command line.
+    pub(crate) fn custom(load: Load, shape: &Shape) -> Self {
+        let (name, title, shape) = (load.to_string(), load.title(), shape.clone());
+        Self { name, title, section: Section::Basic, load, shape, peers: plans::KEY_VALUE_PEERS }
     }
 
-    fn baselines(&self) -> impl Iterator<Item = Contender<'_>> {
-        self.baselines.iter().map(|binary| Contender::Baseline(binary))
+    /// The plans that any of these names selects, in the order in which they run.
+    pub(crate) fn selected(names: &[String], base: &Shape) -> Vec<Self> {
+        let is_selected = |plan: &Self| selects(names, &plan.name) || selects(names, plan.section.name());
+        plans::all(base).into_iter().filter(is_selected).collect()
     }
 
-    /// Runs and reports every comparison that works, then fails if any did not.
-    async fn compare(&self, plans: &[Plan]) -> Result<()> {
-        line(&format!("- Quorate, {}.", System::Quorate.build()?));
-        let (mut rows, mut failures, mut built) = (Vec::new(), Vec::new(), BTreeSet::from([System::Quorate]));
-        for plans in plans.chunk_by(Plan::shares_cluster_with) {
-            let peer = self.baselines.is_empty().then_some(Contender::System(plans[0].peer));
-            for other in peer.into_iter().chain(self.baselines()) {
-                let name = format!("{} against {}", plans[0].name, other.title());
-                let comparison = async {
-                    let system = other.system();
-                    if !built.contains(&system) {
-                        line(&format!("- {}, {}: {}.", system.title(), system.build()?, system.differs()));
-                        built.insert(system);
-                    }
-                    say(&format!("starting the nodes for {name}"));
-                    rounds::compare(self, plans, other, &mut rows).await
-                };
-                if let Err(error) = comparison.await.context(name.clone()) {
-                    say(&format!("{error:#}"));
-                    failures.push(name);
-                }
-            }
-        }
-        report::print(&rows);
-        ensure!(failures.is_empty(), "could not measure {}", failures.join(", "));
-        Ok(())
+    pub(crate) fn shares_cluster_with(&self, other: &Self) -> bool {
+        let cluster = |plan: &Self| (plan.peers, plan.shape.groups, plan.shape.setup);
+        cluster(self) == cluster(other)
     }
+
+    /// The shape of the measured Quorate, which includes the scenario's setting.
+    pub(crate) fn measured_shape(&self) -> Shape {
+        let mut shape = self.shape.clone();
+        shape.settings.extend(shape.setup.setting.map(|text| setting(text).expect("a valid constant")));
+        shape
+    }
+}
+
+/// Whether the values of `--scenario` include this name.
+pub(crate) fn selects(names: &[String], name: &str) -> bool {
+    names.iter().any(|named| named == name || named == ALL)
+}
+
+/// The values of `--scenario`.
+pub(crate) fn possible_values() -> Vec<PossibleValue> {
+    let plans = plans::all(&Shape::default());
+    let mut values = vec![PossibleValue::new(ALL).help("Every scenario")];
+    for section in Section::ALL {
+        values.push(PossibleValue::new(section.name()).help("All scenarios of this section:"));
+        let of_section = plans.iter().filter(|plan| plan.section == section);
+        values.extend(of_section.map(|plan| PossibleValue::new(plan.name.clone()).help(plan.title.clone())));
+    }
+    values.push(PossibleValue::new(THREADS).help("CPU time by thread in groups-100, without a peer"));
+    values.push(
+        PossibleValue::new(LOAD).help("Disk usage and bytes written for loading 1.1 GB, without a peer"),
+    );
+    values
 }

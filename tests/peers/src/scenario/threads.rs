@@ -2,16 +2,16 @@
 //!
 //! A serial thread with a share `s` of its node's CPU time fills one core when the node uses `1 / s` cores.
 
-use super::Scenario;
+use super::Plan;
 use crate::{
-    compare::table,
-    figures::{line, say},
+    cpu_time::{self, Threads},
+    figures::{line, say, table},
     load::{LEAD_IN, Timed},
     systems::{Nodes, Shape, System},
 };
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
 use futures::future::try_join_all;
-use std::{cmp::Reverse, collections::BTreeMap, fs, path::PathBuf, time::Duration};
+use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -27,9 +27,6 @@ const LEGEND: &str = "The last column is a projection: a node's CPU time divided
     thread of that kind, on the node where this is lowest. Raft steps that run inline on other threads \
     are not counted as `shard`.";
 
-/// The name and the CPU nanoseconds of each thread of a node, by its directory in `/proc`.
-type Threads = BTreeMap<PathBuf, (String, u64)>;
-
 /// The CPU usage of one kind of thread, on all nodes.
 #[derive(Debug, Default, PartialEq)]
 struct Usage {
@@ -39,14 +36,9 @@ struct Usage {
     share_max: f64,
 }
 
-/// A thread's name without its number.
-pub(crate) fn thread_kind(name: &str) -> &str {
-    name.trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '-')
-}
-
-pub(super) async fn run(title: &str, shape: &Shape, seconds: u32) -> Result<()> {
+pub(crate) async fn run(title: &str, shape: &Shape, seconds: u32) -> Result<()> {
     say(&format!("measuring the threads of {title}"));
-    let plan = Scenario::Threads.plan(shape).context("the scenario has no workload")?;
+    let plan = Plan::named("groups-100", shape)?;
     let started = System::Quorate.start(&plan.shape).await?;
     let mut generator = started.generator(&plan.shape)?;
     generator.run(Timed { load: plan.load, seconds: WARM_UP_SECONDS }).await?;
@@ -54,7 +46,7 @@ pub(super) async fn run(title: &str, shape: &Shape, seconds: u32) -> Result<()> 
     let Nodes::Quorate(quorate) = &started.nodes else { bail!("the nodes are not Quorate nodes") };
     let read_after = async |delay| {
         sleep(delay).await;
-        let threads = nodes.iter().copied().map(read).collect::<Result<Vec<_>>>()?;
+        let threads = nodes.iter().copied().map(cpu_time::read).collect::<Result<Vec<_>>>()?;
         let metrics = try_join_all(quorate.cluster.nodes().iter().map(|node| scrape(node.address()))).await?;
         Ok((threads, metrics.concat()))
     };
@@ -112,25 +104,11 @@ fn busiest_shard_seconds(before: &str, after: &str) -> Option<f64> {
     shards.map(|(before, after)| after - before).reduce(f64::max)
 }
 
-fn read(process: u32) -> Result<Threads> {
-    let tasks = fs::read_dir(format!("/proc/{process}/task")).context("a node has exited")?;
-    // A thread may exit at any time.
-    let threads = tasks.filter_map(|task| {
-        let task = task.ok()?.path();
-        let name = fs::read_to_string(task.join("comm")).ok()?.trim().to_owned();
-        let nanoseconds = fs::read_to_string(task.join("schedstat")).ok()?.split(' ').next()?.parse().ok()?;
-        Some((task, (name, nanoseconds)))
-    });
-    Ok(threads.collect())
-}
-
 /// The usage of the threads that ran between two readings of all nodes, by kind.
 fn usage<'a>(before: &[Threads], after: &'a [Threads]) -> BTreeMap<&'a str, Usage> {
     let mut kinds = BTreeMap::<_, Usage>::new();
     for (before, after) in before.iter().zip(after) {
-        let spent = after.iter().map(|(task, (name, now))| {
-            (thread_kind(name), now.saturating_sub(before.get(task).map_or(0, |(_, then)| *then)))
-        });
+        let spent = cpu_time::spent(before, after);
         let total: u64 = spent.clone().map(|(_, nanoseconds)| nanoseconds).sum();
         for (kind, nanoseconds) in spent.filter(|(_, nanoseconds)| *nanoseconds > 0) {
             let usage = kinds.entry(kind).or_default();

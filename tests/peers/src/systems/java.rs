@@ -48,13 +48,13 @@ impl Java {
         self.version()
     }
 
-    /// The name of the library's file, which has its version.
+    /// The version in the name of the library's file.
     fn version(&self) -> Result<String> {
         let files = fs::read_dir(tools::cache()?.join("java").join(self.module).join("lib"))?;
         let names = files.filter_map(|file| file.ok()?.file_name().into_string().ok());
         let mut libraries = names.filter(|name| name.starts_with(self.library));
         let library = libraries.next().with_context(|| format!("Maven did not produce {}", self.library))?;
-        Ok(library.trim_end_matches(".jar").to_owned())
+        Ok(library.trim_start_matches(self.library).trim_end_matches(".jar").to_owned())
     }
 
     fn java(&self, class: &str, shape: &Shape) -> Result<Command> {

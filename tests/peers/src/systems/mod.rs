@@ -1,11 +1,13 @@
-//! The systems: how each is built, started and loaded, and in what it differs from the others.
+//! Builds and starts each system and its load generator.
 
 mod dragonboat;
 mod etcd;
 mod java;
+mod plugins;
 mod processes;
 mod proxy;
 mod quorate;
+mod restate;
 mod shape;
 mod tools;
 
@@ -17,10 +19,12 @@ use proxy::Proxy;
 use quorate::Quorate;
 use std::process::Command;
 
+pub(crate) use plugins::Language;
 pub(crate) use processes::Generator;
-pub(crate) use shape::{Setup, Shape};
+pub(crate) use shape::{Setup, Shape, setting};
+pub(crate) use tools::{cache, source};
 
-/// A replicated log that can be measured.
+/// A system that can be measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(crate) enum System {
     Quorate,
@@ -28,6 +32,7 @@ pub(crate) enum System {
     Sofajraft,
     Rheakv,
     Dragonboat,
+    Restate,
 }
 
 /// Builds the command line of a load generator.
@@ -70,6 +75,7 @@ impl System {
             Self::Sofajraft => "SOFAJRaft",
             Self::Rheakv => "RheaKV",
             Self::Dragonboat => "dragonboat",
+            Self::Restate => "Restate",
         }
     }
 
@@ -81,6 +87,7 @@ impl System {
             Self::Sofajraft => java::SOFAJRAFT.build(),
             Self::Rheakv => java::RHEAKV.build(),
             Self::Dragonboat => dragonboat::build(),
+            Self::Restate => restate::build(),
         }
     }
 
@@ -92,17 +99,24 @@ impl System {
             Self::Sofajraft => java::SOFAJRAFT.start(shape),
             Self::Rheakv => java::RHEAKV.start(shape),
             Self::Dragonboat => dragonboat::start(shape),
+            Self::Restate => restate::start().await,
         }
     }
 
-    /// Whether the system's load generator implements the workload.
+    /// Whether the system's load generator implements this key-value workload.
     pub(crate) fn supports(self, load: Load) -> bool {
         let is_poisson = matches!(load.arrival, Arrival::Poisson(_));
         match self {
             Self::Quorate | Self::Etcd => true,
             Self::Sofajraft | Self::Rheakv => !is_poisson,
             Self::Dragonboat => !is_poisson && !matches!(load.operation, Operation::Mixed(_)),
+            Self::Restate => false,
         }
+    }
+
+    /// Whether it runs on a JVM or on Node.js, whose throughput rises until their compilers have finished.
+    pub(crate) fn has_jit(self) -> bool {
+        matches!(self, Self::Sofajraft | Self::Rheakv | Self::Restate)
     }
 
     /// What it does in place of an operation that it lacks: the next that promises as much.
@@ -115,27 +129,5 @@ impl System {
             (_, operation) => operation,
         };
         Load { operation, ..load }
-    }
-
-    /// In what it differs from the others, beside what it is.
-    pub(crate) fn differs(self) -> &'static str {
-        match self {
-            Self::Quorate => "state in RocksDB, machine in WebAssembly; the load generator is in Rust",
-            Self::Etcd => {
-                "state in a database; the load generator is in Rust and sends each operation separately; \
-                 concurrent callers replace the pipeline; linearizable reads replace lease reads"
-            }
-            Self::Sofajraft => {
-                "state in a map, no snapshots; the load generator is in Java and uses more CPU"
-            }
-            Self::Rheakv => {
-                "state in RocksDB; the load generator is in Java and uses more CPU; linearizable reads \
-                 replace lease reads"
-            }
-            Self::Dragonboat => {
-                "state in a map, no snapshots; no client protocol, so the load generator runs in the \
-                 leader's process, without a network; linearizable reads replace lease reads"
-            }
-        }
     }
 }

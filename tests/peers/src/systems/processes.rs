@@ -9,8 +9,7 @@ use std::{
     io::{Read, Seek},
     path::Path,
     process::{Child, Command, Stdio},
-    thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 use tempfile::TempDir;
 use tokio::{
@@ -21,39 +20,48 @@ use tokio::{
 
 /// How many nodes each system has.
 pub(super) const NODES: u64 = 3;
-/// How long a node may take to end.
-const END_PATIENCE: Duration = Duration::from_secs(10);
-const END_PAUSE: Duration = Duration::from_millis(20);
 /// How much longer than its time a load may take: nodes elect a leader first, and a JVM starts slowly.
 const LOAD_PATIENCE: Duration = Duration::from_secs(120);
 /// How many lines are told of a program that failed.
 const LINES_TOLD: usize = 10;
 
-/// Three nodes of a peer, with their ports and folders. Each ends with its standard input.
+/// The processes of a peer, with their ports and directories. They are killed when this is dropped.
+///
+/// In case this program is killed first, each must exit with its standard input or its parent.
 pub(crate) struct Processes {
-    nodes: Vec<Child>,
-    // Dropped behind the processes.
+    /// Each with the name of its directory.
+    children: Vec<(String, Child)>,
     ports: Ports,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Processes {
-    /// Starts what `command` gives for the number of each node, from 1, and an empty folder.
+    /// Starts three nodes. `command` receives a node's number, from 1, and the path of its data directory.
     pub(super) fn start(command: impl Fn(&Ports, u64, &Path) -> Result<Command>) -> Result<Self> {
-        let folder = TempDir::with_prefix("quorate-peers-").context("cannot create a temporary directory")?;
+        let directory =
+            TempDir::with_prefix("quorate-peers-").context("cannot create a temporary directory")?;
         let ports = Ports::claim().context("no free ports are left on 127.0.0.1")?;
-        let mut started = Self { nodes: Vec::new(), ports, folder };
+        let mut started = Self { children: Vec::new(), ports, directory };
         for number in 1..=NODES {
-            let folder = started.folder.path().join(format!("node-{number}"));
-            fs::create_dir(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
-            let log = File::create(folder.join("log")).context("cannot create a log file")?;
-            let mut command = command(&started.ports, number, &folder.join("data"))?;
-            command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log);
-            let node =
-                command.spawn().with_context(|| format!("cannot start {:?}", command.get_program()))?;
-            started.nodes.push(node);
+            started.spawn(format!("node-{number}"), |ports, data| command(ports, number, data))?;
         }
         Ok(started)
+    }
+
+    /// Starts one more process. The parent of its data directory exists, and belongs to it.
+    pub(super) fn spawn(
+        &mut self,
+        name: String,
+        command: impl FnOnce(&Ports, &Path) -> Result<Command>,
+    ) -> Result<()> {
+        let directory = self.directory.path().join(&name);
+        fs::create_dir(&directory).with_context(|| format!("cannot create {}", directory.display()))?;
+        let log = File::create(directory.join("log")).context("cannot create a log file")?;
+        let mut command = command(&self.ports, &directory.join("data"))?;
+        command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log);
+        let child = command.spawn().with_context(|| format!("cannot start {:?}", command.get_program()))?;
+        self.children.push((name, child));
+        Ok(())
     }
 
     pub(super) fn ports(&self) -> &Ports {
@@ -61,37 +69,25 @@ impl Processes {
     }
 
     pub(super) fn processes(&self) -> Vec<u32> {
-        self.nodes.iter().map(Child::id).collect()
+        self.children.iter().map(|(_, child)| child.id()).collect()
     }
 
-    /// The end of what each node has said.
-    fn logs(&self) -> String {
-        let log = |number| {
-            let path = self.folder.path().join(format!("node-{number}/log"));
-            let log = fs::read(path).unwrap_or_default();
-            format!("node {number}:\n{}\n", last_lines(&String::from_utf8_lossy(&log)))
+    /// The last lines of each process's output.
+    pub(super) fn logs(&self) -> String {
+        let log = |(name, _): &(String, Child)| {
+            let log = fs::read(self.directory.path().join(name).join("log")).unwrap_or_default();
+            format!("{name}:\n{}\n", last_lines(&String::from_utf8_lossy(&log)))
         };
-        (1..=NODES).map(log).collect()
+        self.children.iter().map(log).collect()
     }
 }
 
 impl Drop for Processes {
     fn drop(&mut self) {
-        // All hear of it before the first is waited for.
-        for node in &mut self.nodes {
-            drop(node.stdin.take());
-        }
-        let begun = Instant::now();
-        for node in &mut self.nodes {
-            while matches!(node.try_wait(), Ok(None)) {
-                if begun.elapsed() > END_PATIENCE {
-                    // It may end by itself at this moment.
-                    let _ = node.kill();
-                    let _ = node.wait();
-                    break;
-                }
-                thread::sleep(END_PAUSE);
-            }
+        for (_, child) in &mut self.children {
+            // It may have exited already.
+            let _ = child.kill();
+            let _ = child.wait();
         }
     }
 }

@@ -1,19 +1,28 @@
-//! Three nodes of Quorate that run the plugin `kv`.
+//! Three nodes of Quorate that run `kv` or a typed template.
 
-use super::{Nodes, Proxy, Shape, Started, processes::NODES, tools};
+use super::{Nodes, Proxy, Shape, Started, plugins, processes::NODES, tools};
 use crate::load::{Protocol, group, submit_all};
 use anyhow::{Context, Result};
 use clap::ValueEnum;
 use futures::{StreamExt, TryStreamExt, stream};
-use quorate_client::{Client, ClientConfig, ClientError, CreateGroupRequest, Partitioning, ShardingOptions};
-use quorate_cluster::{Cluster, Node, Settings};
-use std::{env, fs, process::Command, time::Duration};
+use quorate_client::{
+    Client, ClientConfig, ClientError, Consistency, CreateGroupRequest, GroupLimits, Partitioning,
+    ShardingOptions,
+};
+use quorate_cluster::{
+    Cluster, Node, Settings,
+    wait::{self, PATIENCE},
+};
+use std::{env, process::Command, time::Duration};
 
-const PLUGIN: &str = "peers/kv@1";
+const PLUGIN: &str = "peers/plugin@1";
 /// How long a client tries one request: a thousand groups take a while.
 const DEADLINE: Duration = Duration::from_secs(300);
 /// Groups that are being created at a time.
 const CREATES_IN_FLIGHT: usize = 32;
+/// The highest limits on idempotency keys that a group can have. The defaults would fill within seconds.
+const IDEMPOTENCY_KEYS_MAX: u64 = 1_000_000;
+const IDEMPOTENCY_BYTES_MAX: u64 = 256 << 20;
 
 /// Nodes with their groups.
 pub(crate) struct Quorate {
@@ -38,12 +47,13 @@ impl Quorate {
 pub(super) fn version() -> Result<String> {
     let binary = tools::variable("QUORATE_BINARY")?;
     let version = tools::run(Command::new(&binary).arg("--version"), "run this with `cargo xtask`")?;
-    Ok(format!("{version} ({})", binary.display()))
+    Ok(version.trim_start_matches("quorate ").to_owned())
 }
 
 pub(super) async fn start(shape: &Shape) -> Result<Started> {
     let settings = Settings { nodes: shape.setup.nodes.unwrap_or(NODES), ..Settings::default() };
     let binary = shape.binary.clone().map_or_else(|| tools::variable("QUORATE_BINARY"), Ok)?;
+    let component = plugins::component(&binary, shape.setup.template)?;
     let mut cluster = Cluster::prepare("peers", &binary, &settings)?;
     for id in 1..=settings.nodes {
         cluster.node_mut(id).set_environment(shape.settings.clone());
@@ -53,13 +63,12 @@ pub(super) async fn start(shape: &Shape) -> Result<Started> {
     cluster.ready().await?;
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
     let client = Client::lazy(cluster.addresses(), config)?;
-    let component = tools::variable("QUORATE_PLUGINS")?.join("kv.wasm");
-    let component = fs::read(&component).with_context(|| format!("cannot read {}", component.display()))?;
     client.upload_plugin(PLUGIN, component, |_| {}).await?;
     let replicas = u32::try_from(settings.nodes)?;
     let creates =
         stream::iter(0..shape.groups as usize).map(|number| create(&client, number, replicas, shape));
     creates.buffer_unordered(CREATES_IN_FLIGHT).try_collect::<()>().await?;
+    until_compiled(&cluster).await?;
     if shape.setup.preload {
         let dataset = shape.dataset();
         submit_all(&client, (0..dataset.keys()).map(|key| dataset.put_command(key))).await?;
@@ -67,6 +76,17 @@ pub(super) async fn start(shape: &Shape) -> Result<Started> {
     let addresses = cluster.addresses().join(",");
     let load = move |shape: &Shape| load_in_rust(shape.protocol, &addresses, shape);
     Ok(Started { proxies, ..Started::new(Nodes::Quorate(Quorate { cluster, client }), load) })
+}
+
+/// Waits until every node runs the plugin. A group has a leader while its last node still compiles.
+async fn until_compiled(cluster: &Cluster) -> Result<()> {
+    for (id, client) in cluster.client_each() {
+        // A rejection of the empty query is an answer too.
+        let query =
+            async || client.query(&group(0), "", Consistency::Local).await.map_err(|error| error.message);
+        wait::until(&format!("node {id} runs the plugin"), PATIENCE, query).await?;
+    }
+    Ok(())
 }
 
 /// Configures the nodes to know each other only by the addresses of delay proxies.
@@ -91,12 +111,18 @@ async fn create(client: &Client, number: usize, replicas: u32, shape: &Shape) ->
         split_at: borders.into_iter().map(Into::into).collect(),
         ..ShardingOptions::default()
     });
+    let limits = shape.setup.has_idempotency_keys.then(|| GroupLimits {
+        idempotency_keys_max: Some(IDEMPOTENCY_KEYS_MAX),
+        idempotency_bytes_max: Some(IDEMPOTENCY_BYTES_MAX),
+        ..GroupLimits::default()
+    });
     client
         .create_group(CreateGroupRequest {
             name,
             plugin,
             replicas,
             sharding,
+            limits,
             ..CreateGroupRequest::default()
         })
         .await
@@ -110,6 +136,7 @@ pub(super) fn load_in_rust(protocol: Protocol, addresses: &str, shape: &Shape) -
     load.args(["--groups", &shape.groups.to_string(), "--seed", &shape.seed.to_string()]);
     load.args(shape.setup.random_keys.map(|keys| format!("--random-keys={keys}")));
     load.args(shape.setup.ranges.map(|ranges| format!("--ranges={ranges}")));
+    load.args(shape.setup.has_idempotency_keys.then_some("--idempotency-keys"));
     let protocol = protocol.to_possible_value().context("the protocol has no name")?;
     load.args([protocol.get_name(), addresses, &shape.value_bytes.to_string()]);
     Ok(load)

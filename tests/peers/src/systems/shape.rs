@@ -1,12 +1,12 @@
 //! How a system's nodes and its load generator are configured.
 
+use super::Language;
 use crate::load::{Dataset, Protocol};
 use clap::{Args, value_parser};
 use std::{ffi::OsString, path::PathBuf, time::Duration};
 
 /// Options shared by all workloads.
-#[derive(Clone, Args)]
-#[cfg_attr(test, derive(Default))]
+#[derive(Clone, Default, Args)]
 pub(crate) struct Shape {
     /// The size of a value, in bytes
     #[arg(long, default_value_t = 256, value_parser = value_parser!(u32).range(1..=1_000_000))]
@@ -46,6 +46,12 @@ pub(crate) struct Setup {
     pub(crate) round_trip: Option<Duration>,
     /// The number of nodes and replicas, if not three (Quorate).
     pub(crate) nodes: Option<u64>,
+    /// Runs this language's typed template instead of `kv` (Quorate).
+    pub(crate) template: Option<Language>,
+    /// Whether commands have idempotency keys (typed templates and Restate).
+    pub(crate) has_idempotency_keys: bool,
+    /// A `SECTION.KEY=VALUE` of the measured Quorate, but not of the other side.
+    pub(crate) setting: Option<&'static str>,
 }
 
 impl Shape {
@@ -59,7 +65,7 @@ impl Shape {
 }
 
 /// Converts `section.key=value` to the environment variable that sets the key.
-fn setting(text: &str) -> Result<(String, OsString), &'static str> {
+pub(crate) fn setting(text: &str) -> Result<(String, OsString), &'static str> {
     const EXPECTED: &str = "expected SECTION.KEY=VALUE, such as snapshots.entries=50000";
     let (name, value) = text.split_once('=').ok_or(EXPECTED)?;
     let (section, key) = name.split_once('.').ok_or(EXPECTED)?;

@@ -10,7 +10,7 @@ use std::{
 };
 
 /// The folder for all that can be made again.
-pub(super) fn cache() -> Result<PathBuf> {
+pub(crate) fn cache() -> Result<PathBuf> {
     variable("QUORATE_PEERS")
 }
 
@@ -21,7 +21,7 @@ pub(super) fn variable(name: &str) -> Result<PathBuf> {
 }
 
 /// A folder of this package.
-pub(super) fn source(folder: &str) -> PathBuf {
+pub(crate) fn source(folder: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)
 }
 
@@ -52,5 +52,5 @@ pub(super) fn build_go(folder: &str, module: &str, binary: &Path) -> Result<Stri
     const REMEDY: &str = "install Go 1.26 or newer, for example with `cargo xtask setup --go`";
     say(&format!("building {module}: the first build takes minutes, later builds take seconds"));
     run(go(folder, &["build", "-modcacherw", "-o"])?.arg(binary).arg("."), REMEDY)?;
-    run(&mut go(folder, &["list", "-m", module])?, REMEDY)
+    run(&mut go(folder, &["list", "-m", "-f", "{{.Version}}", module])?, REMEDY)
 }

@@ -1,9 +1,9 @@
 //! The typed guest SDK and the plugins that use it, which share the client's compiler and linters.
 
-use super::{Workspace, build, download, npm, workspace};
+use super::{Workspace, download, npm, share_tools, workspace};
 use crate::{cargo, clients::VECTORS, place, stamp};
 use anyhow::{Context, Result};
-use std::{fs, os::unix::fs::symlink, path::PathBuf};
+use std::{fs, path::PathBuf};
 
 const SDK: &str = "guest-sdk/js/quorate";
 const TEMPLATE: &str = "guest-sdk/js/template/typed";
@@ -36,11 +36,7 @@ pub(super) fn prepare(workspace: &Workspace) -> Result<PathBuf> {
     let vectors = fs::read(checkout.join(VECTORS)).with_context(|| format!("cannot read {VECTORS}"))?;
     workspace::write(&copy.join(VECTORS), vectors)?;
 
-    // Node.js and npm also look for packages in parent directories.
-    let (tools, link) = (build(workspace)?.join("node_modules"), workspace.cache.join("sdk/node_modules"));
-    if !link.is_symlink() {
-        symlink(tools, link).context("cannot link the TypeScript tools")?;
-    }
+    share_tools(workspace, &workspace.cache.join("sdk"))?;
     workspace.if_changed("sdk-tools", &[checkout.join(ROOT)], || download(&mut npm(&copy, &["ci"])))?;
     Ok(copy)
 }

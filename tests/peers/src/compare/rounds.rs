@@ -1,65 +1,63 @@
 //! Measures two running clusters: throughput in short alternating turns, latency one cluster at a time.
 
-use super::{
-    Contender, Plan, Run,
-    report::{Round, Row},
-};
+use super::{Arguments, Contender, turns::in_turns, warm_up};
 use crate::{
-    compare::in_turns,
     figures::{Figures, say},
     load::{Arrival, Timed},
+    results::{Comparison, Round},
+    scenario::Plan,
     systems::{Generator, Started, System},
 };
 use anyhow::{Context, Result, ensure};
-use std::time::Instant;
+use std::mem;
 
-/// How long a JVM runs the workload alone before it is measured, so that its JIT compiler finishes.
-const JVM_WARM_UP_SECONDS: u32 = 25;
-/// With many regions, the compiler competes with hundreds of threads, and throughput rises for about three minutes.
-const SHARDED_JVM_WARM_UP_SECONDS: u32 = 240;
 const WARM_UP_SECONDS: u32 = 1;
 /// The uninterrupted turn that measures the latency of a throughput workload.
 const LATENCY_SECONDS: u32 = 1;
 /// A round with Poisson arrivals is extended to this many operations, so that its p99 is meaningful.
 const SAMPLES_MIN: u32 = 500;
 
-/// Starts Quorate and `other` once, and appends a row for each plan.
+/// Starts Quorate and `other` once, and appends a comparison for each plan.
 pub(super) async fn compare(
-    run: &Run<'_>,
+    arguments: &Arguments,
     plans: &[Plan],
     other: Contender<'_>,
-    rows: &mut Vec<Row>,
+    comparisons: &mut Vec<Comparison>,
 ) -> Result<()> {
-    let start = async |contender: Contender<'_>| {
-        let begun = Instant::now();
-        let started = contender.system().start(&contender.shape(&plans[0].shape)).await;
-        started
-            .with_context(|| format!("cannot start {}", contender.title()))
-            .inspect(|_| say(&format!("started {} in {:.0?}", contender.title(), begun.elapsed())))
-    };
-    let clusters: [Started; 2] = tokio::try_join!(start(Contender::QUORATE), start(other))?.into();
+    // One after the other, because building a plugin blocks this thread.
+    let ours = System::Quorate.start(&plans[0].measured_shape()).await.context("cannot start Quorate")?;
+    let theirs = other.system().start(&other.shape(&plans[0].shape)).await;
+    let clusters = [ours, theirs.with_context(|| format!("cannot start {}", other.title()))?];
     // Writeback of preloaded data must not slow the first round.
     rustix::fs::sync();
+    let mut warm_up_min = warm_up::cold_min(&plans[0].shape);
     for plan in plans {
         let generators = [clusters[0].generator(&plan.shape)?, clusters[1].generator(&plan.shape)?];
-        let mut pair = Pair { plan, clusters: &clusters, generators };
-        if matches!(other.system(), System::Sofajraft | System::Rheakv) {
-            let seconds =
-                plan.shape.setup.ranges.map_or(JVM_WARM_UP_SECONDS, |_| SHARDED_JVM_WARM_UP_SECONDS);
-            pair.alone(1, seconds).await?;
+        let mut pair =
+            Pair { plan, systems: [System::Quorate, other.system()], clusters: &clusters, generators };
+        let mut warm_up_seconds = 0;
+        if other.system().has_jit() {
+            let load = other.system().nearest(plan.load);
+            warm_up_seconds =
+                warm_up::until_stable(&mut pair.generators[1], load, mem::take(&mut warm_up_min)).await?;
         }
         pair.together(WARM_UP_SECONDS).await?;
         let mut rounds = Vec::new();
-        for number in 1..=run.rounds {
-            let round = pair.round(run, number).await?;
-            say(&format!("{}, round {number} of {}: {round}", plan.name, run.rounds));
+        for number in 1..=arguments.rounds {
+            let round = pair.round(arguments, number).await?;
+            say(&format!("{}, round {number} of {}: {round}", plan.name, arguments.rounds));
             rounds.push(round);
         }
-        for cluster in &clusters {
+        comparisons.push(Comparison {
+            scenario: plan.name.clone(),
+            title: plan.title.clone(),
+            section: plan.section,
+            other: other.title(),
+            warm_up_seconds,
             // Fails if a node has exited, which would have made its cluster faster.
-            cluster.nodes.memory_bytes()?;
-        }
-        rows.push(Row { name: plan.name.clone(), other: other.title(), rounds });
+            memory_bytes: [clusters[0].nodes.memory_bytes()?, clusters[1].nodes.memory_bytes()?],
+            rounds,
+        });
     }
     Ok(())
 }
@@ -67,17 +65,18 @@ pub(super) async fn compare(
 /// Quorate comes first in each array.
 struct Pair<'a> {
     plan: &'a Plan,
+    systems: [System; 2],
     clusters: &'a [Started; 2],
     generators: [Generator<'a>; 2],
 }
 
 impl Pair<'_> {
-    async fn round(&mut self, run: &Run<'_>, number: u32) -> Result<Round> {
+    async fn round(&mut self, run: &Arguments, number: u32) -> Result<Round> {
         let (paired, latency_seconds) = match self.plan.load.arrival {
             Arrival::Poisson(rate) => (None, Some(run.seconds.max(SAMPLES_MIN.div_ceil(rate)))),
             Arrival::Rate(_) => (None, Some(run.seconds)),
             Arrival::Callers(_) | Arrival::Pipeline(_) => {
-                (Some(self.paired(run.seconds).await?), run.latency.then_some(LATENCY_SECONDS))
+                (Some(self.paired(run.seconds).await?), run.measures_latency().then_some(LATENCY_SECONDS))
             }
         };
         let Some(seconds) = latency_seconds else { return Ok(Round { paired, alone: None }) };
@@ -87,9 +86,13 @@ impl Pair<'_> {
         Ok(Round { paired, alone: Some(alone) })
     }
 
+    fn timed(&self, side: usize, seconds: u32) -> Timed {
+        Timed { load: self.systems[side].nearest(self.plan.load), seconds }
+    }
+
     async fn together(&mut self, seconds: u32) -> Result<[Figures; 2]> {
-        let ([ours, theirs], timed) = (&mut self.generators, Timed { load: self.plan.load, seconds });
-        Ok(tokio::try_join!(ours.run(timed), theirs.run(timed))?.into())
+        let (timed, [ours, theirs]) = ([0, 1].map(|side| self.timed(side, seconds)), &mut self.generators);
+        Ok(tokio::try_join!(ours.run(timed[0]), theirs.run(timed[1]))?.into())
     }
 
     /// Gives each system the machine for `seconds` in total.
@@ -101,9 +104,9 @@ impl Pair<'_> {
 
     /// Loads one system while the other is idle. Fails if replication bypassed the delay proxies.
     async fn alone(&mut self, side: usize, seconds: u32) -> Result<Figures> {
-        let Plan { load, shape, .. } = self.plan;
+        let (shape, timed) = (&self.plan.shape, self.timed(side, seconds));
         let before = self.clusters[side].delayed_bytes();
-        let figures = self.generators[side].run(Timed { load: *load, seconds }).await?;
+        let figures = self.generators[side].run(timed).await?;
         if let Some(round_trip) = shape.setup.round_trip {
             let delayed = self.clusters[side].delayed_bytes() - before;
             // Each value goes to two followers.

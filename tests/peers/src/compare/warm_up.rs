@@ -1,0 +1,112 @@
+//! Warms up a system with a JIT compiler until its throughput is stable.
+
+use crate::{
+    cpu_time::{self, Threads},
+    figures::{median, say},
+    load::{LEAD_IN, Load, Timed},
+    systems::{Generator, Shape},
+};
+use anyhow::{Result, bail};
+use std::time::{Duration, Instant};
+
+/// With its lead-in, a window takes three seconds.
+const WINDOW: Duration = Duration::from_secs(3);
+const WINDOWS_MIN: usize = 6;
+/// Lower bounds for the first workload of a cluster, in case noise ends the warm-up early. With many regions, a JVM's
+/// compilers compete with hundreds of threads, so their share stays low while throughput rises for three minutes.
+const COLD_MIN: Duration = Duration::from_secs(30);
+const COLD_SHARDED_MIN: Duration = Duration::from_secs(240);
+const TIMEOUT: Duration = Duration::from_secs(900);
+/// Throughput is still rising if the last third of the windows exceeds the third before it by more than this factor.
+const RISE_MAX: f64 = 1.03;
+/// The machine's noise can hide a rise, so a JVM's compilers must also use at most this share of the CPU time.
+const COMPILER_SHARE_MAX: f64 = 0.03;
+/// The names of a JVM's compiler threads contain this.
+const COMPILER_THREAD: &str = " Compiler";
+
+struct Window {
+    per_second: f64,
+    compiler_share: f64,
+}
+
+/// The shortest warm-up of a cluster that has not run a workload yet.
+pub(super) fn cold_min(shape: &Shape) -> Duration {
+    if shape.setup.ranges.is_some() { COLD_SHARDED_MIN } else { COLD_MIN }
+}
+
+/// Runs the workload for at least `least`, and until it is stable. Returns the seconds that this took.
+pub(super) async fn until_stable(generator: &mut Generator<'_>, load: Load, least: Duration) -> Result<u64> {
+    let timed = Timed { load, seconds: u32::try_from((WINDOW - LEAD_IN).as_secs())? };
+    let (begun, processes, mut windows) = (Instant::now(), generator.processes(), Vec::new());
+    let mut before = threads(&processes)?;
+    while begun.elapsed() < least || !is_stable(&windows) {
+        if begun.elapsed() > TIMEOUT {
+            bail!("the throughput is not stable after {TIMEOUT:?}");
+        }
+        let per_second = generator.run(timed).await?.per_second as f64;
+        let after = threads(&processes)?;
+        windows.push(Window { per_second, compiler_share: compiler_share(&before, &after) });
+        before = after;
+    }
+    let rates: Vec<_> = windows.iter().map(|window| window.per_second).collect();
+    say(&format!("warmed up in {:.0?}, at these ops/s: {rates:.0?}", begun.elapsed()));
+    Ok(begun.elapsed().as_secs())
+}
+
+fn threads(processes: &[u32]) -> Result<Threads> {
+    let each = processes.iter().copied().map(cpu_time::read).collect::<Result<Vec<_>>>()?;
+    Ok(each.into_iter().flatten().collect())
+}
+
+fn compiler_share(before: &Threads, after: &Threads) -> f64 {
+    let spent = cpu_time::spent(before, after);
+    let total: u64 = spent.clone().map(|(_, time)| time).sum();
+    let compiling: u64 = spent.filter(|(kind, _)| kind.contains(COMPILER_THREAD)).map(|(_, time)| time).sum();
+    compiling as f64 / total.max(1) as f64
+}
+
+/// Compares thirds instead of a fixed span, so that a slow rise is still noticed late in a long warm-up.
+fn is_stable(windows: &[Window]) -> bool {
+    if windows.len() < WINDOWS_MIN {
+        return false;
+    }
+    let rate = |third: &[Window]| median(third.iter().map(|window| window.per_second)).unwrap_or(0.0);
+    let mut thirds = windows.rchunks(windows.len() / 3).map(rate);
+    let (last, previous) = (thirds.next().unwrap_or(0.0), thirds.next().unwrap_or(0.0));
+    let mut latest = windows.iter().rev().take(WINDOWS_MIN / 3);
+    last > 0.0
+        && last <= previous * RISE_MAX
+        && latest.all(|window| window.compiler_share <= COMPILER_SHARE_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The number of windows after which a warm-up ends, if it does.
+    fn length(window: impl Fn(f64) -> (f64, f64)) -> Option<usize> {
+        let figures = (0..200).map(|number| window(number.into()));
+        let windows =
+            Vec::from_iter(figures.map(|(per_second, compiler_share)| Window { per_second, compiler_share }));
+        (0..windows.len()).find(|count| is_stable(&windows[..*count]))
+    }
+
+    #[test]
+    fn a_warm_up_lasts_until_throughput_is_flat_and_the_compilers_are_idle() {
+        assert_eq!(length(|_| (100.0, 0.0)), Some(WINDOWS_MIN));
+        assert_eq!(length(|number| (100.0, if number < 30.0 { 0.2 } else { 0.01 })), Some(32));
+        // In the end, each window gains only 1%.
+        let slow_rise = length(|number| (40.0 + number.min(60.0), 0.0));
+        assert!(slow_rise.is_some_and(|windows| windows > 60), "{slow_rise:?}");
+        assert_eq!(length(|_| (0.0, 0.0)), None);
+    }
+
+    #[test]
+    fn both_compilers_of_a_jvm_count() {
+        let threads = |time| -> Threads {
+            let names = ["C1 CompilerThre", "C2 CompilerThre", "JRaft-FSMCaller", "GC Thread#0"];
+            names.map(|name| (name.into(), (name.to_owned(), time))).into()
+        };
+        assert_eq!(compiler_share(&threads(5), &threads(7)), 0.5);
+    }
+}

@@ -1,0 +1,55 @@
+//! A minimal HTTP/1.1 client, so that the load generator takes little of the shared CPUs.
+
+use anyhow::{Result, ensure};
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use hyper::{
+    client::conn::http1::{SendRequest, handshake},
+    header::{CONTENT_TYPE, HOST},
+    http::request::Builder,
+};
+use hyper_util::rt::TokioIo;
+use std::sync::Mutex;
+use tokio::net::TcpStream;
+
+type Connection = SendRequest<Full<Bytes>>;
+
+/// Keep-alive connections to one address. The pool grows to one connection per concurrent request.
+pub(crate) struct Pool {
+    address: String,
+    idle: Mutex<Vec<Connection>>,
+}
+
+impl Pool {
+    pub(crate) fn new(address: &str) -> Self {
+        Self { address: address.to_owned(), idle: Mutex::default() }
+    }
+
+    /// Sends a request and reads the whole response. Fails unless its status is 2xx.
+    pub(crate) async fn send(&self, request: Builder, body: Bytes) -> Result<()> {
+        let request = request.header(HOST, &self.address).body(Full::new(body))?;
+        let mut connection = self.connection().await?;
+        connection.ready().await?;
+        let (head, body) = connection.send_request(request).await?.into_parts();
+        let body = body.collect().await?;
+        self.idle.lock().expect("no caller panics").push(connection);
+        ensure!(head.status.is_success(), "{}: {}", head.status, String::from_utf8_lossy(&body.to_bytes()));
+        Ok(())
+    }
+
+    /// Like [`Self::send`], with a JSON body.
+    pub(crate) async fn send_json(&self, request: Builder, json: String) -> Result<()> {
+        self.send(request.header(CONTENT_TYPE, "application/json"), json.into()).await
+    }
+
+    async fn connection(&self) -> Result<Connection> {
+        if let Some(idle) = self.idle.lock().expect("no caller panics").pop() {
+            return Ok(idle);
+        }
+        let stream = TcpStream::connect(&self.address).await?;
+        stream.set_nodelay(true)?;
+        let (connection, driver) = handshake(TokioIo::new(stream)).await?;
+        tokio::spawn(driver);
+        Ok(connection)
+    }
+}

@@ -1,0 +1,69 @@
+//! Generates the tables of the manual's performance page from the published results.
+//!
+//! Each generated part stands between the lines `<!-- results: NAME -->` and `<!-- end -->`.
+
+use super::{Results, tables};
+use crate::{scenario::Section, systems::source};
+use anyhow::{Context, Result};
+use std::fs;
+
+/// Both are relative to this package.
+const RESULTS: &str = "results.json";
+const PAGE: &str = "../../docs/performance.md";
+
+const END: &str = "<!-- end -->";
+
+pub(super) fn publish(results: &Results) -> Result<()> {
+    results.write(&source(RESULTS))?;
+    fs::write(source(PAGE), render(&read(PAGE)?, results)?).context("cannot write the performance page")
+}
+
+fn read(file: &str) -> Result<String> {
+    fs::read_to_string(source(file)).with_context(|| format!("cannot read {file}"))
+}
+
+/// Replaces every generated part of the page.
+fn render(page: &str, results: &Results) -> Result<String> {
+    let sections = Section::ALL.map(|section| (section.name(), tables::section(results, section)));
+    let others = [
+        ("conditions", tables::conditions(results)),
+        ("basic details", tables::basic_details(results)),
+        ("disk", tables::disk(results)),
+    ];
+    sections.into_iter().chain(others).try_fold(page.to_owned(), |page, (name, text)| {
+        let start = format!("<!-- results: {name} -->");
+        let (before, rest) = page.split_once(&start).with_context(|| format!("the page lacks {start}"))?;
+        let (_, after) =
+            rest.split_once(END).with_context(|| format!("the page lacks {END} after {start}"))?;
+        Ok(format!("{before}{start}\n\n{text}\n\n{END}{after}"))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::env;
+
+    const WORDS_MAX: usize = 2_500;
+
+    #[test]
+    fn the_page_shows_the_published_results() -> Result<()> {
+        let results = serde_json::from_str(&read(RESULTS)?)?;
+        if env::var_os("QUORATE_WRITE_DOCS").is_some() {
+            publish(&results)?;
+        }
+        let page = read(PAGE)?;
+        assert!(
+            page == render(&page, &results)?,
+            "it is out of date: run this test with QUORATE_WRITE_DOCS=1"
+        );
+        Ok(())
+    }
+
+    #[test]
+    fn the_page_is_short() -> Result<()> {
+        let words = read(PAGE)?.split_whitespace().count();
+        assert!(words <= WORDS_MAX, "it has {words} words");
+        Ok(())
+    }
+}

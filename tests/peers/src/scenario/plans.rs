@@ -1,0 +1,175 @@
+//! The scenarios that compare Quorate with a peer.
+
+use super::{Plan, Section};
+use crate::{
+    load::{
+        Arrival::{Callers, Poisson},
+        Load,
+        Operation::{Linearizable, Local, Mixed, Put},
+        Protocol::{self, Http, Typed, Unary},
+    },
+    systems::{
+        Language::{Go, Python, Rust, TypeScript},
+        Setup, Shape,
+        System::{self, Dragonboat, Etcd, Quorate, Restate, Rheakv, Sofajraft},
+    },
+};
+use std::time::Duration;
+
+pub(super) const KEY_VALUE_PEERS: &[System] = &[Etcd, Sofajraft, Rheakv, Dragonboat];
+
+const PRELOADED_KEYS: usize = 500_000;
+/// The key space of the scenarios that only write.
+const WRITTEN_KEYS: usize = 100_000;
+/// The number of regions and the size of values in RheaKV's published benchmark.
+const RANGES: usize = 24;
+const RANGES_VALUE_BYTES: u32 = 16;
+const ROUND_TRIP: Duration = Duration::from_millis(30);
+
+/// Every plan, in the order in which they run. Adjacent plans with the same setup share their clusters.
+///
+/// The latency scenarios come first, because removing a large cluster can stall a virtual machine long enough to
+/// dominate their p99.
+pub(super) fn all(base: &Shape) -> Vec<Plan> {
+    let sections = [distant(base), typed(base), rewinding(base), basic(base), demanding(base)];
+    let mut plans: Vec<Plan> = sections.into_iter().flatten().collect();
+    // With a common seed, a scenario would read the keys that the previous one left in the caches.
+    (0..).zip(&mut plans).for_each(|(seed, plan)| plan.shape.seed = seed);
+    plans
+}
+
+fn plans<const N: usize>(
+    section: Section,
+    peers: &'static [System],
+    rows: [(&str, &str, Load, Shape); N],
+) -> Vec<Plan> {
+    let plan = |(name, title, load, shape): (&str, &str, _, _)| Plan {
+        name: name.to_owned(),
+        title: title.to_owned(),
+        section,
+        load,
+        shape,
+        peers,
+    };
+    rows.map(plan).into()
+}
+
+fn template(base: &Shape, setup: Setup) -> Shape {
+    Shape { protocol: Typed, setup, ..base.clone() }
+}
+
+fn typed(base: &Shape) -> Vec<Plan> {
+    let plain = |language| template(base, Setup { template: Some(language), ..Setup::default() });
+    let keyed = |language| template(base, Setup { has_idempotency_keys: true, ..plain(language).setup });
+    let (add, add_alone) = (Load::new(Put, Callers(64)), Load::new(Put, Callers(1)));
+    let rows = [
+        ("typescript", "TypeScript", add, plain(TypeScript)),
+        ("typescript-1", "TypeScript, 1 caller", add_alone, plain(TypeScript)),
+        ("typescript-query", "TypeScript, queries", Load::new(Linearizable, Callers(64)), plain(TypeScript)),
+        ("typescript-keyed", "TypeScript, idempotency keys", add, keyed(TypeScript)),
+        ("typescript-groups", "TypeScript, 100 groups", add, Shape { groups: 100, ..plain(TypeScript) }),
+        ("go", "Go", add, plain(Go)),
+        ("python", "Python", add, plain(Python)),
+        ("rust", "Rust", add, plain(Rust)),
+        ("rust-keyed", "Rust, idempotency keys", add, keyed(Rust)),
+    ];
+    plans(Section::Typed, &[Restate], rows)
+}
+
+/// A single caller shows the greatest cost, because each command has its own entry.
+fn rewinding(base: &Shape) -> Vec<Plan> {
+    const NO_SCAN: &str = "limits.plugin_page_scan=false";
+    const NO_REWIND: &str = "limits.plugin_rewind=false";
+    let with = |language, setting| {
+        template(base, Setup { template: Some(language), setting: Some(setting), ..Setup::default() })
+    };
+    let add = Load::new(Put, Callers(1));
+    let rows = [
+        ("typescript-no-scan", "TypeScript, without the page scan", add, with(TypeScript, NO_SCAN)),
+        ("python-no-scan", "Python, without the page scan", add, with(Python, NO_SCAN)),
+        ("typescript-no-rewind", "TypeScript, without rewinding", add, with(TypeScript, NO_REWIND)),
+    ];
+    plans(Section::Rewinding, &[Quorate], rows)
+}
+
+fn basic(base: &Shape) -> Vec<Plan> {
+    let rows = [
+        ("put-1", "Put, 1 caller", Put, Callers(1)),
+        ("put-64", "Put, 64 callers", Put, Callers(64)),
+        ("put-256", "Put, 256 callers", Put, Callers(256)),
+        ("read-linearizable", "Linearizable read, 256 callers", Linearizable, Callers(256)),
+        ("read-local", "Local read, 256 callers", Local, Callers(256)),
+    ];
+    let rows = rows
+        .map(|(name, title, operation, arrival)| (name, title, Load::new(operation, arrival), base.clone()));
+    plans(Section::Basic, KEY_VALUE_PEERS, rows)
+}
+
+fn random_keys(base: &Shape, protocol: Protocol, keys: usize, setup: Setup) -> Shape {
+    Shape { protocol, setup: Setup { random_keys: Some(keys), ..setup }, ..base.clone() }
+}
+
+fn distant(base: &Shape) -> Vec<Plan> {
+    let setup = Setup { round_trip: Some(ROUND_TRIP), ..Setup::default() };
+    let shape = random_keys(base, Unary, WRITTEN_KEYS, setup);
+    let rows = [
+        ("wan-50", "50 writes per second", Load::new(Put, Poisson(50)), shape.clone()),
+        ("wan-1000", "1,000 writes per second", Load::new(Put, Poisson(1_000)), shape),
+    ];
+    plans(Section::Distant, &[Etcd], rows)
+}
+
+fn demanding(base: &Shape) -> Vec<Plan> {
+    let preloaded =
+        |protocol| random_keys(base, protocol, PRELOADED_KEYS, Setup { preload: true, ..Setup::default() });
+    let empty = |setup| random_keys(base, Protocol::Quorate, WRITTEN_KEYS, setup);
+    let (mixed, puts) =
+        (|percent| Load::new(Mixed(percent), Callers(256)), |callers| Load::new(Put, Callers(callers)));
+    let etcd = [
+        ("unary", "50% reads, one gRPC call each", mixed(50), preloaded(Unary)),
+        ("http", "50% reads, one HTTP request each", mixed(50), preloaded(Http)),
+        ("reads", "95% reads, batching client", mixed(95), preloaded(Protocol::Quorate)),
+    ];
+    let clients = Shape { connections: 16, ..empty(Setup::default()) };
+    let groups = |groups| Shape { groups, ..empty(Setup::default()) };
+    let dragonboat = [
+        ("groups-100", "Writes to 100 groups", puts(1_000), groups(100)),
+        ("groups-1000", "Writes to 1,000 groups", puts(1_000), groups(1_000)),
+    ];
+    let sharded = empty(Setup { ranges: Some(RANGES), ..Setup::default() });
+    let sharded = Shape { value_bytes: RANGES_VALUE_BYTES, ..sharded };
+    let ranges = ("ranges", "90% writes to 24 ranges", Load::new(Mixed(10), Callers(1_000)), sharded);
+    [
+        plans(Section::Demanding, &[Etcd], etcd),
+        plans(Section::Demanding, &[Sofajraft], [("clients", "Writes from 16 clients", puts(64), clients)]),
+        plans(Section::Demanding, &[Dragonboat], dragonboat),
+        plans(Section::Demanding, &[Rheakv], [ranges]),
+    ]
+    .concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn scenarios_with_the_same_setup_share_a_cluster() {
+        let plans = all(&Shape::default());
+        let names = |plans: &[Plan]| plans.iter().map(|plan| &*plan.name).collect::<Vec<_>>().join(",");
+        let shared = plans.chunk_by(Plan::shares_cluster_with).filter(|plans| plans.len() > 1);
+        assert!(shared.map(names).eq([
+            "wan-50,wan-1000",
+            "typescript,typescript-1,typescript-query",
+            "put-1,put-64,put-256,read-linearizable,read-local",
+            "unary,http,reads",
+        ]));
+    }
+
+    #[test]
+    fn peers_run_the_same_operations_as_quorate() {
+        for plan in all(&Shape::default()).iter().filter(|plan| plan.section != Section::Typed) {
+            let is_same = |peer: &System| peer.supports(plan.load) && peer.nearest(plan.load) == plan.load;
+            assert!(plan.peers.iter().all(is_same), "{}", plan.name);
+        }
+    }
+}

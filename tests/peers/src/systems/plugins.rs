@@ -1,0 +1,69 @@
+//! Obtains plugins as a user does: from the binary that is measured. A baseline thus runs its own SDKs.
+
+use super::tools;
+use crate::figures::say;
+use anyhow::{Context, Result};
+use std::{
+    fs,
+    hash::{DefaultHasher, Hash, Hasher},
+    path::{self, Path},
+    process::Command,
+};
+
+/// A language that has a typed template.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Language {
+    TypeScript,
+    Go,
+    Python,
+    Rust,
+}
+
+impl Language {
+    /// The value of `quorate plugin new --lang`.
+    fn flag(self) -> &'static str {
+        match self {
+            Self::TypeScript => "ts",
+            Self::Go => "go",
+            Self::Python => "python",
+            Self::Rust => "rust",
+        }
+    }
+}
+
+/// Returns the built template of a language, or else `kv`. It is cached until the binary changes.
+pub(super) fn component(binary: &Path, template: Option<Language>) -> Result<Vec<u8>> {
+    let binary = path::absolute(binary)?;
+    let metadata = binary.metadata().with_context(|| format!("cannot read {}", binary.display()))?;
+    let mut key = DefaultHasher::new();
+    (&binary, metadata.len(), metadata.modified()?).hash(&mut key);
+    let directory = tools::cache()?.join(format!("plugins/{:016x}", key.finish()));
+    let component = directory.join(template.map_or("kv", Language::flag)).with_extension("wasm");
+    if !component.exists() {
+        fs::create_dir_all(&directory).with_context(|| format!("cannot create {}", directory.display()))?;
+        build(&binary, template, &component)?;
+    }
+    fs::read(&component).with_context(|| format!("cannot read {}", component.display()))
+}
+
+fn build(binary: &Path, template: Option<Language>, component: &Path) -> Result<()> {
+    let directory = tempfile::tempdir().context("cannot create a temporary directory")?;
+    let plugin = |arguments: &[&str]| {
+        let mut command = Command::new(binary);
+        command.current_dir(&directory).arg("plugin").args(arguments);
+        command
+    };
+    let run = |command: &mut Command| tools::run(command, "check the binary's path").map(drop);
+    let Some(language) = template else {
+        return run(plugin(&["example", "kv", "--out"]).arg(component));
+    };
+    say(&format!("building the typed template for {} with {}", language.flag(), binary.display()));
+    let mut new = plugin(&["new", "counters", "--typed", "--lang", language.flag()]);
+    // Release 0.3.0 does not contain the Rust SDK.
+    let sdk = binary.ancestors().map(|parent| parent.join("guest-sdk/rust")).find(|sdk| sdk.is_dir());
+    if let (Language::Rust, Some(sdk)) = (language, sdk) {
+        new.arg("--sdk").arg(sdk);
+    }
+    run(&mut new)?;
+    run(plugin(&["build", "counters", "--out"]).arg(component))
+}

@@ -1,0 +1,130 @@
+//! Three Restate nodes, and one Node.js process that serves `restate/counter.ts`.
+
+use super::{
+    Nodes, Shape, Started,
+    processes::{NODES, Processes, addresses},
+    quorate::load_in_rust,
+    tools,
+};
+use crate::{
+    figures::say,
+    load::{Pool, Protocol},
+};
+use anyhow::{Context, Result};
+use hyper::Request;
+use quorate_cluster::{
+    Ports,
+    wait::{self, PATIENCE},
+};
+use serde_json::{Value, json};
+use std::{
+    fs,
+    net::SocketAddr,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+/// The place of the first port for other nodes. The ports for clients come first.
+const PEERS: u64 = 1 + NODES;
+/// The place of the first port of the admin API.
+const ADMIN: u64 = PEERS + NODES;
+
+const SOURCES: [&str; 4] = ["package.json", "package-lock.json", "tsconfig.json", "counter.ts"];
+const SERVER_PACKAGE: &str = "node_modules/@restatedev/restate-server-linux-x64";
+const REMEDY: &str = "install Node.js 20 or newer, with npm";
+
+fn installation() -> Result<PathBuf> {
+    Ok(tools::cache()?.join("restate"))
+}
+
+/// Installs the server, compiles the counter, and returns the server's version.
+pub(super) fn build() -> Result<String> {
+    let (source, directory) = (tools::source("restate"), installation()?);
+    let (compiled, server) = (directory.join("build/counter.js"), directory.join(SERVER_PACKAGE));
+    let is_copied = |file: &&str| fs::read(source.join(file)).ok() == fs::read(directory.join(file)).ok();
+    if !(compiled.exists() && server.exists() && SOURCES.iter().all(is_copied)) {
+        say("installing Restate");
+        fs::remove_dir_all(&directory).ok();
+        fs::create_dir_all(&directory).with_context(|| format!("cannot create {}", directory.display()))?;
+        for file in SOURCES {
+            fs::copy(source.join(file), directory.join(file))
+                .with_context(|| format!("cannot copy {file}"))?;
+        }
+        for arguments in [&["ci", "--ignore-scripts", "--no-audit", "--no-fund"][..], &["run", "build"]] {
+            tools::run(Command::new("npm").current_dir(&directory).args(arguments), REMEDY)?;
+        }
+    }
+    let package = fs::read(server.join("package.json")).context("Restate's server needs Linux on x86-64")?;
+    let package: Value = serde_json::from_slice(&package)?;
+    Ok(package["version"].as_str().context("Restate's package has no version")?.to_owned())
+}
+
+pub(super) async fn start() -> Result<Started> {
+    let directory = installation()?;
+    let mut processes = Processes::start(|ports, number, data| {
+        let file = data.with_file_name("restate.toml");
+        fs::write(&file, configuration(ports, number, data)?).context("cannot write a configuration file")?;
+        let mut command = until_parent_exits(&directory.join(SERVER_PACKAGE).join("bin/restate-server"));
+        // Its client for AWS Lambda must not look for credentials.
+        command.env("AWS_EC2_METADATA_DISABLED", "true").args(["--no-logo", "--config-file"]).arg(file);
+        Ok(command)
+    })?;
+    // The nodes use all ports of their block.
+    let service_ports = Ports::claim().context("no free ports are left on 127.0.0.1")?;
+    let service_port = port(&service_ports, 1)?;
+    processes.spawn("service".to_owned(), |_, _| {
+        let mut command = until_parent_exits(Path::new("node"));
+        command.arg(directory.join("build/counter.js")).arg(service_port.to_string());
+        // By default, the SDK logs every invocation.
+        command.env("RESTATE_LOGGING", "WARN").env("NODE_ENV", "production");
+        Ok(command)
+    })?;
+    let admin = Pool::new(&processes.ports().address(ADMIN));
+    let deployment = json!({"uri": format!("http://{}", service_ports.address(1))});
+    let registered = wait::until("Restate has registered the counter", PATIENCE, async || {
+        let response = admin.send_json(Request::post("/deployments"), deployment.to_string()).await;
+        response.map_err(|error| format!("{error:#}"))
+    });
+    registered.await.with_context(|| processes.logs())?;
+    let addresses = addresses(processes.ports(), 1);
+    let load = move |shape: &Shape| load_in_rust(Protocol::Restate, &addresses, shape);
+    Ok(Started::new(Nodes::Peer(processes), load))
+}
+
+fn until_parent_exits(program: &Path) -> Command {
+    let mut command = Command::new("setpriv");
+    command.arg("--pdeathsig=KILL").arg(program);
+    command
+}
+
+fn port(ports: &Ports, place: u64) -> Result<u16> {
+    Ok(ports.address(place).parse::<SocketAddr>()?.port())
+}
+
+/// A write is synced on two of three nodes, as in the other systems. Three partitions and no retained journals suit two
+/// cores better than the defaults do.
+fn configuration(ports: &Ports, number: u64, data: &Path) -> Result<String> {
+    let port = |first: u64| port(ports, first + number - 1);
+    let (ingress, peers, admin) = (port(1)?, port(PEERS)?, port(ADMIN)?);
+    // These JSON values are valid TOML too.
+    let urls = json!(Vec::from_iter((PEERS..ADMIN).map(|place| format!("http://{}", ports.address(place)))));
+    let (data, is_first) = (serde_json::to_string(data)?, number == 1);
+    Ok(format!(
+        r#"node-name = "node-{number}"
+base-dir = {data}
+auto-provision = {is_first}
+default-num-partitions = 3
+default-replication = 2
+default-journal-retention = "0s"
+disable-telemetry = true
+log-filter = "warn"
+listen-mode = "tcp"
+bind-ip = "127.0.0.1"
+advertised-host = "127.0.0.1"
+bind-port = {peers}
+metadata-client.addresses = {urls}
+ingress.bind-port = {ingress}
+admin.bind-port = {admin}
+"#
+    ))
+}

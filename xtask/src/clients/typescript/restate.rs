@@ -1,0 +1,19 @@
+//! Checks the Restate service of `bench peers` with the client's linters.
+
+use super::{Workspace, download, npm, share_tools, workspace};
+use crate::{cargo, place};
+use anyhow::Result;
+
+const SOURCE: &str = "tests/peers/restate";
+
+pub(super) fn check(workspace: &Workspace) -> Result<()> {
+    let (source, parent) = (place::checkout().join(SOURCE), workspace.cache.join("restate"));
+    let copy = parent.join("checkout");
+    workspace.if_changed("restate-check", &[&source, &workspace.source.join("package-lock.json")], || {
+        workspace::mirror(&source, &copy)?;
+        share_tools(workspace, &parent)?;
+        // The only optional package is Restate's large server.
+        download(&mut npm(&copy, &["ci", "--omit=optional"]))?;
+        cargo::run(&mut npm(&copy, &["run", "check"]))
+    })
+}
