@@ -2,7 +2,7 @@
 
 use super::{
     cluster::voters,
-    lone::{Lone, config, persists},
+    lone::{Lone, apply_reports, config, persists},
 };
 use crate::{
     Command, Effect, GivingWay, GroupInput, Input, Partition, RaftState, RequestId,
@@ -20,13 +20,16 @@ struct Leader {
     lone: Lone,
     /// The writes that are not finished, each with its group.
     writes: Vec<(u64, u64)>,
+    /// The next step reports these entries as applied.
+    applied: Vec<Input>,
     requests: u64,
 }
 
 impl Leader {
     /// Of these groups those give way, as one tenant.
     fn new(groups: RangeInclusive<u64>, giving_way: RangeInclusive<u64>) -> Self {
-        let mut leader = Self { lone: Lone::closed(config()), writes: Vec::new(), requests: 0 };
+        let mut leader =
+            Self { lone: Lone::closed(config()), writes: Vec::new(), applied: Vec::new(), requests: 0 };
         let open =
             |group| Input::Open(Box::new(RaftState::bootstrap(GroupId(group), ReplicaId(1), voters([1]))));
         leader.step(groups.map(open).collect());
@@ -39,7 +42,8 @@ impl Leader {
 
     /// The groups that append something.
     fn step(&mut self, inputs: Vec<Input>) -> Vec<u64> {
-        let effects = self.lone.step(inputs);
+        let effects = self.lone.step(self.applied.drain(..).chain(inputs).collect());
+        self.applied = apply_reports(&effects);
         assert!(!effects.iter().any(|effect| matches!(effect, Effect::Refused { .. })), "{effects:?}");
         self.writes.extend(persists(&effects).map(|persist| (persist.group.0, persist.number)));
         persists(&effects)

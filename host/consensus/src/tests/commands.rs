@@ -206,7 +206,8 @@ fn a_slow_machine_makes_commands_wait_and_then_refused() {
     assert!(refused >= 10, "{refused}");
     let index = handed.last().expect("an entry").0;
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Applied { index })]);
-    assert_eq!(applied(&effects).len(), 2, "room for more");
+    let [(_, EntryBody::Commands { commands, .. })] = &applied(&effects)[..] else { panic!("{effects:?}") };
+    assert_eq!(commands.len(), 2, "there is capacity for two more, which share an entry");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use super::{
     cluster::GROUP,
     lone::{Lone, message, sent},
 };
-use crate::{Command, Effect, Input, RaftMessage, RaftMessageType, RequestId};
+use crate::{Command, Effect, GroupInput, Input, RaftMessage, RaftMessageType, RequestId};
 use bytes::Bytes;
 
 /// Whether appends without entries are sent: they tell only how far the log is committed.
@@ -55,6 +55,7 @@ fn followers_are_told_once_a_tick_or_when_one_of_them_reads() {
     assert!(!tells(&effects), "the heartbeat does");
     assert!(sent(&effects).any(|message| message.to_replica == 2 && message.commit == before + 2));
 
+    lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: before + 2 })]);
     propose(&mut lone, 3);
     assert!(!tells(&acknowledge(&mut lone, before + 3)));
     let context = Bytes::from_static(b"0123456789abcdef");

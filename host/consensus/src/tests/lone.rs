@@ -204,6 +204,17 @@ pub(super) fn applied(effects: &[Effect]) -> Vec<(u64, EntryBody)> {
     entries.flatten().map(|(entry, _)| (entry.index, entry.body.clone())).collect()
 }
 
+/// The reports of a machine that applies these effects at once.
+pub(super) fn apply_reports(effects: &[Effect]) -> Vec<Input> {
+    let reports = effects.iter().filter_map(|effect| match effect {
+        Effect::Apply { group, entries, .. } => {
+            Some(Input::group(*group, GroupInput::Applied { index: entries.last()?.0.index }))
+        }
+        _ => None,
+    });
+    reports.collect()
+}
+
 pub(super) fn refusals(effects: &[Effect]) -> Vec<(u64, crate::Refusal)> {
     let refused = effects.iter().filter_map(|effect| match effect {
         Effect::Refused { request, reason, .. } => Some((request.0, reason.clone())),

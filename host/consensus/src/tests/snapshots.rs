@@ -2,7 +2,7 @@
 
 use super::{
     cluster::{Cluster, GROUP, voters},
-    lone::{Lone, message, persists, snapshot},
+    lone::{Lone, apply_reports, message, persists, snapshot},
 };
 use crate::{Command, Effect, GroupInput, Input, LogPoint, RaftMessage, RaftMessageType, RaftState};
 use quorate_types::{NodeId, ReplicaId};
@@ -24,9 +24,9 @@ fn busy(margin: u64) -> Lone {
     lone.step_and_persist(vec![Input::Open(Box::new(start))]);
     for request in 1..=100 {
         let command = Command::new("x");
-        lone.step_and_persist(vec![Input::command(GROUP, crate::RequestId(request), command)]);
+        let effects = lone.step_and_persist(vec![Input::command(GROUP, crate::RequestId(request), command)]);
+        lone.step(apply_reports(&effects));
     }
-    lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 102 })]);
     lone
 }
 

@@ -25,7 +25,7 @@ fn run(subject: &Subject, is_typed: bool) -> Vec<(Bytes, u64)> {
                 request("list", &json!({"route": "tea"})),
             )
         } else {
-            (format!("put k{entry} v").into(), "scan k".into())
+            (format!("put k{entry} v").into(), format!("get k{entry}").into())
         };
         calls.extend(replica.entry((0..=entry % 4).map(|_| command.clone()).collect()).unwrap());
         calls.push(replica.query(&query).unwrap());
