@@ -16,7 +16,13 @@ use clap::{ArgGroup, Args, builder::PossibleValuesParser, value_parser};
 use std::path::{Path, PathBuf};
 
 #[derive(Args)]
-#[command(group(ArgGroup::new("custom").args(["value_bytes", "connections", "groups"]).multiple(true).requires("loads")))]
+#[command(group(
+    ArgGroup::new("custom")
+        .args(["value_bytes", "connections", "groups"])
+        .multiple(true)
+        .requires("loads")
+        .conflicts_with_all(["scenarios", "publish"])
+))]
 pub(crate) struct Arguments {
     /// Compare only with these systems. With --load, `quorate` compares Quorate with itself, which shows the noise
     #[arg(value_enum, value_name = "SYSTEM")]
@@ -234,7 +240,7 @@ mod tests {
             comparisons("--scenario go,load,distant"),
             ["wan-50 etcd", "wan-1000 etcd", "go Restate", "load"]
         );
-        assert_eq!(comparisons("--scenario put-1,go rheakv etcd etcd"), ["put-1 etcd", "put-1 RheaKV"]);
+        assert_eq!(comparisons("--scenario put-1,go sofajraft etcd etcd"), ["put-1 etcd", "put-1 SOFAJRaft"]);
         assert_eq!(comparisons("--load put:rate:9 quorate"), ["put:rate:9 Quorate"]);
         assert_eq!(comparisons("--scenario put-1 --baseline Cargo.toml"), ["put-1 Cargo.toml"]);
         assert!(comparisons("--baseline Cargo.toml").iter().all(|name| !name.contains("-no-")));

@@ -20,6 +20,8 @@ pub(crate) const THREADS: &str = "threads";
 pub(crate) const LOAD: &str = "load";
 const ALL: &str = "all";
 
+const KEY_VALUE_PEERS: &[System] = &[System::Etcd, System::Sofajraft, System::Rheakv, System::Dragonboat];
+
 /// Scenarios that share a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -67,7 +69,7 @@ impl Plan {
     /// A key-value workload from the command line.
     pub(crate) fn custom(load: Load, shape: &Shape) -> Self {
         let (name, title, shape) = (load.to_string(), load.title(), shape.clone());
-        Self { name, title, section: Section::Basic, load, shape, peers: plans::KEY_VALUE_PEERS }
+        Self { name, title, section: Section::Basic, load, shape, peers: KEY_VALUE_PEERS }
     }
 
     /// The plans that any of these names selects, in the order in which they run.

@@ -16,8 +16,6 @@ use crate::{
 };
 use std::time::Duration;
 
-pub(super) const KEY_VALUE_PEERS: &[System] = &[Etcd, Sofajraft, Rheakv, Dragonboat];
-
 const PRELOADED_KEYS: usize = 500_000;
 /// The key space of the scenarios that only write.
 const WRITTEN_KEYS: usize = 100_000;
@@ -102,7 +100,7 @@ fn basic(base: &Shape) -> Vec<Plan> {
     ];
     let rows = rows
         .map(|(name, title, operation, arrival)| (name, title, Load::new(operation, arrival), base.clone()));
-    plans(Section::Basic, KEY_VALUE_PEERS, rows)
+    plans(Section::Basic, &[Etcd, Sofajraft, Dragonboat], rows)
 }
 
 fn random_keys(base: &Shape, protocol: Protocol, keys: usize, setup: Setup) -> Shape {

@@ -68,7 +68,9 @@ pub(super) async fn start(shape: &Shape) -> Result<Started> {
     let creates =
         stream::iter(0..shape.groups as usize).map(|number| create(&client, number, replicas, shape));
     creates.buffer_unordered(CREATES_IN_FLIGHT).try_collect::<()>().await?;
-    until_compiled(&cluster).await?;
+    if shape.setup.template.is_some() {
+        until_compiled(&cluster).await?;
+    }
     if shape.setup.preload {
         let dataset = shape.dataset();
         submit_all(&client, (0..dataset.keys()).map(|key| dataset.put_command(key))).await?;
@@ -78,7 +80,7 @@ pub(super) async fn start(shape: &Shape) -> Result<Started> {
     Ok(Started { proxies, ..Started::new(Nodes::Quorate(Quorate { cluster, client }), load) })
 }
 
-/// Waits until every node runs the plugin. A group has a leader while its last node still compiles.
+/// Waits until every node runs the plugin. A group has a leader while its last node still compiles a large one.
 async fn until_compiled(cluster: &Cluster) -> Result<()> {
     for (id, client) in cluster.client_each() {
         // A rejection of the empty query is an answer too.
