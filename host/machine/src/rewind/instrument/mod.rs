@@ -42,7 +42,7 @@ pub(crate) fn instrument(bytes: &[u8], plugin: PluginDigest) -> Result<Vec<u8>> 
         match (&mut open_module, &payload) {
             (Some(module), _) => module.add(&payload, bytes)?,
             (None, Payload::Version { encoding: Encoding::Module, .. }) => {
-                open_module = Some(ModuleRewriter::default())
+                open_module = Some(ModuleRewriter::default());
             }
             (None, Payload::ComponentSection { .. }) => {
                 enclosing.push(std::mem::replace(&mut component, ComponentRewriter::new(plugin)));
