@@ -1,3 +1,5 @@
+//! Opens a replica's snapshots, and checks their headers against the running plugin.
+
 use crate::{
     ReplicaFault, ReplicaStart,
     ports::{HostFault, SnapshotHeader},
@@ -6,7 +8,7 @@ use std::io::Read;
 
 type Opened = (SnapshotHeader, Box<dyn Read + Send>);
 
-/// Opens a snapshot, after checking that it is of this group's machine.
+/// Opens a snapshot, and checks that its index, machine kind, plugin and state version are the expected ones.
 pub(crate) fn open_snapshot(start: &ReplicaStart, index: u64) -> Result<Opened, ReplicaFault> {
     checked(start, index, start.snapshots.open(index))
 }

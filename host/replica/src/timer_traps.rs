@@ -1,4 +1,5 @@
-//! Reports of trapped timers. No client waits for a timer, so only the operator can notice that one failed.
+//! Tracks trapped timers so that they can be reported. No client waits for a timer, so only the operator can
+//! notice that one failed.
 
 use crate::{
     EntryBody,
@@ -9,7 +10,7 @@ use std::{
     sync::Arc,
 };
 
-/// The most trapped timers that a replica remembers and reports.
+/// The maximum number of trapped timers that a replica tracks and reports.
 const TIMERS_MAX: usize = 16;
 /// Longer trap messages are truncated.
 const MESSAGE_BYTES_MAX: usize = 512;
@@ -21,7 +22,7 @@ pub struct TrappedTimer {
     pub id: u64,
     /// The number of consecutive firings that trapped.
     pub traps: u32,
-    /// The time of the next retry, in milliseconds since the Unix epoch; none if the timer was dropped.
+    /// The time of the next retry, in milliseconds since the Unix epoch, or `None` if the timer was dropped.
     pub retry_ms: Option<u64>,
     /// The last trap's message; empty if this replica has not run the timer since it was opened.
     pub message: String,
@@ -32,7 +33,8 @@ pub struct TrappedTimer {
 pub struct TimerTraps(Arc<BTreeMap<u64, TrappedTimer>>);
 
 impl TimerTraps {
-    /// The trapped timers by ID, including retries in `pending` whose traps this replica has not seen.
+    /// Returns the trapped timers in ID order, including retries in `pending` whose traps this replica has
+    /// not seen.
     #[must_use]
     pub fn report(&self, pending: &PendingTimers) -> Vec<TrappedTimer> {
         let mut all = BTreeMap::clone(&self.0);
@@ -43,14 +45,14 @@ impl TimerTraps {
         all.into_values().take(TIMERS_MAX).collect()
     }
 
-    /// Records the calls of an entry. `pending` are the timers before that entry.
+    /// Records the calls of an entry. `pending` must be the timers that were pending before that entry.
     pub(crate) fn record(&mut self, body: &EntryBody, pending: &PendingTimers, calls: &[Call]) {
         let mut due = match body {
             EntryBody::Timers { time_ms } => pending.due(*time_ms).into_iter(),
             _ if self.0.is_empty() => return,
             _ => Vec::new().into_iter(),
         };
-        // A due timer has no call if an earlier call of the entry set or cancelled it.
+        // A due timer has no call if an earlier call of the entry set or canceled it.
         let mut changed = BTreeSet::new();
         for call in calls {
             if let Some(id) = due.find(|id| !changed.contains(id)) {

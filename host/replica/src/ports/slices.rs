@@ -1,4 +1,5 @@
-//! The data of the slices in flight. Each part is a row that is written once, so other entries pay nothing for it.
+//! Stores the data of slices that are moving between ranges. Each part is a row that is written once, so a
+//! slice in flight adds no cost to other log entries.
 
 use super::{
     HostFault, TableRows,
@@ -21,7 +22,8 @@ impl SliceData {
         self.0.as_deref().map_or(&[], Vec::as_slice)
     }
 
-    /// The data from `offset` to the end of the part that contains it. Empty at the end of the data.
+    /// Returns the data from `offset` to the end of the part that contains it. The result is empty at the end
+    /// of the data.
     pub(super) fn part_at(&self, mut offset: usize) -> Bytes {
         for part in self.parts() {
             if offset < part.len() {
@@ -32,7 +34,7 @@ impl SliceData {
         Bytes::new()
     }
 
-    /// All data, followed by `last`. Copies only if there are several parts.
+    /// Returns all data, followed by `last`. Copies only if several parts must be concatenated.
     pub(crate) fn joined_with(&self, last: &Bytes) -> Bytes {
         match self.parts() {
             [] => last.clone(),

@@ -1,77 +1,77 @@
+//! Defines the interface to the ordered key-value store that holds a store machine's state.
+
 use super::{AppliedPoint, HostFault, SnapshotInfo, TableRows};
 use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
 
-/// The most bytes of keys and values one scan gives, as the plugin contract says; the first pair always
-/// comes.
+/// The maximum total size of the keys and values that one scan returns, as specified by the plugin contract.
+/// The first pair is returned even if it is larger.
 pub const SCAN_BYTES_MAX: u64 = 1 << 20;
 
-/// Keys from `start` (included) to `end` (excluded; none: to the last key). Empty when `end` is not behind
-/// `start`.
+/// The keys from `start` (inclusive) to `end` (exclusive). The range is empty if `end <= start`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyRange {
     pub start: Bytes,
-    /// The key behind the last one.
+    /// The exclusive upper bound, or `None` if the range is unbounded.
     pub end: Option<Bytes>,
 }
 
 impl KeyRange {
-    /// Every key there is.
+    /// Returns the range that contains all keys.
     #[must_use]
     pub fn all() -> Self {
         Self { start: Bytes::new(), end: None }
     }
 
-    /// Whether no key can be in it.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.end.as_ref().is_some_and(|end| *end <= self.start)
     }
 
-    /// Whether the key is in it.
     #[must_use]
     pub fn contains(&self, key: &[u8]) -> bool {
         self.start.as_ref() <= key && self.end.as_ref().is_none_or(|end| key < end.as_ref())
     }
 }
 
-/// What a scan asks for.
+/// The key range, limits and direction of a scan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScanRange {
     pub keys: KeyRange,
-    /// The most pairs to give.
+    /// The maximum number of pairs to return.
     pub limit: usize,
-    /// No further pair when the bytes of keys and values would pass this; the first pair always comes.
+    /// The maximum total size of the returned keys and values. The first pair is returned even if it is
+    /// larger.
     pub bytes_max: u64,
-    /// From the last key to the first.
+    /// Whether to scan in descending key order.
     pub reverse: bool,
 }
 
 impl ScanRange {
-    /// The whole store in one go: for small ones, and tests.
+    /// Returns a scan of the whole store without limits, for small stores and tests.
     #[must_use]
     pub fn everything() -> Self {
         Self { keys: KeyRange::all(), limit: usize::MAX, bytes_max: u64::MAX, reverse: false }
     }
 }
 
-/// The keys and values of one group as they were at one moment: later commits do not show.
+/// A point-in-time view of one group's keys and values. Later commits are not visible.
 pub trait StoreView: Send + Sync {
-    /// The value of a key.
+    /// Returns the value of `key`, or `None` if the key does not exist.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, HostFault>;
 
-    /// The pairs in a range, in the order of the keys' bytes, or from the other end when `reverse`.
+    /// Returns the pairs in a range in bytewise key order, descending if `range.reverse` is set.
     fn scan(&self, range: &ScanRange) -> Result<Vec<(Bytes, Bytes)>, HostFault>;
 
-    /// Scans for somebody who reads all there is once, as a snapshot does: what is read is not worth
-    /// remembering, and is shown pair by pair without being copied.
+    /// Like `scan`, for data that is read only once, as when writing a snapshot. Implementations need not
+    /// cache the pairs, and can pass them to `visit` without copying.
     fn visit_once(&self, range: &ScanRange, visit: &mut dyn FnMut(&[u8], &[u8])) -> Result<(), HostFault> {
         self.scan(range)?.iter().for_each(|(key, value)| visit(key, value));
         Ok(())
     }
 }
 
-/// A view of nothing: what a memory machine is handed.
+/// An empty store view, used for memory machines, which have no store.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct EmptyView;
 
@@ -85,20 +85,19 @@ impl StoreView for EmptyView {
     }
 }
 
-/// What an entry changed in the store. The ranges go first, then the keys.
+/// The store changes of one log entry. The range deletions are applied first, and then the key writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoreChanges {
-    /// Ranges of keys to remove: sorted, not empty, neither overlapping nor touching.
+    /// The key ranges to delete. They are sorted and non-empty, and neither overlap nor touch.
     pub removed: Vec<KeyRange>,
-    /// Keys to set (or, with none, to remove), whether in a removed range or not. They may share their memory with much
-    /// else of their entry: whoever keeps them copies them.
+    /// The keys to set, or to delete (`None`), even if they are within a deleted range. Keys and values may
+    /// share a large buffer with the rest of their entry, so copy them before retaining them.
     pub keys: BTreeMap<Bytes, Option<Bytes>>,
     /// The changed rows of the host's tables, which the plugin cannot see.
     pub rows: TableRows,
 }
 
 impl StoreChanges {
-    /// Whether nothing changes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.removed.is_empty() && self.keys.is_empty() && self.rows.is_empty()
@@ -121,54 +120,58 @@ impl From<&SnapshotInfo> for StateSize {
     }
 }
 
-/// The ordered store that holds the state of one replica of a store machine. One owner writes to it.
+/// The ordered store that holds the state of one replica of a store machine. It has a single writer.
 pub trait StateStore: Send + Sync {
-    /// The state now, all of it up to the last commit.
+    /// Returns a point-in-time view that includes all commits so far.
     fn view(&self) -> Result<Arc<dyn StoreView>, HostFault>;
 
-    /// The same for the owner, who writes nothing as long as it reads this: so it need not hold on to a
-    /// moment, and costs next to nothing.
+    /// Returns a view for the store's single writer, which must not commit while it uses the view. Such a
+    /// view need not pin a point in time, and so costs almost nothing.
     fn view_of_writer(&self) -> Result<Arc<dyn StoreView>, HostFault> {
         self.view()
     }
 
-    /// The point of the last commit that survived, with its sessions; none when there was none, or a load was
-    /// begun and not finished.
+    /// Returns the applied point of the last surviving commit, including its sessions. Returns `None` if
+    /// there has been no commit, or if a load was started but not finished.
     ///
-    /// After a crash it may be older than what was committed last, never newer than the state beside it.
+    /// After a crash, the point may be older than the last commit, but is never newer than the stored keys
+    /// and values.
     fn applied(&self) -> Result<Option<AppliedPoint>, HostFault>;
 
-    /// Writes the changes and the point, both or neither. Of the point's sessions only the rows are written
-    /// that the changes name. It need not be durable at once: what is lost is applied again from the log,
-    /// which must not be cut further than what is durable here.
+    /// Atomically writes the changes and the applied point. Only the session rows listed in `changes` are
+    /// written.
+    ///
+    /// The commit need not be durable immediately. Lost commits are reapplied from the log, which therefore
+    /// must not be compacted beyond the durable state.
     fn commit(&self, changes: StoreChanges, point: &AppliedPoint) -> Result<(), HostFault>;
 
     /// Makes all earlier commits and the recorded size durable. Blocks, and may be called from any thread.
     fn sync(&self) -> Result<(), HostFault>;
 
-    /// The last size that was recorded since the state was loaded.
+    /// Returns the last size that was recorded since the state was loaded.
     fn recorded_size(&self) -> Result<Option<StateSize>, HostFault>;
 
     /// Stores the state's size, so that a restart need not measure it again. Durable after the next sync.
     fn record_size(&self, size: StateSize) -> Result<(), HostFault>;
 
-    /// Takes in the state of this point as it was prepared while it came from a peer, durably and in place of
-    /// what is there: the same as a load of its snapshot, without reading that. False when there is none, and
-    /// nothing has changed.
+    /// Durably replaces the state with the one that was prepared while the snapshot at `point` was received
+    /// from a peer. This is equivalent to loading that snapshot, but avoids reading it. Returns `false`, and
+    /// changes nothing, if no such state was prepared.
     fn take_in(&self, _point: &AppliedPoint) -> Result<bool, HostFault> {
         Ok(false)
     }
 
-    /// Forgets everything, the applied point first, and takes a new state. Also called to start from nothing.
+    /// Deletes the whole state, starting with the applied point, and returns a loader for the new state. Also
+    /// used to initialize an empty state.
     fn begin_load(&self) -> Result<Box<dyn StateLoader>, HostFault>;
 }
 
-/// A new state on its way into a [`StateStore`]. Dropped unfinished it leaves a store without an applied
-/// point.
+/// Bulk-loads a new state into a [`StateStore`]. Dropping an unfinished loader leaves the store without an
+/// applied point.
 pub trait StateLoader: Send {
-    /// Adds pairs; their keys ascend over all calls.
+    /// Adds pairs. Keys must ascend across all calls.
     fn put(&mut self, pairs: Vec<(Bytes, Bytes)>) -> Result<(), HostFault>;
 
-    /// Makes the new state durable, with its point and all of its sessions.
+    /// Makes the new state durable, together with its applied point and all of its sessions.
     fn finish(self: Box<Self>, point: &AppliedPoint) -> Result<(), HostFault>;
 }

@@ -1,49 +1,49 @@
+//! Tracks a group's pending timers, and the backoff of those that trapped.
+
 use super::GroupLimits;
 use std::{collections::BTreeMap, sync::Arc};
 
 /// The delay before the first retry of a trapped timer. It doubles with every further trap.
 const FIRST_RETRY_MS: u64 = 1_000;
 
-/// What a call did to the timers of its group: when each is due that it set, and none for each that it
-/// cancelled.
+/// The timer changes of one call, by timer ID: the due time of a timer that was set, or `None` for one that
+/// was canceled.
 pub type TimerChanges = BTreeMap<u64, Option<u64>>;
 
-/// The timers of a group that were set and have not fired: when each is due, by its number.
+/// The due times of a group's pending timers, by timer ID.
 ///
-/// Replicated state: it stands in the applied point, and so beside the machine's state on disk and in every
-/// snapshot. Cheap to clone.
+/// This is replicated state. It is part of the applied point, and so is stored with the machine's state on
+/// disk and in every snapshot. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PendingTimers {
     due_ms: Arc<BTreeMap<u64, u64>>,
-    /// Consecutive traps of the timers that are pending as retries.
+    /// The number of consecutive traps of each timer that is awaiting a retry.
     traps: Arc<BTreeMap<u64, u32>>,
 }
 
 impl PendingTimers {
-    /// When the first of them is due, in milliseconds since the Unix epoch.
+    /// Returns the earliest due time, in milliseconds since the Unix epoch.
     #[must_use]
     pub fn next_ms(&self) -> Option<u64> {
         self.due_ms.values().min().copied()
     }
 
-    /// Numbers of the timers and when each is due, in the order of the numbers.
+    /// Iterates over `(timer ID, due time)` pairs in ID order.
     pub fn iter(&self) -> impl Iterator<Item = (u64, u64)> + '_ {
         self.due_ms.iter().map(|(id, at_ms)| (*id, *at_ms))
     }
 
-    /// How many they are.
     #[must_use]
     pub fn len(&self) -> usize {
         self.due_ms.len()
     }
 
-    /// Whether there is none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.due_ms.is_empty()
     }
 
-    /// Timers that are due at this time, in the order in which they fire.
+    /// Returns the IDs of the timers that are due at `time_ms`, in firing order: by due time, and then by ID.
     pub(crate) fn due(&self, time_ms: u64) -> Vec<u64> {
         let mut due: Vec<_> =
             self.iter().filter(|(_, at_ms)| *at_ms <= time_ms).map(|(id, at_ms)| (at_ms, id)).collect();
@@ -51,7 +51,8 @@ impl PendingTimers {
         due.into_iter().map(|(_, id)| id).collect()
     }
 
-    /// Takes one out that fires; false when it is not due any more, so that it does not.
+    /// Removes a timer that is about to fire. Returns `false` if the timer is no longer due, and so must not
+    /// fire.
     pub(crate) fn fire(&mut self, id: u64, time_ms: u64) -> bool {
         let is_due = self.due_ms.get(&id).is_some_and(|at_ms| *at_ms <= time_ms);
         if is_due {
@@ -60,12 +61,12 @@ impl PendingTimers {
         is_due
     }
 
-    /// The timers that are pending as retries: ID, consecutive traps, and due time.
+    /// Iterates over the timers that are awaiting a retry, as `(timer ID, consecutive traps, due time)`.
     pub(crate) fn retries(&self) -> impl Iterator<Item = (u64, u32, u64)> + '_ {
         self.traps.iter().filter_map(|(id, traps)| Some((*id, *traps, *self.due_ms.get(id)?)))
     }
 
-    /// The consecutive traps of a timer; 0 unless it is being retried.
+    /// Returns the number of consecutive traps of a timer, which is 0 unless it is being retried.
     pub(crate) fn traps(&self, id: u64) -> u32 {
         self.traps.get(&id).copied().unwrap_or(0)
     }
@@ -97,7 +98,7 @@ impl PendingTimers {
         }
     }
 
-    /// How many there would be after these changes.
+    /// Returns the number of timers that would be pending after `changes`.
     pub(crate) fn count_after(&self, changes: &TimerChanges) -> usize {
         let (mut count, pending) = (self.due_ms.len(), |id| self.due_ms.contains_key(id));
         for (id, change) in changes {
@@ -110,7 +111,8 @@ impl PendingTimers {
         count
     }
 
-    /// What a call at this time changed, once it replied.
+    /// Applies the timer changes of a call that replied at `time_ms`. No timer becomes due sooner than
+    /// `timer_delay_ms_min` later.
     pub(crate) fn change(&mut self, changes: &TimerChanges, time_ms: u64, limits: &GroupLimits) {
         if changes.is_empty() {
             return;

@@ -1,4 +1,4 @@
-//! The plugin's `release` and `adopt`, and the checks of their contract.
+//! Calls the plugin's `release` and `adopt` functions, and checks that they keep their contract.
 
 use crate::{
     CommittedEntry, EntryBody, Overlay, ReplicaStart,
@@ -14,9 +14,10 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-/// The length to which a plugin's error is cut. It is stored with every applied point.
+/// The length to which a plugin's error message is truncated, because it is stored with every applied point.
 const FAILURE_BYTES_MAX: usize = 512;
-/// A slice is held in memory, and shares a snapshot's space for tables with sessions, events and idempotency keys.
+/// The maximum size of a slice's state. A slice is held in memory, and shares a snapshot's table section with
+/// sessions, events and idempotency keys.
 const STATE_BYTES_MAX: u64 = 256 << 20;
 
 /// A call that moves state out of a plugin or into it.
@@ -26,19 +27,20 @@ pub(crate) enum SliceCall {
     Adopt { state: Bytes },
 }
 
-/// The effect of a range order on a memory machine's instance, from which a rebuild repeats it. The log entry alone is
-/// not enough, because the order may have been late, or may have completed a slice from before the last checkpoint.
+/// The effect of a `RangeOrder` on a memory machine's instance, recorded so that a rebuild can repeat it. The
+/// log entry alone is not enough: the `RangeOrder` may have been stale, or may have completed a slice whose
+/// first parts arrived before the last checkpoint.
 #[derive(Clone, Debug)]
 pub(crate) struct RangeChange {
-    /// The range after the order.
+    /// The range after the control entry.
     pub(crate) range: Arc<RangeState>,
-    /// The log time of the order.
+    /// The log time of the control entry.
     pub(crate) time_ms: u64,
     /// The call that succeeded, and its reply. An adopted state is left empty if it is [in the entry](state_in_entry).
     pub(crate) call: Option<(SliceCall, Bytes)>,
 }
 
-/// The plugin's state of a slice that one entry delivers whole.
+/// Returns the plugin state of a slice, if `entry` contains all of that state.
 pub(crate) fn state_in_entry(entry: &CommittedEntry) -> Option<Bytes> {
     let EntryBody::Order { order, .. } = &entry.body else { return None };
     let part = order.slice_part().filter(|part| part.offset == 0)?;
@@ -55,7 +57,8 @@ pub(crate) struct SliceOutput {
     has_unread: bool,
 }
 
-/// Half of what a call may change, so that the state still fits when `adopt` adds prefixes and indexes.
+/// Returns the maximum size of a released state. It is half of what a call may change, so that the state
+/// still fits when `adopt` adds prefixes and indexes.
 fn state_bytes_max(limits: &GroupLimits) -> u64 {
     (limits.changed_bytes_per_migration_max / 2).min(STATE_BYTES_MAX)
 }
@@ -73,7 +76,8 @@ impl SliceCall {
         let sink = SliceSink { written: Arc::default(), bytes_max: state_bytes_max(&start.limits) };
         let ((call, store), has_unread) = match self {
             Self::Release { floor, bytes } => {
-                // Leaves room for the last key, which takes a slice past the requested size.
+                // Request at most half of the limit, because the last key can take a slice past the requested
+                // size.
                 let bytes = u32::try_from(sink.bytes_max / 2).unwrap_or(u32::MAX).min(*bytes).max(1);
                 (instance.release(position, floor, bytes, Box::new(sink.clone()), store)?, false)
             }
@@ -82,7 +86,8 @@ impl SliceCall {
                 (instance.adopt(position, lent.source(), store)?, !lent.was_read()?)
             }
         };
-        // The reply is a border or an error text, to which the limit for clients' replies does not apply.
+        // The reply is the range's new boundary or an error message, so the limit for replies to clients does
+        // not apply.
         let limits = GroupLimits { reply_bytes_max: u64::MAX, timers_max, ..start.limits.clone() };
         let call = execution::check_call(start, call, timers, &limits, limits.fuel_per_migration)?;
         let (state, state_bytes) =
@@ -101,7 +106,7 @@ impl SliceOutput {
         }))
     }
 
-    /// The new end of `range` after a release.
+    /// Validates the reply of a `release` call, and returns it as the new end of `range`.
     pub(super) fn border(&self, range: &RangeState, floor: &Bytes) -> Result<Bytes, ReshardingFailure> {
         let border = self.reply("release")?;
         let problem = if border.len() > POSITION_BYTES_MAX {
@@ -117,7 +122,7 @@ impl SliceOutput {
         Err(plugin_failure(format!("`release` returned a border that is {problem}: \"{shown}\"")))
     }
 
-    /// Fails if the state that was released from `key` on cannot move.
+    /// Fails if the state that was released from `key` onward is too large to move.
     pub(super) fn check_size(&self, key: &[u8], limits: &GroupLimits) -> Result<(), ReshardingFailure> {
         let (bytes, bytes_max) = (self.state_bytes, state_bytes_max(limits));
         if bytes > bytes_max {
@@ -146,7 +151,8 @@ pub(super) fn plugin_failure(mut cause: String) -> ReshardingFailure {
     ReshardingFailure::Plugin(cause)
 }
 
-/// Collects released state. Past the limit it only counts, so that the call can end and name the key at fault.
+/// Collects released state. Beyond the limit it only counts the bytes, so that the call can finish and the
+/// error can name the oversized key.
 #[derive(Clone)]
 struct SliceSink {
     written: Arc<Mutex<(Vec<u8>, u64)>>,

@@ -5,11 +5,12 @@ use bytes::Bytes;
 use quorate_types::{Partitioning, RangeState, Route};
 
 const KEYS_MAX: usize = 128;
-/// Fewer keys say too little about the load.
+/// The minimum sample size for choosing a split point. A smaller sample is not representative of the load.
 const KEYS_MIN: usize = 16;
-/// A border must leave at least one in this many keys on each side.
+/// A split point must leave at least `1 / SMALLER_SIDE_RATIO` of the sampled keys on each side.
 const SMALLER_SIDE_RATIO: usize = 8;
-/// The keys ascend if this many of the last 64 were above an earlier one. With random or repeating keys, half are.
+/// Keys count as ascending if at least this many of the last 64 were greater than an earlier key. With random
+/// or repeating keys, about half are.
 const RISES_MIN: u32 = 54;
 
 /// Recent routing keys. Each new key replaces a random one and reuses its buffer.
@@ -28,7 +29,8 @@ impl Default for KeySample {
 }
 
 impl KeySample {
-    /// Adds the key of one request of a batch, so that the cost does not grow with the batch.
+    /// Samples the routing key of one random request in `batch`, so that the cost does not grow with the
+    /// batch size.
     pub fn note<T>(&mut self, batch: &[T], route: impl FnOnce(&T) -> Option<&Route>) {
         let Some(route) = batch.get(self.random.length(batch.len())).and_then(route) else { return };
         let is_full = self.keys.len() == KEYS_MAX;
@@ -48,8 +50,8 @@ impl KeySample {
         range.partitioning == Partitioning::Ordered && self.rises.count_ones() >= RISES_MIN
     }
 
-    /// The border within the range that divides the sample most evenly. None if there are too few keys, or if one key
-    /// has so much of the load that a split would not help.
+    /// Returns the split point within the range that divides the sample most evenly. Returns `None` if there
+    /// are too few keys, or if one key has so much of the load that a split would not help.
     #[must_use]
     pub fn median(&self, range: &RangeState) -> Option<Bytes> {
         let positions = self.keys.iter().map(|key| range.partitioning.position(key));

@@ -1,7 +1,8 @@
-//! The rules by which orders change a range, for both kinds of machine.
+//! Applies a `RangeOrder` control entry to a range's state, for both kinds of machine.
 //!
-//! A position is served by at most one range: the source stops at its release, the target starts at its adoption, and
-//! the source resumes only after the target has logged a refusal, which is final.
+//! At most one range serves a key position. The source stops serving a slice when it releases it, and the
+//! target starts when it adopts it. The source resumes only after the target has logged a refusal, which is
+//! final.
 
 use super::{SliceCall, SliceOutput, call::plugin_failure};
 use crate::{
@@ -15,9 +16,10 @@ use quorate_types::{Bounds, RangeState, ReshardingFailure, ReshardingProgress, S
 /// The approximate amount of state that one `SetBounds` discards, in bytes.
 const DISCARDED_BYTES: u32 = 4 << 20;
 
-/// The machine of an entry with a range order, which makes at most one call.
+/// The state machine as seen by a `RangeOrder` entry, which calls the plugin at most once.
 pub(crate) trait SliceMachine {
-    /// Makes the call while the plugin sees `range`. Its changes are undone unless [`keep`](Self::keep) follows.
+    /// Calls the plugin with `range` as its bounds. The call's changes are undone unless [`keep`](Self::keep)
+    /// follows.
     fn call(
         &mut self,
         call: SliceCall,
@@ -29,14 +31,15 @@ pub(crate) trait SliceMachine {
     fn keep(&mut self, output: &SliceOutput);
 }
 
-/// A step that the plugin can fail, equally on all replicas, or that a fault of this host can interrupt.
+/// The result of a step that calls the plugin. The inner error is a plugin failure, which is the same on all
+/// replicas. The outer error is a fault of this host.
 type Attempt<T> = Result<Result<T, ReshardingFailure>, ReplicaFault>;
 
-/// Applies one order to a range.
+/// Applies one `RangeOrder` to a range.
 pub(crate) struct RangeEntry<'a> {
     pub(crate) start: &'a ReplicaStart,
     pub(crate) machine: &'a mut dyn SliceMachine,
-    /// The point of the entry, which still has the previous range.
+    /// The applied point of the entry, which still holds the previous range.
     pub(crate) point: &'a mut AppliedPoint,
     pub(crate) range: &'a mut RangeState,
     pub(crate) rows: &'a mut TableRows,
@@ -71,7 +74,8 @@ impl RangeEntry<'_> {
         }
         let call = SliceCall::Release { floor: floor.clone(), bytes: release.bytes };
         let released = self.attempt(call, self.range.bounds.clone(), |output, range| {
-            // The size comes first, because an oversized key can also make the plugin exceed its other limits.
+            // Check the size first, because an oversized key can also make the plugin exceed its other
+            // limits.
             let border = output.border(range, &floor);
             output.check_size(
                 range.partitioning.key_at(border.as_deref().unwrap_or_default()),
@@ -139,7 +143,7 @@ impl RangeEntry<'_> {
         Ok(())
     }
 
-    /// A reason to refuse a slice without calling the plugin.
+    /// Returns the reason to refuse a slice without calling the plugin, if there is one.
     fn objection(&self, slice: &Slice) -> Option<String> {
         let (range, version) = (&*self.range, self.start.plugin.state_version());
         let is_adjacent = range.bounds.is_empty() || slice.bounds.end.as_ref() == Some(&range.bounds.start);
@@ -231,7 +235,8 @@ impl RangeEntry<'_> {
         Ok(())
     }
 
-    /// Discards one slice. If the plugin fails, its state stays behind out of reach, so that the range can serve again.
+    /// Discards one slice at or above `floor`. If the plugin fails, the bounds are narrowed anyway so that
+    /// the range can serve again, and the discarded keys remain in the state but are unreachable.
     fn discard_above(&mut self, floor: &Bytes) -> Result<(), ReplicaFault> {
         let call = SliceCall::Release { floor: floor.clone(), bytes: DISCARDED_BYTES };
         let border = match self
@@ -248,7 +253,8 @@ impl RangeEntry<'_> {
         Ok(())
     }
 
-    /// Calls the plugin, which sees `bounds`, and keeps its changes if `check` passes. Also returns the released state.
+    /// Calls the plugin with `bounds` as its range, and keeps the changes if `check` passes. Returns the
+    /// result of `check` and the released state.
     fn attempt<T>(
         &mut self,
         call: SliceCall,
@@ -267,7 +273,7 @@ impl RangeEntry<'_> {
         }))
     }
 
-    /// Ends the range at `border`, and returns the positions that it lost.
+    /// Moves the end of the range down to `border`, and returns the bounds of the part that was cut off.
     fn narrow(&mut self, border: Bytes) -> Bounds {
         self.range.generation = self.range.generation.saturating_add(1);
         Bounds { start: border.clone(), end: self.range.bounds.end.replace(border) }

@@ -38,8 +38,8 @@ impl Replayer {
 }
 
 impl ReplayedEntry {
-    /// The entry as a candidate applies it. The candidate stays in place of every recorded upgrade, but follows
-    /// reconfigurations and checkpoints.
+    /// Returns the entry as the candidate must apply it. Recorded upgrades are dropped so that the candidate
+    /// plugin stays active, but reconfigurations and checkpoints are kept.
     #[must_use]
     pub fn for_candidate(&self, candidate: &Replayer) -> CommittedEntry {
         let time_ms = self.time_ms;
@@ -57,8 +57,9 @@ impl ReplayedEntry {
         CommittedEntry { body, ..self.entry }
     }
 
-    /// A candidate that emits other events has other cursors. Its consumers must still advance, or its stream would
-    /// fill up and every later command would differ.
+    /// Rewrites acknowledgements whose cursor is invalid for the candidate. A candidate that emits different
+    /// events has different cursors. Its consumers must still advance, or its stream would fill up and every
+    /// later command would differ.
     pub(crate) fn adapt_acknowledgements(&self, body: &mut EntryBody, candidate: &AppliedPoint) {
         let (EntryBody::Commands { commands, .. }, Some(events)) = (body, &candidate.tables.events) else {
             return;
@@ -74,7 +75,8 @@ impl ReplayedEntry {
         }
     }
 
-    /// The calls of this entry that ended differently for the candidate. Fuel and log lines are not compared.
+    /// Returns the calls of this entry whose results differ for the candidate. Fuel and log lines are not
+    /// compared.
     #[must_use]
     pub fn differences(&self, candidate: &Self) -> Vec<Difference> {
         // The plugins can have different timers pending, so timers are matched by ID.

@@ -1,16 +1,18 @@
+//! Defines the errors that end a replay.
+
 use crate::ReplicaFault;
 
 /// The reason why a replay cannot continue.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplayFault {
-    /// The replay produced other outcomes than the cluster.
+    /// The replay's outcomes differ from those that the cluster recorded.
     #[error(
         "the digest at index {index} differs from the recorded one; the last match was at index {verified}"
     )]
     Diverged {
         /// The last index at which the digests matched.
         verified: u64,
-        /// The index at which they differ.
+        /// The index at which the digests differ.
         index: u64,
     },
     /// The base or an entry is malformed.

@@ -16,7 +16,8 @@ use std::{
 /// A change in the answer to a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AnswerChange {
-    /// The call that caused it. Absent if the entry itself did, as an upgrade or by advancing the time and the index.
+    /// The call that changed the answer. `None` if the entry itself did, either as an upgrade or by advancing
+    /// the log time and index.
     pub cause: Option<ReplayedCall>,
     /// The previous answer.
     pub before: Outcome,
@@ -75,7 +76,8 @@ impl<'a> PartialEntry<'a> {
         Self { point, entry, instance: None, store, executed: 0 }
     }
 
-    /// Answers after `count` calls. `count` must not decrease.
+    /// Runs the query on the state after the entry's first `count` calls. `count` must not decrease between
+    /// invocations.
     fn query(&mut self, count: usize, request: &Bytes) -> Result<Outcome, ReplicaFault> {
         for call in &self.entry.calls[self.executed..count] {
             self.execute(call)?;
@@ -91,7 +93,7 @@ impl<'a> PartialEntry<'a> {
         let call = call.map_err(ReplicaFault::while_doing("answering a query"))?;
         match call.outcome {
             _ if !is_memory => {}
-            // The state is lost with the instance.
+            // A trap discards the instance and its state, so the calls must be executed again.
             Outcome::Trapped(_) => self.executed = 0,
             _ => self.instance = Some(instance),
         }
@@ -122,11 +124,12 @@ impl<'a> PartialEntry<'a> {
         Ok(())
     }
 
-    /// Returns false if the call trapped.
+    /// Executes one command or timer. Returns `false` if the call trapped.
     fn perform(&mut self, task: &Task<'_>, position: Position) -> Result<bool, ReplicaFault> {
         let mut instance = self.take_instance()?;
         let overlay = mem::replace(&mut *self.store.lock(), Overlay::empty());
-        // The pending timers only serve to check a limit that the recorded call has passed.
+        // Pending timers are only needed to check the timer limit, which the recorded call has already
+        // passed.
         let performed =
             task.perform(&self.point.start, &mut instance, position, overlay, &PendingTimers::default());
         let (call, mut overlay) = performed.map_err(ReplicaFault::while_doing("repeating a command"))?;
@@ -170,7 +173,7 @@ impl<'a> PartialEntry<'a> {
     }
 }
 
-/// Shows uncommitted changes to a query.
+/// A store view that exposes an overlay's uncommitted changes to a query.
 struct OverlayView(Mutex<Overlay>);
 
 impl OverlayView {

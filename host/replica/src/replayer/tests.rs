@@ -1,3 +1,5 @@
+//! Tests of replaying a recorded log, importing the resulting state, and comparing candidate plugins.
+
 use super::*;
 use crate::{
     Activation, Command, ConsumerChange, ConsumerCommand, Order,
@@ -10,7 +12,7 @@ use quorate_types::{GroupSettings, PluginDigest, SettingsEdit};
 const KINDS: [MachineKind; 2] = [MachineKind::Memory, MachineKind::Store];
 const TIME_MS: u64 = 5;
 
-/// The plugin with this state version. Each migration multiplies all numbers by ten.
+/// Returns the digest of the plugin with this state version. Each migration multiplies all numbers by ten.
 fn version(number: u32) -> PluginDigest {
     PluginDigest::of(&number.to_le_bytes())
 }
@@ -35,7 +37,7 @@ fn read_all(mut reader: StateReader) -> Vec<u8> {
     std::iter::from_fn(|| reader.next_piece().unwrap()).flatten().collect()
 }
 
-/// The original group.
+/// The original group, whose log the tests replay.
 struct Source(InMemoryReplica);
 
 impl Source {
@@ -75,7 +77,7 @@ impl Source {
     }
 }
 
-/// Entries 2 to 12.
+/// Returns a log with many kinds of entry, at indexes 2 to 12.
 fn eventful_log() -> Vec<EntryBody> {
     let edit = SettingsEdit::new(None, [("timers_max", 7)]).unwrap();
     vec![

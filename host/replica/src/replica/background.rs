@@ -1,8 +1,9 @@
-//! Checkpoints in the background: another instance is brought to the checkpoint, saves, and a fresh one loads
-//! that and follows until it takes the place of the apply instance.
+//! Prepares background checkpoints of a memory machine. A separate instance is rebuilt up to the checkpoint
+//! and saves its state. A fresh instance, the successor, loads that state and follows the log until it
+//! replaces the apply instance.
 //!
-//! The successor has seen the checkpoint and every command since that did not trap, nothing else: like the
-//! apply instance it is a function of the log, whenever and however often it is made.
+//! The successor sees only the checkpoint and the later commands that did not trap. Like the apply instance,
+//! it is therefore a function of the log, no matter when or how often it is built.
 
 use super::ReplicaStart;
 use crate::{
@@ -17,34 +18,36 @@ use crate::{
 };
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// A successor that lacks no more entries than this has caught up: what is left is done when it takes over.
+/// A successor that lags by at most this many entries counts as caught up. It applies the rest before it
+/// takes over.
 const LAG_ENTRIES_MAX: u64 = 16;
-/// How often a successor that is being prepared looks how far apply has gone meanwhile: under load it may
-/// never come near.
+/// The maximum number of catch-up rounds while a successor is being prepared. Under load, it may never get
+/// close to the apply instance.
 const CATCH_UPS_MAX: u32 = 8;
 
-/// How far apply has come, for whoever follows it from another thread.
+/// The progress of the apply instance, shared with the thread that prepares the successor.
 #[derive(Clone)]
 struct Followed {
     applied: u64,
     skipped: Arc<Skipped>,
 }
 
-/// A checkpoint that is under way.
+/// The replica's record of a background checkpoint that is in progress.
 pub(super) struct Pending {
-    /// The point of the checkpoint.
+    /// The applied point at which the state is saved.
     point: Arc<AppliedPoint>,
     base: Base,
     skipped: Arc<Skipped>,
     done: ReplayDigest,
     followed: Arc<Mutex<Followed>>,
     is_handed_out: bool,
-    /// What came of it, once it was handed back.
+    /// The result of the background work, once it has been returned to the replica.
     prepared: Option<Result<Successor, CallFailure>>,
 }
 
-/// The work of a checkpoint in the background. May be sent to another thread; apply goes on meanwhile. A copy
-/// does the same again, for when there was no room.
+/// The work of a background checkpoint. It can run on another thread while the replica keeps applying
+/// entries. A clone repeats the same work, which allows a retry if the node had no capacity for another
+/// instance.
 #[derive(Clone)]
 pub struct BackgroundCheckpoint {
     start: Arc<ReplicaStart>,
@@ -55,26 +58,26 @@ pub struct BackgroundCheckpoint {
     followed: Arc<Mutex<Followed>>,
 }
 
-/// What came of that work, to be handed back to the replica.
+/// The result of a `BackgroundCheckpoint`, which must be returned to the replica.
 pub struct PreparedCheckpoint {
     index: u64,
     outcome: Prepared,
 }
 
 enum Prepared {
-    /// The successor, or why the plugin did not come to one.
+    /// The successor, or the plugin failure that prevented it from being built.
     Done(Box<Result<Successor, CallFailure>>),
-    /// The entries that it was to be made from have left the log meanwhile, for the log begins with another's
-    /// snapshot, which is about to take the place of all that this replica has. Apply was done with those
-    /// entries; this was not.
+    /// The entries that the successor needs have been removed from the log. The log now starts at a snapshot
+    /// from a peer, which is about to replace this replica's state. Only the background work still needed
+    /// those entries.
     Superseded(ReplicaFault),
 }
 
-/// The instance that is to take over, and the snapshot that is to become its base.
+/// The instance that will replace the apply instance, and the unfinished snapshot that will become its base.
 struct Successor {
     instance: ApplyInstance,
     timers: PendingTimers,
-    /// The last entry that the instance has applied.
+    /// The index of the last entry that the instance has applied.
     index: u64,
     writer: Box<dyn SnapshotWriter>,
     tail: SnapshotTail,
@@ -83,7 +86,8 @@ struct Successor {
 /// The new apply instance, and the snapshot that is its base.
 type TakenOver = (ApplyInstance, SnapshotInfo);
 
-/// A fault met on the way behind entry `begins` is none if those entries are not in the log any more.
+/// Turns a host fault into `Superseded` if the entries after `base_index`, which the work needed, are no
+/// longer in the log.
 fn or_superseded(
     start: &ReplicaStart,
     begins: u64,
@@ -109,12 +113,12 @@ impl Pending {
         Self { point, base, skipped, done, followed, is_handed_out: false, prepared: None }
     }
 
-    /// The index of the checkpoint.
+    /// Returns the log index of the checkpoint.
     pub(super) fn index(&self) -> u64 {
         self.point.index
     }
 
-    /// Whether its successor only has to be told to take over.
+    /// Whether the background work has finished, so that only the `TakeOver` entry is missing.
     pub(super) fn is_prepared(&self) -> bool {
         self.prepared.is_some()
     }
@@ -134,8 +138,8 @@ impl Pending {
         }
     }
 
-    /// Takes what came of the work, and brings it to where apply is. Nothing when the checkpoint is of no use
-    /// any more: why.
+    /// Stores the result of the background work, after catching the successor up with the apply instance. The
+    /// inner error is the reason why the checkpoint is superseded and must be dropped.
     pub(super) fn prepared(
         &mut self,
         start: &ReplicaStart,
@@ -159,7 +163,8 @@ impl Pending {
         Ok(Ok(()))
     }
 
-    /// Apply has made the calls of this entry.
+    /// Records that the apply instance has executed `entry`, and applies the entry to the successor if that
+    /// is ready.
     pub(super) fn applied(
         &mut self,
         start: &ReplicaStart,
@@ -174,17 +179,19 @@ impl Pending {
         Ok(())
     }
 
-    /// Does what is left of the work, or all of it.
+    /// Runs the background work on this thread, unless its result has already been returned.
     pub(super) fn prepare(&mut self, start: &Arc<ReplicaStart>) -> Result<(), ReplicaFault> {
         if self.prepared.is_none() {
             let prepared = self.work(start).run()?;
-            // While there are entries to apply, nothing takes their place.
+            // The checkpoint cannot be superseded here: no snapshot replaces entries that are still waiting
+            // to be applied.
             self.prepared(start, prepared)??;
         }
         Ok(())
     }
 
-    /// The successor, which is prepared, and its snapshot as of `point`, which is of the next entry.
+    /// Returns the prepared successor and its finished snapshot. `point` must be that of the entry directly
+    /// after the successor's last one.
     pub(super) fn take_over(
         self,
         start: &ReplicaStart,
@@ -200,13 +207,14 @@ impl Pending {
 }
 
 impl BackgroundCheckpoint {
-    /// The index of the checkpoint.
+    /// Returns the log index of the checkpoint.
     #[must_use]
     pub fn index(&self) -> u64 {
         self.point.index
     }
 
-    /// Does it, up to an instance that has nearly caught up with apply.
+    /// Saves the state, loads it into a successor, and replays the log until the successor has nearly caught
+    /// up with the apply instance.
     pub fn run(self) -> Result<PreparedCheckpoint, ReplicaFault> {
         let outcome = or_superseded(&self.start, self.base.index, self.prepare())?;
         Ok(PreparedCheckpoint { index: self.point.index, outcome })
@@ -258,7 +266,7 @@ impl BackgroundCheckpoint {
 }
 
 impl PreparedCheckpoint {
-    /// The index of the checkpoint.
+    /// Returns the log index of the checkpoint.
     #[must_use]
     pub fn index(&self) -> u64 {
         self.index
@@ -266,7 +274,7 @@ impl PreparedCheckpoint {
 }
 
 impl Successor {
-    /// Applies what the log has up to `last`.
+    /// Applies the log entries up to and including `last`.
     fn follow(
         mut self,
         start: &ReplicaStart,
@@ -306,8 +314,8 @@ impl Successor {
             observe: &mut |_, _| {},
         };
         if replay.entry(entry, None)?.is_err() {
-            // Not a fault: it fits less into its memory, or burns more, than the apply instance did; so on
-            // every replica.
+            // This is not a host fault. The successor needs more memory or fuel than the apply instance did,
+            // and the same happens on every replica.
             let why = format!("a command of entry {} trapped when replayed on the saved state", entry.index);
             return Ok(Err(CallFailure::Refused(why)));
         }

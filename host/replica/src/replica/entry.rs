@@ -1,4 +1,4 @@
-//! Applying one entry.
+//! Applies one committed entry to a replica.
 
 use super::{EntryResult, Machine, Replica, store};
 use crate::{
@@ -11,10 +11,11 @@ use quorate_proto::entry::EntryBody;
 use std::sync::Arc;
 
 impl Replica {
-    /// Applies the next entry. Every entry is to be handed over, those without commands as well.
+    /// Applies the next entry. The caller must pass every entry, including those without commands.
     ///
-    /// A fault stops the replica, except for [no room](ReplicaFault::is_no_room): then nothing has been done,
-    /// and the same entry is to be handed over again when there may be room.
+    /// A fault stops the replica, unless the node has [no capacity for another
+    /// instance](ReplicaFault::is_no_room). In that case nothing has changed, and the caller must retry the
+    /// same entry later.
     pub fn apply(&mut self, entry: &CommittedEntry) -> Result<EntryResult, ReplicaFault> {
         self.check_running()?;
         let before = self.before();
@@ -55,7 +56,7 @@ impl Replica {
         }
     }
 
-    /// The point of the next entry, before the machine has done anything, and without its digest.
+    /// Returns the applied point of the next entry, before the entry is executed and its digest is computed.
     fn point_of(&self, entry: &CommittedEntry) -> Result<AppliedPoint, ReplicaFault> {
         let mut point = AppliedPoint {
             index: entry.index,
@@ -76,7 +77,8 @@ impl Replica {
         Ok(point)
     }
 
-    /// Holds the digest that this replica noted at an entry against what most replicas did.
+    /// Compares the digest that this replica recorded at `index` with the majority's `digest`, and fails if
+    /// they differ.
     fn check_verdict(&self, index: u64, digest: StateDigest, agreed: u64) -> Result<(), ReplicaFault> {
         match self.applied.attested {
             Some(attested) if attested.index == index && attested.digest != digest => {
@@ -86,7 +88,7 @@ impl Replica {
         }
     }
 
-    /// Has the machine do what an entry asks, and commits that together with its point.
+    /// Executes an entry on the machine, and commits its changes together with its applied point.
     fn execute(
         &mut self,
         entry: &CommittedEntry,
@@ -131,7 +133,7 @@ impl Replica {
         Ok(EntryResult { index: entry.index, commands, checkpoint, ..EntryResult::default() })
     }
 
-    /// Counts what the machine has done since it was last compared, and last saved.
+    /// Updates the counters that determine when the next digest comparison and the next checkpoint are due.
     fn count(&mut self, body: &EntryBody, calls: usize) {
         match body {
             EntryBody::ComputeDigest { .. } => self.unattested_entries = 0,
@@ -140,7 +142,8 @@ impl Replica {
                 self.unattested_entries += 1;
                 let calls = u64::try_from(calls).unwrap_or(u64::MAX);
                 self.growth.commands += calls;
-                // Timers change the state too, and only a state with new bytes is measured again.
+                // Count each timer as one byte: timers change the state too, and a state is measured again
+                // only if the byte count has grown.
                 self.growth.bytes += calls;
             }
             _ => {}

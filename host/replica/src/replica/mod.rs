@@ -1,4 +1,5 @@
-//! The replica: opens, applies entry by entry, takes and loads snapshots.
+//! Defines `Replica`, which opens a group's local state, applies committed entries, and takes and installs
+//! snapshots.
 
 mod activation;
 mod background;
@@ -33,24 +34,24 @@ use quorate_types::{CodeId, MachineKind, PluginDigest};
 use shared_view::SharedView;
 use std::sync::Arc;
 
-/// A replica's machine: applies the committed entries of one group, one after the other.
+/// The state machine of one replica. It applies the committed entries of one group in log order.
 ///
-/// Owned by one worker; nothing in here is shared but through the ports. After a [`ReplicaFault`] it applies
-/// no more.
+/// A single worker owns it, and it shares state only through the ports. After a [`ReplicaFault`], it applies
+/// no further entries.
 pub struct Replica {
     start: Arc<ReplicaStart>,
     applied: Arc<AppliedPoint>,
     machine: Machine,
-    /// What read points of a store machine show.
+    /// The store view that a store machine's read points share.
     view: SharedView,
-    /// What has grown since the last checkpoint, snapshot or measurement.
+    /// The growth of the log since the last checkpoint, snapshot or size measurement.
     growth: Growth,
     /// The size that the state store has recorded.
     recorded_size: Option<StateSize>,
     /// The log may be compacted up to this index, whether or not a local snapshot covers it.
     synced_index: u64,
     checkpoint_policy: CheckpointPolicy,
-    /// Entries that asked something of the machine, since the last one that asked for its digest.
+    /// The number of entries that could change the machine's state since the last `ComputeDigest` entry.
     unattested_entries: u64,
     timer_traps: TimerTraps,
     stopped: Option<String>,
@@ -58,15 +59,15 @@ pub struct Replica {
 
 enum Machine {
     Memory(MemoryMachine),
-    /// A store machine has instances for one entry and its state in the store. What is held is only known of
-    /// that: where nothing is.
+    /// A store machine keeps its state in the store, and its instances last for only one entry. Between
+    /// entries, it caches only which key ranges are known to be empty.
     Store(EmptyRangeCache),
 }
 
 impl Replica {
-    /// Opens a replica from its disk: from its state store or its newest snapshot, whichever has come
-    /// further, or else from nothing. Entries behind [`Replica::applied`] are then to be applied again.
-    #[allow(clippy::needless_pass_by_value)] // Made for this alone, and kept but for the plugin.
+    /// Opens a replica from its state store or its newest snapshot, whichever is more recent, or starts empty
+    /// if there is neither. The caller must then reapply the entries after [`Replica::applied`].
+    #[allow(clippy::needless_pass_by_value)] // Callers build the argument only for this call, and the replica keeps a copy.
     pub fn open(start: ReplicaStart) -> Result<Self, ReplicaFault> {
         let (start, applied, machine) = match start.plugin.kind() {
             MachineKind::Memory => {
@@ -114,31 +115,31 @@ impl Replica {
         })
     }
 
-    /// How far it has come.
+    /// Returns the point of the last applied entry.
     #[must_use]
     pub fn applied(&self) -> &AppliedPoint {
         &self.applied
     }
 
-    /// The same, to be kept: cheap to take.
+    /// Like `applied`, but returns a shared handle that the caller can retain cheaply.
     #[must_use]
     pub fn applied_point(&self) -> Arc<AppliedPoint> {
         self.applied.clone()
     }
 
-    /// The timer traps since the replica was opened or restored from a snapshot.
+    /// Returns the timer traps since the replica was opened or restored from a snapshot.
     #[must_use]
     pub fn timer_traps(&self) -> &TimerTraps {
         &self.timer_traps
     }
 
-    /// What the plugin may use.
+    /// Returns the resource limits that currently apply to the plugin.
     #[must_use]
     pub fn limits(&self) -> &GroupLimits {
         &self.start.limits
     }
 
-    /// Where its machine keeps its state.
+    /// Returns whether this is a memory machine or a store machine.
     #[must_use]
     pub fn kind(&self) -> MachineKind {
         match self.machine {
@@ -147,25 +148,26 @@ impl Replica {
         }
     }
 
-    /// The plugin that it runs.
+    /// Returns the running plugin.
     #[must_use]
     pub fn plugin(&self) -> &dyn Plugin {
         self.start.plugin.as_ref()
     }
 
-    /// The digest of that plugin.
+    /// Returns the hash of the running plugin's file.
     #[must_use]
     pub fn plugin_digest(&self) -> PluginDigest {
         self.start.plugin_digest
     }
 
-    /// The plugin and the execution version that it runs.
+    /// Returns the running plugin and execution version.
     #[must_use]
     pub fn code(&self) -> CodeId {
         self.start.code()
     }
 
-    /// The code that must be compiled here before this entry can be applied; none when nothing is missing.
+    /// Returns the code that must be compiled on this node before the entry can be applied, or `None` if
+    /// nothing is missing.
     #[must_use]
     pub fn lacks_for(&self, body: &EntryBody) -> Option<CodeId> {
         match body {
@@ -179,15 +181,16 @@ impl Replica {
         }
     }
 
-    /// The plugin that must be compiled here before the snapshot at `index` can be installed.
+    /// Returns the code that must be compiled on this node before the snapshot at `index` can be installed,
+    /// if any.
     pub fn lacks_for_snapshot(&self, index: u64) -> Result<Option<CodeId>, ReplicaFault> {
         let opened = self.start.snapshots.open_state(index);
         let (header, _) = opened.map_err(ReplicaFault::while_doing("opening a snapshot"))?;
         Ok(self.lacks(self.start.code_at(&header.point)))
     }
 
-    /// Whether this entry has to wait because a machine that sleeps must be woken for it, and the node has no
-    /// room for that.
+    /// Whether the entry must wait because it needs a memory machine's released instance, and the node has no
+    /// capacity to rebuild that.
     #[must_use]
     pub fn lacks_room_for(&self, body: &EntryBody) -> bool {
         let asks_the_machine = match body {
@@ -206,7 +209,7 @@ impl Replica {
         asks_the_machine && self.sleeps() && !self.start.plugin.has_room()
     }
 
-    /// Whether it is a memory machine without its instance, which is made again when it is needed.
+    /// Whether this is a memory machine that currently has no instance. The instance is rebuilt on demand.
     #[must_use]
     pub fn sleeps(&self) -> bool {
         matches!(&self.machine, Machine::Memory(machine) if machine.sleeps())
@@ -216,8 +219,9 @@ impl Replica {
         self.start.compiled(code).is_err().then_some(code)
     }
 
-    /// Lets go of the instance of a memory machine, which is made again when there is something to apply:
-    /// from its checkpoint and the entries since, as after a trap. For groups that nobody uses.
+    /// Frees the memory of an idle group. A memory machine drops its instance, and rebuilds it on demand from
+    /// its checkpoint and the later entries, as after a trap. A store machine clears its cache of empty
+    /// ranges.
     pub fn rest(&mut self) {
         match &mut self.machine {
             Machine::Memory(machine) => machine.rest(),
@@ -225,7 +229,7 @@ impl Replica {
         }
     }
 
-    /// Takes this moment, for observers.
+    /// Captures the current state, so that observers can run queries against it.
     pub fn read_point(&self) -> Result<ReadPoint, ReplicaFault> {
         let applied = self.applied.clone();
         Ok(match &self.machine {
@@ -241,20 +245,21 @@ impl Replica {
         })
     }
 
-    /// A new observer.
+    /// Creates an observer, which runs queries and lifecycle callbacks on its own instances.
     #[must_use]
     pub fn observer(&self) -> Observer {
         Observer::new(self.start.clone())
     }
 
-    /// How many entries have asked something of the machine since the replicas were last compared: the leader
-    /// proposes that they be compared again when there are enough, or when there are any and time has passed.
+    /// Returns the number of entries that could change the machine's state since the replicas' digests were
+    /// last compared. The leader proposes another comparison when the number is high enough, or when it is
+    /// nonzero and enough time has passed.
     #[must_use]
     pub fn unattested_entries(&self) -> u64 {
         self.unattested_entries
     }
 
-    /// The bytes of the commands since the newest checkpoint, snapshot or measurement.
+    /// Returns the total size of the commands since the newest checkpoint, snapshot or size measurement.
     #[must_use]
     pub fn bytes_since_snapshot(&self) -> u64 {
         self.growth.bytes

@@ -1,4 +1,4 @@
-//! A view of the state of a store machine, for all who read it at the same moment.
+//! Shares one view of a store machine's state among all read points at the same applied index.
 
 use crate::ports::{AppliedPoint, HostFault, StoreView};
 use std::{
@@ -6,24 +6,26 @@ use std::{
     sync::{Arc, Mutex, PoisonError, Weak},
 };
 
-/// The most read points that share a view. While one is held, the store keeps what is overwritten and deleted in all
-/// groups: it must not be handed on for ever in a group that is only read.
+/// The maximum number of read points that share a view. While a view is held, the store retains the
+/// overwritten and deleted values of all groups, so a group that only serves reads must not reuse one view
+/// forever.
 pub(crate) const READ_POINTS_PER_VIEW_MAX: u32 = 64;
 
-/// The view that was taken last, for as long as somebody holds it.
+/// Caches the most recent view, for as long as a read point holds it.
 #[derive(Default)]
 pub(super) struct SharedView(Mutex<Option<Taken>>);
 
 struct Taken {
-    /// Another one is there once anything more is applied.
+    /// The applied point of the view. Each applied entry allocates a new point, so pointer equality shows
+    /// that the view is current.
     applied: Weak<AppliedPoint>,
     view: Weak<dyn StoreView>,
     read_points: u32,
 }
 
 impl SharedView {
-    /// A view of the state at this point, where it stands: the one that was taken last, or else the one that `take`
-    /// gives.
+    /// Returns a view of the state at `applied`, which must be the current point. Reuses the cached view if
+    /// possible, and otherwise calls `create`.
     pub(super) fn at(
         &self,
         applied: &Arc<AppliedPoint>,

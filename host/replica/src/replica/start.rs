@@ -1,3 +1,5 @@
+//! Defines the inputs with which a replica is opened, and the result of applying an entry.
+
 use crate::{
     CheckpointPolicy, ReplicaFault,
     ports::{
@@ -9,31 +11,32 @@ use quorate_proto::entry::Configuration;
 use quorate_types::{CodeId, GroupSettings, PluginDigest, RangeState};
 use std::sync::Arc;
 
-/// What a replica is made of.
+/// The group identity, plugin, settings and ports with which a replica is opened and runs.
 #[derive(Clone)]
 pub struct ReplicaStart {
     pub group: GroupInfo,
-    /// The limits in effect. Opening a replica replaces them, like the plugin, with those that its state names.
+    /// The limits in effect. Opening a replica replaces these and `plugin` with the ones that its stored
+    /// state specifies.
     pub limits: GroupLimits,
-    /// The plugin the replica's state is of, as far as is known before its disk is read.
+    /// The running plugin. Until the replica has read its disk, this is only the caller's best guess.
     pub plugin: Arc<dyn Plugin>,
     pub plugin_digest: PluginDigest,
-    /// The plugin the group began with.
+    /// The plugin that the group was created with.
     pub initial_plugin: PluginDigest,
     /// The settings that the group was created with.
     pub initial_settings: Arc<GroupSettings>,
-    /// Plugins that the state on disk is of, and those that the group is to run later.
+    /// Provides the compiled plugins that the stored state or a later upgrade needs.
     pub plugins: Arc<dyn Plugins>,
-    /// Where a store machine's state is; not touched for a memory machine.
+    /// The store that holds a store machine's state. Unused by a memory machine.
     pub state: Arc<dyn StateStore>,
     pub snapshots: Arc<dyn Snapshots>,
     pub history: Arc<dyn History>,
-    /// Takes what the plugin logs while its state is saved, loaded or migrated.
+    /// Receives the lines that the plugin logs while its state is saved, loaded or migrated.
     pub log_sink: Arc<dyn LogSink>,
-    /// Where the replica began: [`AppliedPoint::initial`] with the members the group was created with, or
+    /// The replica's starting point: [`AppliedPoint::initial`] with the group's initial members, or
     /// [`AppliedPoint::joining`].
     pub initial: AppliedPoint,
-    /// When checkpoints are due.
+    /// Determines when checkpoints are due.
     pub checkpoints: CheckpointPolicy,
 }
 
@@ -65,22 +68,22 @@ impl ReplicaStart {
         Ok(instance)
     }
 
-    /// The code that runs.
+    /// Returns the running plugin and execution version.
     pub(crate) fn code(&self) -> CodeId {
         CodeId { plugin: self.plugin_digest, execution: self.plugin.execution() }
     }
 
-    /// The settings for the entries after a point.
+    /// Returns the settings for the entries after `point`.
     pub(crate) fn settings_at<'a>(&'a self, point: &'a AppliedPoint) -> &'a GroupSettings {
         point.settings.as_ref().unwrap_or(&self.initial_settings)
     }
 
-    /// The code for the entries after a point.
+    /// Returns the code for the entries after `point`.
     pub(crate) fn code_at(&self, point: &AppliedPoint) -> CodeId {
         CodeId { plugin: point.plugin(self.initial_plugin), execution: self.settings_at(point).execution }
     }
 
-    /// The compiled plugin with this code.
+    /// Returns the compiled plugin for `code`, or `PluginMissing` if this node has not compiled it yet.
     pub(crate) fn compiled(&self, code: CodeId) -> Result<Arc<dyn Plugin>, ReplicaFault> {
         if code == self.code() {
             return Ok(self.plugin.clone());
@@ -88,23 +91,24 @@ impl ReplicaStart {
         self.plugins.compiled(code).ok_or(ReplicaFault::PluginMissing { code })
     }
 
-    /// Changes the plugin and the limits to those that a point names.
+    /// Returns a copy with the plugin and limits that are in effect at `point`.
     pub(crate) fn at(&self, point: &AppliedPoint) -> Result<Self, ReplicaFault> {
         let (code, limits) = (self.code_at(point), self.settings_at(point).limits.clone());
         Ok(Self { plugin: self.compiled(code)?, plugin_digest: code.plugin, limits, ..self.clone() })
     }
 
-    /// Changes the plugin to that of the snapshot at `index`.
+    /// Returns a copy with the plugin and limits of the snapshot at `index`.
     pub(crate) fn for_snapshot(&self, index: u64) -> Result<Self, ReplicaFault> {
         let opened = self.snapshots.open_state(index);
         let (header, _) = opened.map_err(ReplicaFault::while_doing("opening a snapshot"))?;
-        // A snapshot of another plugin than it should be is refused by whoever opens it.
+        // The plugin in the header is not checked here. `open_snapshot` refuses a snapshot that belongs to
+        // the wrong plugin.
         self.at(&header.point)
     }
 
-    /// Changes the plugin to that of a snapshot; none when that is not of the plugin that the group ran
-    /// there, as one is that was written on the way from one plugin to another, if the node went down before
-    /// the way was done.
+    /// Returns a copy with the plugin and limits of a snapshot. Returns `None` if the snapshot is the
+    /// intermediate result of a migration that a crash interrupted, and so does not belong to the plugin that
+    /// the group runs at that point.
     pub(crate) fn running_snapshot(&self, header: &SnapshotHeader) -> Result<Option<Self>, ReplicaFault> {
         let point = &header.point;
         let running = self.at(point)?;
@@ -114,33 +118,35 @@ impl ReplicaStart {
     }
 }
 
-/// What came of one entry.
+/// The result of applying one entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EntryResult {
     pub index: u64,
-    /// What came of each of its commands, or of each timer that fired, in order.
+    /// The result of each command, or of each timer that fired, in execution order.
     pub commands: Vec<Call>,
-    /// What came of the checkpoint, when it was one for a memory machine.
+    /// The result of the checkpoint, if this was a checkpoint entry of a memory machine.
     pub checkpoint: Option<CheckpointResult>,
-    /// What came of the order to run another plugin, when it was one.
+    /// The result of the upgrade or reconfiguration, if the entry requested one.
     pub activation: Option<Arc<ActivationRecord>>,
-    /// The members from here on, when it changed them: for the callback `configuration-committed`.
+    /// The new membership, if the entry changed it. It is passed to the `configuration-committed` callback.
     pub configuration: Option<Configuration>,
-    /// The state of the range, if the entry was a range order.
+    /// The state of the range, if the entry was a `RangeOrder`.
     pub range: Option<Arc<RangeState>>,
 }
 
-/// What came of a checkpoint, the same on every replica but for the size on disk.
+/// The result of a checkpoint. It is the same on every replica, except for the size on disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(clippy::large_enum_variant)] // One an entry at most, and taken apart at once.
+#[allow(clippy::large_enum_variant)] // An entry has at most one, and it is consumed immediately.
 pub enum CheckpointResult {
-    /// A checkpoint is under way in the background, begun at this entry or an earlier one.
+    /// A background checkpoint is in progress. It started at this entry or an earlier one.
     UnderWay {
-        /// Where it began.
+        /// The index of the entry that started the checkpoint.
         checkpoint: u64,
     },
-    /// The state was saved, and the machine goes on from what was saved. The log may be cut behind it.
+    /// The state was saved, and the machine continues from the snapshot. The log may be compacted up to this
+    /// entry.
     Taken(SnapshotInfo),
-    /// The plugin could not save, or not load what it saved: the machine goes on from the checkpoint before.
+    /// The plugin could not save its state, or could not load what it saved. The machine continues from the
+    /// previous checkpoint.
     Failed(CallFailure),
 }

@@ -1,4 +1,5 @@
-//! A store machine without local snapshots: a sync of its state allows log compaction, and a scan measures its size.
+//! Supports store machines without local snapshots: syncing the state allows log compaction, and a scan
+//! measures its size.
 
 use super::Replica;
 use crate::{
@@ -13,12 +14,12 @@ pub struct StateSync {
     index: u64,
     state: Arc<dyn StateStore>,
     snapshots: Arc<dyn Snapshots>,
-    /// The newest snapshot that the sync makes redundant, or 0.
+    /// The index of the newest snapshot that the sync makes redundant, or 0 if there is none.
     redundant: u64,
 }
 
 impl StateSync {
-    /// The log can be compacted up to this index once [`run`](Self::run) has succeeded.
+    /// Returns the index up to which the log can be compacted once [`run`](Self::run) has succeeded.
     #[must_use]
     pub fn index(&self) -> u64 {
         self.index
@@ -39,7 +40,8 @@ impl Replica {
         self.checkpoint_policy.is_sync_due(&self.growth)
     }
 
-    /// Prepares a sync of all applied entries. `None` while a received snapshot is about to replace the state.
+    /// Prepares a sync of all applied entries. Returns `None` while a received snapshot is about to replace
+    /// the state.
     pub fn begin_sync(&mut self) -> Result<Option<StateSync>, ReplicaFault> {
         self.check_running()?;
         let index = self.applied.index;
@@ -56,7 +58,8 @@ impl Replica {
         Ok(Some(StateSync { index, state, snapshots, redundant: newest.map_or(0, |newest| newest.index) }))
     }
 
-    /// The index of the last sync that began, or else the start of the log when the replica was opened.
+    /// Returns the index of the last sync that was started, or else the start of the log when the replica was
+    /// opened.
     #[must_use]
     pub fn synced_index(&self) -> u64 {
         self.synced_index
@@ -68,13 +71,13 @@ impl Replica {
         Ok(newest.unwrap_or(self.start.initial.index) < self.synced_index)
     }
 
-    /// The state to [measure](StoreSnapshot::measure) in place of a snapshot that is due.
+    /// Returns the state to [measure](StoreSnapshot::measure) instead of taking a snapshot that is due.
     pub fn begin_measurement(&mut self) -> Result<Option<StoreSnapshot>, ReplicaFault> {
         self.growth = Growth::default();
         self.state_now()
     }
 
-    /// The state's size at its newest snapshot or measurement.
+    /// Returns the state's size at its newest snapshot or measurement.
     pub fn state_size(&self) -> Result<Option<StateSize>, ReplicaFault> {
         let newest = self.newest_snapshot()?.as_ref().map(StateSize::from);
         Ok(self.recorded_size.into_iter().chain(newest).max_by_key(|size| size.index))

@@ -1,6 +1,6 @@
-//! What another plugin would have answered: two copies of a group go through the same entries of its log, one
-//! with the plugin that it runs and one with another, and their outcomes are compared. Nothing of the group
-//! itself is touched.
+//! Tests a candidate plugin against a group's recent log. Two in-memory copies of the group apply the same
+//! entries, one with the running plugin and one with the candidate, and their outcomes are compared. The
+//! group itself is not affected.
 
 mod snapshots;
 #[cfg(test)]
@@ -19,85 +19,86 @@ use quorate_types::PluginDigest;
 use snapshots::ShadowSnapshots;
 use std::sync::Arc;
 
-/// How far a shadow run goes.
+/// The limits of a shadow run.
 #[derive(Clone, Copy, Debug)]
 pub struct ShadowLimits {
-    /// The most entries that are replayed.
+    /// The maximum number of entries to replay.
     pub entries_max: u64,
-    /// The most bytes of entries that are replayed, which the copies hold in memory.
+    /// The maximum total size of the replayed entries, which the copies hold in memory.
     pub bytes_max: u64,
-    /// The most fuel that both copies may burn together.
+    /// The maximum fuel that both copies may consume together.
     pub fuel_max: u64,
-    /// The most differences that are told of one by one; further ones are counted.
+    /// The maximum number of differences to list in the report. Further differences are only counted.
     pub differences_max: usize,
 }
 
-/// What a shadow run came to.
+/// The result of a shadow run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ShadowReport {
-    /// The copies began with the state as of this entry.
+    /// The index of the state that the copies started from.
     pub from: u64,
-    /// The last entry that was replayed.
+    /// The index of the last replayed entry.
     pub through: u64,
-    /// How many entries were replayed.
+    /// The number of replayed entries.
     pub entries: u64,
-    /// How many commands and timers were compared.
+    /// The number of commands and timers that were compared.
     pub commands: u64,
-    /// How many of them ended otherwise.
+    /// The number of commands and timers whose outcomes differed.
     pub differing: u64,
-    /// The first of those.
+    /// The first differences, up to `differences_max`.
     pub differences: Vec<ShadowDifference>,
-    /// Why the other plugin could not take the state over; then nothing was replayed.
+    /// The reason why the candidate plugin could not take over the state. If set, nothing was replayed.
     pub activation_failure: Option<String>,
-    /// Why not all entries were replayed.
+    /// The reason why the replay stopped before the last entry, if it did.
     pub stopped: Option<&'static str>,
 }
 
-/// A command or timer that ended otherwise.
+/// A command or timer whose outcome differs between the running plugin and the candidate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShadowDifference {
-    /// The entry in the group's log.
+    /// The index of the entry in the group's log.
     pub index: u64,
-    /// Place of the command in that entry, from 0.
+    /// The position of the command within the entry, from 0.
     pub ordinal: u32,
-    /// The command; none of a timer.
+    /// The command, or `None` for a timer.
     pub command: Option<Bytes>,
-    /// How it ended with the plugin that the group runs; none when it was not called.
+    /// The outcome with the running plugin, or `None` if that plugin was not called.
     pub before: Option<Outcome>,
-    /// How it ended with the other one.
+    /// The outcome with the candidate plugin, or `None` if that plugin was not called.
     pub after: Option<Outcome>,
 }
 
-/// What is run in the shadow.
+/// The inputs of a shadow run.
 pub struct ShadowRun {
-    /// The group as its replica has it: its log and snapshots are read, its state is not touched.
+    /// The replica's plugin and ports. The run reads its log and snapshots, but does not access its state.
     pub start: ReplicaStart,
-    /// The snapshot that the copies begin with; none: with what the group began with.
+    /// The snapshot that the copies start from, or `None` to start from the group's initial state.
     pub base: Option<SnapshotInfo>,
     pub next: Arc<dyn Plugin>,
     pub next_digest: PluginDigest,
-    /// The last entry to be replayed, which the group has applied.
+    /// The index of the last entry to replay. The group must have applied it.
     pub last: u64,
-    /// Entries that changed the group's plugin without effect: they are left out.
+    /// The indexes of failed upgrades and reconfigurations. They had no effect, so the replay skips them.
     pub idle_activations: Vec<u64>,
 }
 
-/// Why nothing is known of the other plugin.
+/// The reason why a shadow run produced no report.
 #[derive(Debug, thiserror::Error)]
 pub enum ShadowFailure {
-    /// The log to be replayed changes the plugin itself.
+    /// An entry to be replayed changed the group's plugin or settings.
     #[error("log entry {index}, after the newest snapshot, changed the group's plugin version or settings")]
     Activated { index: u64 },
-    /// A copy met a failure of the host.
+    /// A host fault stopped one of the copies.
     #[error("{0}")]
     Fault(#[from] ReplicaFault),
 }
 
 impl ShadowRun {
-    /// Replays, for as long as `goes_on` says so.
+    /// Replays the entries on both copies, until a limit is reached or `should_continue` returns `false`.
     ///
     /// # Errors
-    /// When the comparison would say nothing, or the host failed.
+    /// Fails if an upgrade or reconfiguration in the log would make the comparison meaningless, or if the
+    /// host fails.
     pub fn run(
         self,
         limits: ShadowLimits,
@@ -138,7 +139,7 @@ impl ShadowRun {
         Ok(report)
     }
 
-    /// Copies the group into memory, as of where its base is.
+    /// Creates an in-memory copy of the group as of `base`.
     fn copy(&self) -> Result<InMemoryReplica, ReplicaFault> {
         let disk = MemoryDisk::default();
         disk.plugins.add(self.start.plugin_digest, self.start.plugin.clone());
@@ -166,7 +167,8 @@ impl ShadowRun {
         Ok(copy)
     }
 
-    /// The entry as the copies apply it: without checkpoints, digest checks and failed upgrades.
+    /// Returns the entry as the copies apply it. Checkpoints, digest checks and failed upgrades become
+    /// no-ops.
     fn shadow_of(&self, entry: CommittedEntry) -> Result<CommittedEntry, ShadowFailure> {
         let CommittedEntry { index, term, body } = entry;
         let nothing = |time_ms| EntryBody::Commands { time_ms, commands: Vec::new() };
@@ -197,7 +199,8 @@ fn apply(copy: &mut InMemoryReplica, entry: CommittedEntry) -> Result<ReplayedEn
 }
 
 impl ShadowReport {
-    /// Adds an entry. Only outcomes count: a new version may emit other events and set other timers.
+    /// Adds one entry's differences to the report. Only outcomes are compared, because a new version may emit
+    /// different events and set different timers.
     fn compare(&mut self, recorded: &ReplayedEntry, candidate: &ReplayedEntry, listed_max: usize) {
         self.through = recorded.entry.index;
         self.entries += 1;

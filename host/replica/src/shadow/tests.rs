@@ -1,3 +1,5 @@
+//! Tests of shadow runs, which compare a candidate plugin with the running one.
+
 use super::{ShadowFailure, ShadowLimits, ShadowReport, ShadowRun};
 use crate::{
     Command, ConsumerChange, ConsumerCommand, EntryBody, Order, Ticket,
@@ -21,7 +23,7 @@ impl Group {
         Self(InMemoryReplica::open(plugin, digest, GroupLimits::default()).expect("an empty disk opens"))
     }
 
-    /// Applies an entry, and gives its index.
+    /// Applies an entry, and returns its index.
     fn append(&mut self, body: EntryBody) -> u64 {
         self.0.append(body).expect("no fault").index
     }
@@ -88,13 +90,13 @@ fn commands_of_sessions_are_done_once_in_a_copy_as_well() {
         };
         append(&mut group, vec![open(), once(session, 1)]);
         group.snapshot();
-        // One that the snapshot holds, and one that is opened behind it.
+        // Use one session that is in the snapshot, and one that is opened after it.
         append(&mut group, vec![once(session, 1), open(), once(later, 1)]);
         append(&mut group, vec![once(later, 1), once(session, 2)]);
         let report = group.shadow(NativePlugin::new(kind), LIMITS).expect("it runs");
         assert_eq!((report.commands, report.differing), (4, 0), "{report:?}");
-        // The other one begins with ten times as much: the repeat of what the snapshot holds is the same, and
-        // all else is not.
+        // The candidate's migration multiplies the state by ten. Only the retry of the command that the
+        // snapshot has cached gets the same reply.
         let report = group.shadow(NativePlugin::with_state_version(kind, 1), LIMITS).expect("it runs");
         let first =
             report.differences.first().map(|difference| (difference.ordinal, difference.command.clone()));
@@ -109,7 +111,7 @@ fn the_first_differences_are_told_and_all_are_counted() {
         let mut group = Group::new(kind);
         group.apply(&["add a 1"]);
         group.snapshot();
-        // The next version multiplies what it finds by ten.
+        // The candidate's migration multiplies the existing numbers by ten.
         let index = group.apply(&["add b 1", "add a 1"]);
         group.apply(&["add a 1", "add a 1"]);
         let report = group.shadow(NativePlugin::with_state_version(kind, 2), LIMITS).expect("no failure");

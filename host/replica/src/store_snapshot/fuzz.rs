@@ -7,14 +7,14 @@ use quorate_types::SessionId;
 
 type Blocks = Vec<Vec<(Bytes, Bytes)>>;
 
-// The first byte of an input.
+// The first byte of an input selects the format to test.
 const STORE: u8 = 0;
 const STORE_WITH_REPAIRED_CHECKSUMS: u8 = 1;
 const SESSIONS: u8 = 2;
 const TAIL: u8 = 3;
 const ENTRY: u8 = 4;
 
-/// Valid inputs.
+/// Returns valid inputs to seed the corpus.
 pub fn seeds() -> Vec<Vec<u8>> {
     let pair = |key: &'static str, value: &'static str| (Bytes::from(key), Bytes::from(value));
     let store = encode(&vec![vec![pair("", "1"), pair("a", "")], vec![pair("b", "two")]]);
@@ -48,7 +48,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     seeds
 }
 
-/// The rows of a stream with one event and one consumer.
+/// Returns an input with the rows of an event stream that has one event and one consumer.
 fn retained_events() -> Vec<u8> {
     let rows: [(&[u8], &[u8]); 3] = [
         (b"\x01", b""),
@@ -88,7 +88,8 @@ fn encode(blocks: &Blocks) -> Vec<u8> {
     stream
 }
 
-/// Recomputes checksums as far as the framing is intact, so that mutations reach the code behind them.
+/// Recomputes checksums as far as the framing is intact, so that mutated inputs reach the code after the
+/// checksum checks.
 fn repair_checksums(stream: &mut [u8]) -> Option<()> {
     let (mut rest, mut total) = (stream.get_mut(8..)?, 0);
     loop {
@@ -106,7 +107,7 @@ fn repair_checksums(stream: &mut [u8]) -> Option<()> {
     }
 }
 
-/// Decodes as from a file. Returns `None` if the stream is invalid.
+/// Decodes with the blocking reader that is used for files. Returns `None` if the stream is invalid.
 fn read(mut stream: &[u8], blocks: &mut Blocks) -> Option<()> {
     let mut reader = BlockReader::begin(&mut stream).ok()?;
     while let Some(block) = reader.next().ok()? {
@@ -115,7 +116,8 @@ fn read(mut stream: &[u8], blocks: &mut Blocks) -> Option<()> {
     Some(())
 }
 
-/// Decodes as from the network. With `resumes`, the transfer is interrupted and resumed after each block.
+/// Decodes in chunks, as when receiving from the network. If `resumes` is set, the transfer is interrupted
+/// and resumed after each block.
 fn receive(stream: &[u8], piece_bytes: usize, resumes: bool, blocks: &mut Blocks) -> Option<()> {
     let mut decoder = StreamDecoder::default();
     while let Some(piece) = stream[usize::try_from(decoder.received()).ok()?..].chunks(piece_bytes).next() {

@@ -1,4 +1,4 @@
-//! A store's state as plain pairs, without the blocks of a snapshot stream.
+//! Converts between a snapshot stream and plain key-value pairs without block framing.
 //!
 //! One inserted key moves every later block boundary, so the stream itself would defeat incremental backups.
 
@@ -18,22 +18,23 @@ const BLOCK_BYTES_TARGET: usize = 1 << 20;
 pub struct PairReader(StoreStream);
 
 impl PairReader {
-    /// Reads a stream that has not been read yet.
+    /// Wraps a stream that has not been read yet.
     #[must_use]
     pub fn new(stream: StoreStream) -> Self {
         Self(stream)
     }
 
-    /// The header of the state.
+    /// Returns the header that describes the state.
     #[must_use]
     pub fn header(&self) -> &SnapshotHeader {
         self.0.header()
     }
 
-    /// The next whole pairs, about 1 MiB of them unless one is larger; `None` at the end.
+    /// Returns the next chunk of complete pairs, or `None` at the end. A chunk is about 1 MiB, unless a
+    /// single pair is larger.
     ///
     /// # Errors
-    /// If the store cannot be read.
+    /// Fails if the store cannot be read.
     pub fn next_piece(&mut self) -> Result<Option<Bytes>, HostFault> {
         while self.0.advance()? {
             if self.0.is_at_block() {
@@ -44,11 +45,12 @@ impl PairReader {
     }
 }
 
-/// Validates untrusted plain pairs, which may arrive in pieces of any size, and turns them into a snapshot stream.
+/// Validates untrusted plain pairs, which may arrive in chunks of any size, and turns them into a snapshot
+/// stream.
 #[derive(Debug)]
 pub struct PairFramer {
     encoder: Encoder,
-    /// The beginning of the stream, until it is returned with the first block.
+    /// The stream's magic number, until it is returned with the first block.
     magic: Option<Bytes>,
     /// Space for a block header, the block's validated pairs, and any incomplete pair.
     buffer: BytesMut,
@@ -88,10 +90,10 @@ impl PairFramer {
         }
     }
 
-    /// Adds the next bytes, and returns the next pieces of the stream, if a block is complete.
+    /// Adds input bytes, and returns the chunks of the stream for any blocks that are now complete.
     ///
     /// # Errors
-    /// If the keys do not ascend, or a key or a value is too large.
+    /// Fails if the keys do not ascend, or if a key or a value is too large.
     pub fn push(&mut self, bytes: &[u8]) -> Result<Vec<Bytes>, HostFault> {
         let mut pieces = Vec::new();
         for bytes in bytes.chunks(BLOCK_BYTES_TARGET) {
@@ -133,7 +135,8 @@ impl PairFramer {
         Ok(())
     }
 
-    /// The place of the key or value whose length is at `offset`; `None` if it has not arrived completely.
+    /// Returns the byte range of the key or value whose length prefix is at `offset`, or `None` if it has not
+    /// arrived completely.
     fn part_at(&self, offset: usize, part: &str, bytes_max: u64) -> Result<Option<Range<usize>>, HostFault> {
         let Some((length, rest)) = self.buffer[offset..].split_first_chunk() else { return Ok(None) };
         let (start, bytes) = (offset + length.len(), u32::from_le_bytes(*length));

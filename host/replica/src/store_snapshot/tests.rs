@@ -1,3 +1,5 @@
+//! Tests of the store snapshot format: encoding, seeking, incremental decoding and damage detection.
+
 use super::{
     StoreStream, StreamDecoder, StreamMark,
     format::{Block, BlockReader, Encoder},
@@ -44,7 +46,7 @@ fn stream(view: Arc<dyn StoreView>) -> StoreStream {
     StoreStream::new(header, view)
 }
 
-/// All of a stream, asked for in parts of this size.
+/// Reads a whole stream, at most `bytes_max` bytes at a time.
 fn streamed(stream: &mut StoreStream, bytes_max: usize) -> Result<Vec<u8>, HostFault> {
     let mut content = Vec::new();
     loop {
@@ -56,7 +58,7 @@ fn streamed(stream: &mut StoreStream, bytes_max: usize) -> Result<Vec<u8>, HostF
     }
 }
 
-/// What a decoder makes of a stream that comes in pieces of this size.
+/// Decodes a stream that arrives in chunks of `chunk_bytes` bytes.
 fn decoded(content: &[u8], piece_bytes: usize) -> Result<Pairs, HostFault> {
     let mut decoder = StreamDecoder::default();
     let mut pairs = Vec::new();
@@ -70,7 +72,7 @@ fn decoded(content: &[u8], piece_bytes: usize) -> Result<Pairs, HostFault> {
     if decoder.has_ended() { Ok(pairs) } else { Err(HostFault::because("it has not ended")) }
 }
 
-/// Many small pairs, then some that are larger than a page each.
+/// Creates a store with many small pairs, followed by three that are each larger than one scan.
 fn store() -> (MemoryStore, Pairs) {
     let store = MemoryStore::default();
     let large = (0..3).map(|place| (format!("large-{place}").into(), Bytes::from(vec![1; 1200 << 10])));
@@ -255,7 +257,7 @@ fn what_was_read_up_to_a_mark_is_not_read_again() {
     }
     assert!(second.has_ended());
     assert_eq!(read, blocks.concat());
-    // Another mark than that of the place.
+    // Resuming with a position that does not match the offset must fail.
     let mut wrong = StreamDecoder::new(StreamMark { pairs: mark.pairs + 1, ..mark });
     wrong.push(content.slice(offset..));
     assert!(std::iter::repeat_with(|| wrong.next_block()).take(9).any(|read| read.is_err()));

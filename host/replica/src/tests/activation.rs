@@ -1,4 +1,4 @@
-//! Another plugin from one entry on.
+//! Tests of plugin upgrades, which take effect at one log entry.
 
 use super::harness::{BOTH, Host, entry_of, text};
 use crate::{
@@ -21,13 +21,13 @@ fn activate(number: u64, plugin: PluginDigest) -> EntryBody {
     EntryBody::Order { time_ms: 7, order: Order::Activate(Activation { number, plugin }) }
 }
 
-/// A host on whose node these versions of the state are compiled.
+/// Creates a replica whose node has compiled plugins with these state versions.
 fn host(kind: MachineKind, versions: &[u32]) -> Host {
     let host = Host::new(kind);
     for version in versions {
         host.disk.plugins.add(digest(*version), Arc::new(NativePlugin::with_state_version(kind, *version)));
     }
-    // The one that it began with, for who opens it later.
+    // Add the initial plugin too, which reopening the replica needs.
     host.disk.plugins.add(PluginDigest::of(b"native"), Arc::new(NativePlugin::new(kind)));
     host
 }
@@ -36,8 +36,8 @@ fn record(result: &EntryResult) -> &ActivationRecord {
     result.activation.as_deref().expect("an order to run another plugin has an outcome")
 }
 
-/// Opens what is on the disk once more, and what a snapshot brings to a new disk: both stand where the first
-/// one does.
+/// Checks that a restart, a replay of the whole log on a new disk, and a snapshot installed on a new disk all
+/// reach the same applied point as `host`.
 pub(super) fn is_the_same_everywhere(host: &mut Host) {
     let applied = host.replica.applied().clone();
     let plugin = host.replica.plugin_digest();
@@ -115,14 +115,13 @@ fn a_plugin_that_leaves_some_of_the_state_unread_does_not_get_it() {
     assert_eq!(host.get("a"), "1");
     is_the_same_everywhere(&mut host);
 
-    // As a log has it that was written before this was asked: replicas that apply it come to what the others
-    // came to.
+    // Older logs contain `Activate`, which predates this check. Replaying such a log must give the original
+    // result.
     let mut old = self::host(MachineKind::Memory, &[0]);
     old.apply(&["add a 1", "half-load"]);
     assert_eq!(record(&old.append(activation(false))).failure, None);
 
-    // One that reads all of it comes to the same digest either way, as nodes of both kinds beside each other
-    // do.
+    // If the plugin reads the whole state, both variants give the same digest, so old and new nodes agree.
     let digest_after = |whole| {
         let mut host = self::host(MachineKind::Memory, &[0]);
         host.apply(&["add a 1"]);
@@ -212,7 +211,7 @@ fn a_replica_waits_for_a_plugin_that_is_not_compiled() {
         let order = activate(1, digest(0));
         assert_eq!(late.replica.lacks_for(&order).map(|code| code.plugin), Some(digest(0)));
         assert_eq!(late.replica.lacks_for(&entry_of(&["add a 1"])), None);
-        // Its disk is of a plugin that is not there.
+        // The state on disk belongs to a plugin that is not compiled.
         let disk = MemoryDisk { plugins: CompiledPlugins::default(), ..host.disk.clone() };
         let fault = Host::on(kind, disk).err().expect("it needs the second version");
         assert!(matches!(fault, ReplicaFault::PluginMissing { code } if code.plugin == digest(0)));
@@ -222,7 +221,7 @@ fn a_replica_waits_for_a_plugin_that_is_not_compiled() {
     }
 }
 
-/// The node went down after the plugin before had saved and before the next one was done.
+/// Simulates a crash after the old plugin has saved its state, but before the new plugin has migrated it.
 #[test]
 fn a_crash_on_the_way_from_one_plugin_to_the_next_leaves_nothing_behind() {
     let kind = MachineKind::Memory;
@@ -252,7 +251,7 @@ fn a_crash_on_the_way_from_one_plugin_to_the_next_leaves_nothing_behind() {
     assert_eq!(crashed.get("a"), "10");
 }
 
-/// A plugin on a node that goes down as soon as it is started.
+/// A plugin that simulates a node crash as soon as an instance is started.
 struct GoesDown;
 
 impl Plugin for GoesDown {
@@ -284,8 +283,8 @@ fn a_crash_while_the_next_plugin_reads_the_state_does_not_give_it_what_it_leaves
     is_the_same_everywhere(&mut host);
 }
 
-/// A checkpoint in the background that had begun is given up where the plugin changes, and goes on where it
-/// does not.
+/// A successful upgrade abandons a background checkpoint in progress. After a failed upgrade, the checkpoint
+/// continues.
 #[test]
 fn an_activation_comes_into_the_midst_of_a_checkpoint_in_the_background() {
     for (fails, trap_between) in [(false, false), (false, true), (true, false), (true, true)] {
@@ -308,7 +307,8 @@ fn an_activation_comes_into_the_midst_of_a_checkpoint_in_the_background() {
     }
 }
 
-/// What a frozen group refused is not done by an instance that is made again from a snapshot with a tail.
+/// An instance that is rebuilt from a snapshot with a tail must not run the commands that a frozen group
+/// refused.
 #[test]
 fn a_checkpoint_in_the_background_of_a_frozen_group_holds_what_was_done() {
     let mut host = host(MachineKind::Memory, &[0]);

@@ -1,4 +1,5 @@
-//! Callers on every path that runs a command, and the privacy of cached outcomes.
+//! Tests that the caller's identity reaches the plugin on every path that runs a command, and that cached
+//! outcomes are private to their caller.
 
 use super::{
     activation::is_the_same_everywhere,
@@ -41,7 +42,8 @@ fn rebuilds_observers_and_restarts_see_the_original_callers() {
 
 #[test]
 fn a_rerun_on_a_fresh_instance_has_the_same_caller() {
-    // Each caller takes as much memory as its name says, and one instance cannot hold both.
+    // Each caller's name is the number of bytes that its command allocates, and one instance cannot hold both
+    // allocations.
     let commands = entry(&[("600", "take $caller"), ("700", "take $caller")]);
     assert_eq!(Host::new(MachineKind::Store).append(commands).commands[1].outcome, Outcome::Reply("".into()));
 }

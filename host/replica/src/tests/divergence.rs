@@ -1,4 +1,5 @@
-//! Replicas note their digests, and a verdict stops the one that has noted something else.
+//! Tests of divergence detection: replicas record their digests, and a `VerifyDigest` entry stops any replica
+//! whose digest differs from the majority's.
 
 use super::harness::{BOTH, Host, text};
 use crate::{
@@ -7,7 +8,7 @@ use crate::{
 };
 use quorate_types::MachineKind;
 
-/// Has the digest noted.
+/// Applies a `ComputeDigest` entry, and returns the digest that the replica recorded.
 fn attest(host: &mut Host) -> Attested {
     let digest = host.replica.applied().digest;
     let index = host.append(EntryBody::ComputeDigest { time_ms: 5 }).index;

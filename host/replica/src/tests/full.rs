@@ -1,4 +1,4 @@
-//! Groups whose tenant has stored all that it may.
+//! Tests of full groups, whose tenant has reached its storage quota.
 
 use super::harness::{Host, text};
 use crate::{
@@ -69,7 +69,7 @@ fn a_full_memory_machine_reuses_its_memory_and_does_not_grow() {
     order(&mut host, Order::Full { bytes: 100 });
     let calls = host.apply(&["add c 1", "add a 1", "remove b", "add d 1", "add e 1"]);
     assert_eq!(calls.iter().map(is_full).collect::<Vec<_>>(), [true, false, false, false, true]);
-    // First from the log, then from a checkpoint.
+    // Restart first from the log, and then from a checkpoint.
     for _ in 0..2 {
         let before = host.replica.applied().clone();
         host.restart();

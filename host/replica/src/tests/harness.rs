@@ -1,4 +1,4 @@
-//! A replica of a native plugin with a disk in memory, and short words for tests.
+//! Provides a replica of the native test plugin on an in-memory disk, and helpers for the tests.
 
 use crate::{
     CheckpointResult, Command, CommittedEntry, Configuration, EntryBody, EntryResult, Order, Replica,
@@ -42,7 +42,7 @@ pub(super) fn configuration(replicas: u64) -> Configuration {
     Configuration::new((1..=replicas).map(member).collect())
 }
 
-/// A replica of the native plugin, in a group of three.
+/// A replica of the native test plugin, in a group of three voters.
 pub(super) struct Host {
     pub(super) kind: MachineKind,
     memory: InMemoryReplica,
@@ -67,12 +67,12 @@ impl Host {
         Self::with_history(kind, Arc::default())
     }
 
-    /// A replica on a new disk, but for its log.
+    /// Creates a replica that has the log `history`, on an otherwise empty disk.
     pub(super) fn with_history(kind: MachineKind, history: Arc<MemoryHistory>) -> Self {
         Self::on(kind, MemoryDisk { history, ..MemoryDisk::default() }).expect("an empty disk opens")
     }
 
-    /// A replica on this disk.
+    /// Opens a replica on `disk`.
     pub(super) fn on(kind: MachineKind, disk: MemoryDisk) -> Result<Self, ReplicaFault> {
         let plugin = Arc::new(NativePlugin::new(kind));
         let start = ReplicaStart {
@@ -86,7 +86,7 @@ impl Host {
         self.memory.replica
     }
 
-    /// Opens the replica again from its disk and applies what it lacks.
+    /// Reopens the replica from its disk, and applies the entries that its state lacks.
     pub(super) fn restart(&mut self) -> Vec<EntryResult> {
         self.reopen().expect("its own disk opens");
         self.catch_up().expect("no fault")
@@ -106,7 +106,7 @@ impl Host {
         self.append(EntryBody::commands(time_ms, [command])).commands.remove(0)
     }
 
-    /// A replica whose first entry sets these limits.
+    /// Creates a replica whose first entry sets these limits.
     pub(super) fn with_limits(kind: MachineKind, limits: &[(&str, u64)]) -> Self {
         let mut host = Self::new(kind);
         assert_eq!(host.set_limits(limits), None);
@@ -129,7 +129,7 @@ impl Host {
         calls.pop().expect("one command has one outcome")
     }
 
-    /// Lets the timers fire that are due at this time.
+    /// Fires the timers that are due at `time_ms`.
     pub(super) fn fire(&mut self, time_ms: u64) -> Vec<Call> {
         self.append(EntryBody::Timers { time_ms }).commands
     }
@@ -156,7 +156,7 @@ pub(super) fn committed(index: u64, body: EntryBody) -> CommittedEntry {
     CommittedEntry { index, term: 1, body }
 }
 
-/// The reply, as text.
+/// Returns the call's reply as text. Panics if the outcome is not a reply.
 #[track_caller]
 pub(super) fn text(call: &Call) -> String {
     match &call.outcome {

@@ -1,3 +1,5 @@
+//! Tests of memory machines: checkpoints, rebuilds after traps, and restarts.
+
 use super::harness::{FUEL, Host, MEMORY_BYTES, entry_of, text, trap_kind};
 use crate::{
     CheckpointPolicy, CheckpointResult, EntryBody, Replica, ReplicaFault, ReplicaStart,
@@ -137,7 +139,7 @@ fn a_snapshot_left_by_a_crash_in_a_failing_checkpoint_is_discarded_at_opening() 
     host.checkpoint();
     let good = host.replica.applied().index;
     host.apply(&["break-load"]);
-    // The node went down when the snapshot was finished and not yet found to be unloadable.
+    // Simulate a crash after the snapshot was finished, but before it turned out to be unloadable.
     let point = crate::ports::AppliedPoint { index: good + 2, ..host.replica.applied().clone() };
     write_snapshot(&host.start, point, b"a 1\nbreak-load 1\n");
     assert_eq!(host.disk.snapshots.indexes(), [good, good + 2]);
@@ -162,7 +164,7 @@ fn failed_and_taken_checkpoints_differ_in_the_digest() {
         host.checkpoint();
         (before, host.replica.applied().digest)
     };
-    // Both replies are empty, so the entries before are the same to the digest.
+    // Both replies are empty, so the digests are equal before the checkpoint.
     let (mended, broken) = (digest(&["mend"]), digest(&["break-save"]));
     assert_eq!(mended.0, broken.0);
     assert_ne!(mended.1, broken.1);
@@ -172,7 +174,7 @@ fn failed_and_taken_checkpoints_differ_in_the_digest() {
 fn entries_that_come_out_otherwise_when_applied_again_stop_the_replica() {
     let mut host = host();
     host.apply(&["add a 1"]);
-    // Another log than the one that was applied: as good as a plugin that is not deterministic.
+    // Rebuilding from a different log than the one that was applied simulates a nondeterministic plugin.
     let other = Arc::new(MemoryHistory::default());
     other.push(1, entry_of(&["add a 2"]));
     let mut replica =
@@ -229,7 +231,7 @@ fn checkpoints_are_due_by_entries_commands_bytes_and_repeated_commands() {
     assert_eq!(due_after(CheckpointPolicy { bytes_max: 15, ..never }, &["add a 1"]), Some(3));
     let repeated = CheckpointPolicy { repeated_commands_max: 3, ..never };
     assert_eq!(due_after(repeated, &["add a 1"]), None, "nothing is repeated without a trap");
-    // The second entry repeats one command, the third two.
+    // The rebuilds after the traps replay one command in the second entry, and two in the third.
     assert_eq!(due_after(repeated, &["add a 1", "trap"]), Some(3));
 }
 

@@ -1,3 +1,5 @@
+//! Tests of observers, which run queries and lifecycle callbacks without affecting the apply instance.
+
 use super::harness::{BOTH, FUEL, Host, MEMORY_BYTES, entry_of, limits, text, trap_kind};
 use crate::{
     Observer, ReadPoint, ReplicaFault,
@@ -13,7 +15,7 @@ fn ask(observer: &mut Observer, point: &ReadPoint, request: &'static str) -> Str
     text(&observer.query(point, &Bytes::from_static(request.as_bytes())).expect("no fault"))
 }
 
-/// Asks one of several queries that wait together.
+/// Runs one query of a batch whose queries may share an instance.
 fn ask_next(observer: &mut Observer, point: &ReadPoint, request: &str) -> Call {
     observer.query_sharing(point, &Bytes::copy_from_slice(request.as_bytes()), None, None).expect("no fault")
 }
@@ -105,7 +107,8 @@ fn read_points_share_a_view_until_something_is_applied() {
 fn queries_that_wait_together_share_an_instance_of_a_store_machine() {
     let mut host = Host::new(MachineKind::Store);
     let point = host.replica.read_point().expect("no fault");
-    // What a call burns shows what its instance was asked before.
+    // A call's fuel depends on the earlier calls on its instance, so it reveals whether the instance is
+    // fresh.
     let fresh = host.query("get a").fuel;
     assert_eq!(ask_next(&mut host.observer, &point, "get a").fuel, fresh);
     assert_ne!(ask_next(&mut host.observer, &point, "get a").fuel, fresh);
@@ -138,7 +141,7 @@ fn no_answer_depends_on_the_queries_that_share_its_instance() {
     let mut host = Host::new(MachineKind::Store);
     host.apply(&["add a 1"]);
     let point = host.replica.read_point().expect("no fault");
-    // Each of these just fits on a fresh instance, and traps on one that was asked anything before.
+    // Each of these queries just fits on a fresh instance, and traps on a used one.
     let (memory, fuel) = (format!("take {MEMORY_BYTES}"), format!("burn {}", FUEL - 100));
     for greedy in [&memory, &memory, &fuel, &fuel] {
         assert_eq!(text(&ask_next(&mut host.observer, &point, greedy)), "", "{greedy}");
@@ -187,7 +190,7 @@ fn an_observer_that_used_up_its_memory_is_made_anew() {
     let mut host = Host::new(MachineKind::Memory);
     host.apply(&["add a 1"]);
     text(&host.query(&format!("take {}", MEMORY_BYTES - 10)));
-    // The apply instance has room for this, the observer has not.
+    // The apply instance has enough free memory for this command, but the observer does not.
     text(&host.apply_one("take 100"));
     assert_eq!(host.get("a"), "1");
 }

@@ -1,4 +1,4 @@
-//! What a plugin logs while its replica saves, loads and migrates the state.
+//! Tests of the lines that a plugin logs while its state is saved, loaded or migrated.
 
 use super::harness::{BOTH, Host};
 use crate::{
@@ -12,7 +12,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-/// Keeps the lines, each behind the index as of which it was logged.
+/// Collects log lines, each prefixed with the log index at which it was written.
 #[derive(Default)]
 struct Lines(Mutex<Vec<String>>);
 
@@ -29,7 +29,7 @@ impl LogSink for Lines {
     }
 }
 
-/// A replica of a new group, and what its plugin logs.
+/// Creates a replica of a new group, and a sink that collects its plugin's log lines.
 fn host(kind: MachineKind) -> (Host, Arc<Lines>) {
     let (mut host, lines) = (Host::new(kind), Arc::new(Lines::default()));
     host.start.log_sink = lines.clone();

@@ -1,4 +1,5 @@
-//! Other settings from one entry on, and the rules of execution version 2 that the replica implements.
+//! Tests of reconfigurations, which change a group's settings at one log entry, and of the rules of execution
+//! version 2 that the replica implements.
 
 use super::{
     activation::is_the_same_everywhere,
@@ -26,14 +27,14 @@ fn compile(host: &Host, execution: ExecutionVersion) {
     host.disk.plugins.add(PluginDigest::of(b"native"), Arc::new(NativePlugin::new(host.kind).on(execution)));
 }
 
-/// A replica on version 1, on a node that has the plugin's code for both versions.
+/// Creates a replica on execution version 1, whose node has compiled the plugin for every execution version.
 fn host(kind: MachineKind) -> Host {
     let host = Host::new(kind);
     ExecutionVersion::ALL.into_iter().for_each(|execution| compile(&host, execution));
     host
 }
 
-/// Applies an order, and returns the reason why it failed.
+/// Applies a control entry, and returns the reason if it fails.
 fn failure(host: &mut Host, order: EntryBody) -> Option<String> {
     host.append(order).activation.expect("the order has an outcome").failure.clone()
 }
@@ -114,7 +115,7 @@ fn a_replica_waits_for_the_code_of_the_new_version() {
     }
 }
 
-/// The digest after a command, once without and once in a session.
+/// Returns the digest after applying a command twice: once without a session, and once in a session.
 fn digest_after(kind: MachineKind, execution: ExecutionVersion, command: &str) -> StateDigest {
     let mut host = host(kind);
     failure(&mut host, order(1, Some(execution), &[]));

@@ -1,5 +1,5 @@
-//! A node that has no room for an instance, at every moment in turn: the entry is done later, and all comes
-//! out the same.
+//! Tests of a node that has no capacity for another instance. Each instance start is refused in turn, and
+//! retrying the entry must give the same results.
 
 use super::harness::{BOTH, Host, entry_of};
 use crate::{
@@ -13,14 +13,14 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-/// How many instances were asked for, and which of them finds no room.
+/// Counts instance starts, and selects the one to refuse (1-based, or 0 for none).
 #[derive(Default)]
 struct Room {
     asked: AtomicU64,
     refused: AtomicU64,
 }
 
-/// A plugin on a node that lacks room once.
+/// A plugin that fails one instance start for lack of capacity.
 struct Cramped {
     plugin: NativePlugin,
     room: Arc<Room>,
@@ -60,7 +60,7 @@ fn next_version() -> PluginDigest {
     PluginDigest::of(b"next")
 }
 
-/// One of everything that makes an instance.
+/// Returns a log with every kind of entry that starts an instance.
 fn log(kind: MachineKind) -> Vec<EntryBody> {
     let mut log = vec![
         entry_of(&["add a 1", "timer 2 20", "trap", "add a 2", "burn 990", "add b 1"]),
@@ -68,7 +68,7 @@ fn log(kind: MachineKind) -> Vec<EntryBody> {
         EntryBody::Timers { time_ms: 100 },
     ];
     if kind == MachineKind::Memory {
-        // The first entry is the second of its log.
+        // The index of the `BackgroundCheckpoint` entry below, given that the first entry has index 2.
         let checkpoint = 8;
         log.extend([
             EntryBody::Checkpoint { time_ms: 101 },
@@ -90,7 +90,7 @@ fn log(kind: MachineKind) -> Vec<EntryBody> {
     log
 }
 
-/// A replica on a node where the instance of this number finds no room.
+/// Creates a replica whose node refuses instance start number `refused`.
 fn host(kind: MachineKind, refused: u64) -> (Host, Arc<Room>) {
     let room = Arc::<Room>::default();
     let cramped = |plugin| Cramped { plugin, room: room.clone() };
@@ -99,7 +99,7 @@ fn host(kind: MachineKind, refused: u64) -> (Host, Arc<Room>) {
     host.disk.plugins.add(PluginDigest::of(b"native"), Arc::new(cramped(NativePlugin::new(kind))));
     let mut start = host.start.clone();
     start.plugin = Arc::new(cramped(NativePlugin::new(kind)));
-    // Without an instance at first, as after a sleep.
+    // Start without an instance, as after hibernation.
     host.replica = Replica::open(start).expect("an empty disk opens");
     host.replica.rest();
     room.asked.store(0, Ordering::Relaxed);
@@ -113,8 +113,8 @@ fn an_entry_that_finds_no_room_is_applied_later_as_if_it_came_then() {
         let (mut roomy, room) = host(kind, 0);
         let results: Vec<_> = log(kind).into_iter().map(|body| roomy.append(body)).collect();
         let taken = |result: &&EntryResult| matches!(result.checkpoint, Some(CheckpointResult::Taken(_)));
-        // One that apply waits for, one in the background, and that of the next version; a fourth does not
-        // load.
+        // Three checkpoints succeed: an in-place one, a background one, and that of the upgrade. A fourth
+        // fails to load.
         let checkpoints = if kind == MachineKind::Memory { 3 } else { 0 };
         assert_eq!(results.iter().filter(taken).count(), checkpoints);
         let expected = roomy.replica.applied().clone();

@@ -1,3 +1,5 @@
+//! Tests of taking, installing and recovering from snapshots, for both kinds of machine.
+
 use super::harness::{BOTH, Host, entry_of, text};
 use crate::{
     CheckpointPolicy, EntryBody, ReplicaFault, ReplicaStart,
@@ -8,7 +10,7 @@ use bytes::Bytes;
 use quorate_types::{MachineKind, PluginDigest};
 use std::sync::Arc;
 
-/// A snapshot of the replica as it stands, by the way of its kind.
+/// Takes a snapshot of the current state, using a checkpoint for a memory machine, and returns its index.
 pub(super) fn take(host: &mut Host) -> u64 {
     match host.kind {
         MachineKind::Memory => drop(host.checkpoint()),
@@ -122,7 +124,7 @@ fn a_load_that_was_broken_off_is_begun_again() {
     assert_eq!(host.disk.state.applied().expect("no fault"), None);
     host.restart();
     assert_eq!(host.get("a"), "1");
-    // Without a snapshot there is only the beginning, and the log.
+    // Without a snapshot, the replica starts empty and replays the whole log.
     let mut host = Host::new(MachineKind::Store);
     host.apply(&["add a 1"]);
     drop(host.disk.state.begin_load().expect("no fault"));
@@ -207,7 +209,8 @@ fn growth_is_counted_from_the_newest_snapshot_over_a_restart() {
 
 #[test]
 fn a_large_state_is_saved_less_often() {
-    // The state is larger than three bytes, and the bound for one of a byte is two entries.
+    // The base threshold is two entries, for a state of one byte. A saved state is larger than three bytes,
+    // so the threshold grows by the maximum factor of three.
     let policy = CheckpointPolicy {
         entries_max: 2,
         bytes_max: 1,

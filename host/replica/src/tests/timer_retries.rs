@@ -1,4 +1,4 @@
-//! Trapped timers: their reports, and retries with backoff.
+//! Tests of trapped timers: how they are reported, and how they are retried with backoff.
 
 use super::{
     activation::is_the_same_everywhere,
@@ -13,7 +13,8 @@ fn set_backoff(host: &mut Host, number: u64, time_ms: u64, backoff_ms: u64) {
     host.append(EntryBody::Order { time_ms, order: Order::Reconfigure { number, edit } });
 }
 
-/// A group with retries, whose timer 9000 has trapped at 100 ms. It traps until `strength` reaches 10.
+/// Creates a group with timer retries enabled, whose timer 9000 has trapped at 100 ms. The timer traps until
+/// `strength` reaches 10.
 fn retrying(kind: MachineKind) -> Host {
     let mut host = Host::new(kind);
     host.disk.plugins.add(PluginDigest::of(b"native"), Arc::new(NativePlugin::new(kind)));
@@ -23,7 +24,7 @@ fn retrying(kind: MachineKind) -> Host {
     host
 }
 
-/// The ID, trap count and retry time of each reported timer.
+/// Returns the ID, trap count and retry time of each reported timer.
 fn reported(host: &Host) -> Vec<(u64, u32, Option<u64>)> {
     let report = host.replica.timer_traps().report(&host.replica.applied().timers);
     report.into_iter().map(|timer| (timer.id, timer.traps, timer.retry_ms)).collect()

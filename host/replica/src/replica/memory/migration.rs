@@ -1,4 +1,4 @@
-//! The way of a memory machine's state from one plugin to the next.
+//! Carries a memory machine's state over to a new plugin or new settings.
 
 use super::{
     MemoryMachine,
@@ -16,9 +16,10 @@ use crate::{
 };
 
 impl MemoryMachine {
-    /// Takes the state over to the plugin of `next`: saved by the one before, loaded by the next, or migrated
-    /// by it and saved once more, so that what stands on disk is its own. `point` is the entry, as of which
-    /// the next one runs.
+    /// Carries the state over to the plugin of `next`. The old plugin saves the state, and the new plugin
+    /// loads it. If the state version changes, the new plugin instead migrates the state and saves it again,
+    /// so that the snapshot on disk is in its own format. `point` is that of the entry from which the new
+    /// plugin runs.
     pub(in crate::replica) fn migrate(
         &mut self,
         start: &ReplicaStart,
@@ -47,7 +48,8 @@ impl MemoryMachine {
             }
         };
         if migrated.is_err() {
-            // Saving may have changed the instance; and what was saved is not of the plugin that goes on.
+            // Saving may have changed the instance, and the snapshot does not belong to the old plugin, which
+            // keeps running.
             self.instance = None;
             discard(start, point.index)?;
         }
@@ -56,7 +58,7 @@ impl MemoryMachine {
 }
 
 impl MemoryMachine {
-    /// Goes on with the next plugin from what was saved for it, if it was.
+    /// Loads the snapshot into an instance of the new plugin, or passes on the failure to save it.
     fn go_on_from(
         &mut self,
         saved: Result<SnapshotInfo, CallFailure>,
@@ -69,9 +71,9 @@ impl MemoryMachine {
         }
     }
 
-    /// Goes on from what the plugin before saves, if the next one reads all of it: what it leaves it does not know,
-    /// and would lose. Only then there is a snapshot: a replica that starts again loads what it finds, and does not
-    /// look whether all of it is read.
+    /// Saves the old plugin's state and loads it into the new plugin, which must read all of it: unread state
+    /// would be lost. The snapshot is finished only after this check, because a restarting replica loads any
+    /// snapshot that it finds without checking again.
     fn hand_over_whole(
         &mut self,
         next: &ReplicaStart,
@@ -102,7 +104,7 @@ impl MemoryMachine {
     }
 }
 
-/// Has the next plugin migrate what the one before saves, and save that.
+/// Saves the old plugin's state, migrates it with the new plugin, and saves the result.
 fn save_migrated(
     start: &ReplicaStart,
     next: &ReplicaStart,
@@ -110,7 +112,8 @@ fn save_migrated(
     instance: ApplyInstance,
     point: &AppliedPoint,
 ) -> Result<Result<SnapshotInfo, CallFailure>, ReplicaFault> {
-    // Not of the plugin that the point names: so that it does not pass for whole.
+    // This intermediate snapshot names the old plugin, while its point names the new one. After a crash, the
+    // mismatch marks the migration as incomplete.
     if let Err(failure) = save(start, instance, point)? {
         return Ok(Err(failure));
     }

@@ -1,4 +1,4 @@
-//! Slices across restarts, rebuilds, checkpoints, snapshots and replays.
+//! Tests that slices survive restarts, rebuilds, checkpoints, snapshots and replays.
 
 use super::*;
 use crate::{

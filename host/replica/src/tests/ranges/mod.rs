@@ -1,4 +1,4 @@
-//! Ranges in memory, and the steps of a resharding between two of them.
+//! Provides in-memory ranges for the resharding tests, and the steps that move a slice between two of them.
 
 mod durability;
 mod failures;
@@ -44,7 +44,7 @@ impl Range {
         Self(InMemoryReplica::open_on(start, disk).unwrap())
     }
 
-    /// An ordered range that owns everything, with a count of 1 for the keys `a`, `m` and `z`.
+    /// Creates an ordered range that owns all keys, with a count of 1 for the keys `a`, `m` and `z`.
     fn source(plugin: CounterPlugin) -> Self {
         let mut source = Self::open(SOURCE, plugin, None, GroupLimits::default());
         assert_eq!(["a", "m", "z"].map(|key| source.add(key)), ["1"; 3]);
@@ -108,7 +108,7 @@ impl Range {
         }
     }
 
-    /// Releases everything from `floor` on.
+    /// Releases all keys at or above `floor`.
     fn release(&mut self, floor: &str) {
         self.order(RangeOrder::Release(self.next_release(floor, u32::MAX)));
     }
@@ -135,7 +135,7 @@ impl Range {
         self.state().progress.failure.as_ref().unwrap().to_string()
     }
 
-    /// Reopens the replica, which must come back to the same point.
+    /// Reopens the replica, and checks that it reaches the same applied point.
     fn restart(&mut self) {
         let before = self.point().clone();
         self.0.reopen().unwrap();
@@ -143,7 +143,7 @@ impl Range {
         assert!(*self.point() == before);
     }
 
-    /// Replaces the replica by a new one that has only received a snapshot.
+    /// Replaces the replica with a new one that has only received a snapshot.
     fn replace(&mut self) {
         self.0.append(EntryBody::Checkpoint { time_ms: NOW_MS }).unwrap();
         self.0.write_snapshot().unwrap();

@@ -1,5 +1,6 @@
-//! What a log comes to: outcomes, fuel, digests, ordinals, sessions, timers and snapshots, after each entry.
-//! Replicas that run another version of Quorate must come to the same, so the records stay as they are.
+//! Golden tests of the outcomes, fuel, digests, ordinals, sessions, timers and snapshots after each entry of
+//! a log. Replicas that run different versions of Quorate must agree on all of these, so the recorded files
+//! must not change.
 
 mod log;
 mod notes;
@@ -17,7 +18,7 @@ use quorate_types::MachineKind;
 use sha2::{Digest, Sha256};
 use std::{fmt::Write, sync::Arc};
 
-/// How many logs are drawn, and how many entries each has.
+/// The number of random logs. Each has `RANDOM_LOG_ENTRIES` entries.
 const DRAWN_LOGS: u64 = 64;
 const DRAWN_ENTRIES: u64 = 48;
 
@@ -32,7 +33,7 @@ fn tight_limits() -> GroupLimits {
     }
 }
 
-/// A replica whose plugins note what they are asked.
+/// A replica whose plugins record every call that they receive.
 struct Recorder {
     host: Host,
     notes: Notes,
@@ -54,13 +55,14 @@ impl Recorder {
         Self { host, notes }
     }
 
-    /// Applies the next entry, and says what came of it.
+    /// Applies the next entry, and returns its formatted result.
     fn append(&mut self, body: EntryBody) -> String {
         let result = self.host.append(body);
         self.written(&result)
     }
 
-    /// Opens the replica again from its disk, and says what came of the entries that it had to apply again.
+    /// Crashes and reopens the replica, and returns the index and formatted result of each entry that it
+    /// reapplies.
     fn restart(&mut self) -> Vec<(u64, String)> {
         self.host.disk.state.crash();
         self.host.reopen().expect("its own disk opens");
@@ -132,7 +134,7 @@ fn point_text(applied: &AppliedPoint) -> String {
     format!("  timers {} sessions {} {rows_hash} point {point}\n", timers.join(" "), rows.len())
 }
 
-/// What the log comes to, with every call into an instance.
+/// Applies a log, and returns each entry's formatted result, including every call into an instance.
 fn record(kind: MachineKind, log: &[EntryBody]) -> Vec<String> {
     let mut recorder = Recorder::new(kind);
     recorder.notes.take();
@@ -144,7 +146,8 @@ fn record(kind: MachineKind, log: &[EntryBody]) -> Vec<String> {
         .collect()
 }
 
-/// What an instance is asked again that is made anew behind each entry.
+/// For each prefix of the log, lists the calls that a memory machine's instance receives when it is rebuilt
+/// after that prefix.
 fn replays(log: &[EntryBody]) -> String {
     let replay = |entries: usize| {
         let mut recorder = Recorder::new(MachineKind::Memory);
