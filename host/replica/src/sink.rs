@@ -1,10 +1,14 @@
+//! Lends snapshot writers and readers to plugin instances, which take them by value, and reclaims them
+//! afterward.
+
 use crate::ports::{HostFault, SnapshotWriter};
 use std::{
     io::{self, Read, Write},
     sync::{Arc, Mutex, PoisonError},
 };
 
-/// Lends a snapshot's writer to an instance, which takes its sink by value, and gets it back to finish it.
+/// Lends a snapshot writer to an instance, which takes its sink by value, so that the host can reclaim and
+/// finish the writer afterward.
 pub(crate) struct LentWriter(Arc<Mutex<Option<Counted>>>);
 
 struct Counted {
@@ -17,12 +21,12 @@ impl LentWriter {
         Self(Arc::new(Mutex::new(Some(Counted { writer, bytes: 0 }))))
     }
 
-    /// The sink for the instance.
+    /// Returns the sink to pass to the instance.
     pub(crate) fn sink(&self) -> Box<dyn Write + Send> {
         Box::new(Sink(self.0.clone()))
     }
 
-    /// The writer itself, and how many bytes were written. Later writes to the sink fail.
+    /// Returns the writer and the number of bytes written. Later writes to the sink fail.
     pub(crate) fn take_back(self) -> Result<(Box<dyn SnapshotWriter>, u64), HostFault> {
         let counted = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
         let counted = counted.ok_or_else(|| HostFault::because("a snapshot was finished twice"))?;
@@ -55,37 +59,38 @@ impl Write for Sink {
     }
 }
 
-/// Lends the beginning of a snapshot to an instance, which takes its source by value, and gets the rest back.
+/// Lends the first part of a snapshot to an instance, which takes its source by value, so that the host can
+/// read the rest afterward.
 pub(crate) struct LentReader(SharedSource);
 
 type SharedSource = Arc<Mutex<Option<Lent>>>;
 
 struct Lent {
     source: io::Take<Box<dyn Read + Send>>,
-    /// Whether the instance said that it leaves some of what it was given.
+    /// Whether the instance has signaled, with a zero-length read, that it left some of the bytes unused.
     left: bool,
 }
 
 impl LentReader {
-    /// Lends so many bytes.
+    /// Lends the first `bytes` bytes of `source`.
     pub(crate) fn new(source: Box<dyn Read + Send>, bytes: u64) -> Self {
         Self(Arc::new(Mutex::new(Some(Lent { source: source.take(bytes), left: false }))))
     }
 
-    /// The source for the instance.
+    /// Returns the source to pass to the instance.
     pub(crate) fn source(&self) -> Box<dyn Read + Send> {
         Box::new(Source(self.0.clone()))
     }
 
-    /// What follows the bytes that were lent, whether all of them were read or not. Later reads of the source
-    /// fail.
+    /// Skips any lent bytes that were not read, and returns a reader for the data after them. Later reads by
+    /// the instance fail.
     pub(crate) fn take_back(self) -> Result<Box<dyn Read + Send>, HostFault> {
         let mut lent = self.take()?;
         io::copy(&mut lent.source, &mut io::sink())?;
         Ok(lent.source.into_inner())
     }
 
-    /// Whether the instance has read all that was lent. Later reads of the source fail.
+    /// Returns whether the instance has consumed all lent bytes. Later reads by the instance fail.
     pub(crate) fn was_read(self) -> Result<bool, HostFault> {
         let mut lent = self.take()?;
         Ok(!lent.left && io::copy(&mut lent.source.by_ref().take(1), &mut io::sink())? == 0)

@@ -1,7 +1,8 @@
-//! The tail of a snapshot: the entries between what the plugin saved and where the snapshot stands.
+//! Writes and replays the tail of a snapshot: the log entries between the plugin's saved state and the
+//! snapshot's own index.
 //!
-//! Each entry is a message behind its length. That nothing of it is missing or damaged is for the snapshot as
-//! a whole to say.
+//! Each entry is a length-prefixed protobuf message. The tail has no checksums, and relies on those of the
+//! whole snapshot to detect missing or damaged data.
 
 use crate::{
     CommittedEntry, ReplicaFault, ReplicaStart,
@@ -18,10 +19,10 @@ use std::{
     sync::Arc,
 };
 
-/// The largest entry that is read, with room for what stands around it: a damaged length must not ask for
-/// more memory.
+/// The maximum size of a tail entry, including its metadata. It keeps a damaged length from causing a huge
+/// allocation.
 const ENTRY_BYTES_MAX: u64 = 64 << 20;
-/// What one entry of the tail may have, before its bytes are read.
+/// The size of the length prefix of each entry.
 const LENGTH_BYTES: usize = 4;
 
 #[derive(Clone, PartialEq, Message)]
@@ -30,13 +31,14 @@ struct TailEntry {
     term: u64,
     #[prost(bytes = "bytes", tag = "2")]
     body: Bytes,
-    /// The places of its calls that trapped.
+    /// The ordinals of the calls that a replay must skip, such as those that trapped.
     #[prost(uint32, repeated, tag = "3")]
     trapped: Vec<u32>,
-    /// From which place on nothing was done, because the group was frozen.
+    /// The ordinal from which the rest of the entry was not executed, for example because the group was
+    /// frozen or the entry's output limit was reached.
     #[prost(uint32, optional, tag = "4")]
     frozen: Option<u32>,
-    /// Since level 16.
+    /// The effect of a `RangeOrder` entry. Written since cluster level 16.
     #[prost(message, optional, tag = "5")]
     range_change: Option<TailRangeChange>,
 }
@@ -53,13 +55,14 @@ struct TailRangeChange {
     /// The requested size of a release. Absent for an adoption.
     #[prost(uint32, optional, tag = "4")]
     release_bytes: Option<u32>,
-    /// The length of the floor or of the adopted state, which follows the entry because it can exceed its limit.
+    /// The length of the call's input: the floor of a release, or the adopted state. The input is stored
+    /// after the message, because it can exceed `ENTRY_BYTES_MAX`.
     #[prost(uint64, tag = "5")]
     input_bytes: u64,
 }
 
 impl TailRangeChange {
-    /// The message, and the input that follows it.
+    /// Returns the message, and the input that must be written after it.
     fn of(RangeChange { range, time_ms, call }: &RangeChange) -> (Self, &[u8]) {
         let (release_bytes, input): (_, &[u8]) = match call {
             Some((SliceCall::Release { floor, bytes }, _)) => (Some(*bytes), floor),
@@ -81,7 +84,7 @@ impl TailRangeChange {
     }
 }
 
-/// Adds an entry that was applied, with what is skipped when it is applied again.
+/// Appends an applied entry to the tail, together with the calls that a replay must skip.
 pub(crate) fn write(
     sink: &mut dyn Write,
     entry: &CommittedEntry,
@@ -98,8 +101,8 @@ pub(crate) fn write(
     Ok(())
 }
 
-/// Brings a fresh instance to where the snapshot stands: loads what the plugin saved, and applies the tail to
-/// it.
+/// Brings a fresh instance to the snapshot's index, by loading the plugin's saved state and replaying the
+/// tail.
 pub(crate) fn load(
     start: &ReplicaStart,
     mut instance: ApplyInstance,
@@ -131,7 +134,7 @@ pub(crate) fn load(
             return Err(ReplicaFault::Diverged { base: tail.saved.index, index });
         }
     }
-    // Reading on to the end lets a source that checks the whole of its content say so.
+    // Read to the end, so that a source that checksums its whole content can report a mismatch.
     match source.read(&mut [0; 1]).map_err(HostFault::from).map_err(reading())? {
         0 => Ok(Ok(instance)),
         _ => Err(reading()(damaged("unexpected trailing data"))),
@@ -156,7 +159,8 @@ pub(crate) fn read(source: &mut dyn Read, index: u64) -> Result<(CommittedEntry,
     Ok((CommittedEntry { index, term: message.term, body }, skipped))
 }
 
-/// Allocates only as much as the source has, so a damaged length is harmless.
+/// Reads exactly `length` bytes. Allocates only as much as the source provides, so a damaged length is
+/// harmless.
 fn read_bytes(source: &mut dyn Read, length: u64) -> Result<Bytes, HostFault> {
     let mut bytes = Vec::new();
     source.take(length).read_to_end(&mut bytes)?;

@@ -1,60 +1,62 @@
+//! Defines the interface through which a replica writes, opens and discards its snapshots.
+
 use super::{AppliedPoint, HostFault};
 use quorate_types::{MachineKind, PluginDigest};
 use std::io::{Read, Write};
 
-/// What a snapshot's manifest says of its content.
+/// The description of a snapshot's content, stored in its manifest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotHeader {
-    /// How far the state in it has come, who the members were, and the sessions.
+    /// The index, membership and sessions as of the last entry in the snapshot.
     pub point: AppliedPoint,
-    /// How it is to be loaded.
+    /// The kind of machine, which determines how the content is loaded.
     pub kind: MachineKind,
-    /// The plugin whose state it is.
+    /// The plugin that the state belongs to.
     pub plugin: PluginDigest,
-    /// The version of the state, as that plugin numbers them.
+    /// The version of the state's format, as declared by the plugin.
     pub state_version: u32,
-    /// What follows behind the content, when a memory machine was saved earlier than `point`.
+    /// Describes the log entries that follow the saved state, if a memory machine was saved before `point`.
     pub tail: Option<Box<SnapshotTail>>,
 }
 
-/// What a snapshot holds behind what the plugin saved: the entries from there to the snapshot's own point,
-/// which are applied again whenever it is loaded, without the commands that trapped.
+/// Describes a snapshot's tail: the log entries between the state that the plugin saved and the snapshot's
+/// own point. Every load replays them, skipping the commands that trapped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotTail {
-    /// How far the state had come that the plugin saved.
+    /// The applied point at which the plugin saved its state.
     pub saved: AppliedPoint,
-    /// How many bytes it saved.
+    /// The size of the saved state, and thus the offset at which the tail starts.
     pub saved_bytes: u64,
 }
 
-/// A snapshot that is finished and durable.
+/// The header and size of a finished, durable snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotInfo {
     pub header: SnapshotHeader,
-    /// The size of its content.
+    /// The size of the snapshot's content.
     pub bytes: u64,
     /// The part of `bytes` that holds the host's tables.
     pub table_bytes: u64,
 }
 
-/// The snapshots of one replica on its node.
+/// The local snapshots of one replica.
 ///
-/// At most one stands at an index. One that is there is whole: it appears at once, by
-/// [`SnapshotWriter::finish`] or when the last chunk of one sent by a peer was checked.
+/// There is at most one snapshot per index. A visible snapshot is always complete: it appears atomically,
+/// either in [`SnapshotWriter::finish`] or once the last chunk from a peer has been verified.
 pub trait Snapshots: Send + Sync {
-    /// Begins one. It replaces a finished one at the same index when it is finished itself.
+    /// Starts writing a snapshot. Once finished, it replaces any existing snapshot at the same index.
     fn begin(&self, header: &SnapshotHeader) -> Result<Box<dyn SnapshotWriter>, HostFault>;
 
-    /// The one with the highest index; the tables in its header may be left out.
+    /// Returns the snapshot with the highest index. Its header may omit the tables.
     fn newest(&self) -> Result<Option<SnapshotInfo>, HostFault>;
 
-    /// The size of that one. Asked for often.
+    /// Returns the size of the newest snapshot. Called frequently, so it should be cheap.
     fn newest_bytes(&self) -> Result<Option<u64>, HostFault> {
         Ok(self.newest()?.map(|newest| newest.bytes))
     }
 
-    /// Opens the one at this index, with its tables; its absence is a fault. Damaged content must come out
-    /// as an error of the reader, at the latest where it would end.
+    /// Opens the snapshot at `index`, including its tables. A missing snapshot is a fault. The reader must
+    /// return an error for damaged content, at the latest when it reaches the end.
     fn open(&self, index: u64) -> Result<(SnapshotHeader, Box<dyn Read + Send>), HostFault>;
 
     /// Like [`open`](Self::open), but may omit the tables, which can be far larger than the plugin's state.
@@ -62,7 +64,7 @@ pub trait Snapshots: Send + Sync {
         self.open(index)
     }
 
-    /// Removes the one at this index, if there is one.
+    /// Removes the snapshot at `index`, if it exists.
     fn discard(&self, index: u64) -> Result<(), HostFault>;
 
     /// Removes all snapshots up to and including this index, and any damaged ones. They may reappear after a
@@ -70,14 +72,14 @@ pub trait Snapshots: Send + Sync {
     fn discard_through(&self, index: u64) -> Result<(), HostFault>;
 }
 
-/// A snapshot being written. Dropping it unfinished removes every trace of it.
+/// A snapshot that is being written. Dropping an unfinished writer deletes the partial snapshot.
 pub trait SnapshotWriter: Write + Send {
-    /// Reads what has been written so far.
+    /// Returns a reader over the bytes written so far.
     fn read_back(&mut self) -> Result<Box<dyn Read + Send>, HostFault>;
 
-    /// Replaces what its manifest will say.
+    /// Replaces the header that will be stored in the manifest.
     fn set_header(&mut self, header: &SnapshotHeader);
 
-    /// Makes it durable, then visible.
+    /// Makes the snapshot durable, and then visible.
     fn finish(self: Box<Self>) -> Result<SnapshotInfo, HostFault>;
 }

@@ -14,7 +14,8 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use std::collections::BTreeMap;
 
 const PREFIX: [u8; 8] = [0; 8];
-/// Above the highest limits of events and keys together. The group's own limits may have been lowered since.
+/// The maximum size of imported tables. It exceeds the sum of the highest possible limits for events and
+/// idempotency keys, because the group's own limits may have been lowered since the data was written.
 const IMPORTED_BYTES_MAX: u64 = 1 << 30;
 
 /// A group's sessions, retained events and idempotency keys. Clones share their contents, so they are cheap, and a
@@ -22,7 +23,7 @@ const IMPORTED_BYTES_MAX: u64 = 1 << 30;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tables {
     pub sessions: Sessions,
-    /// None if the group does not retain events.
+    /// The retained events, or `None` if the group does not retain events.
     pub events: Option<EventStream>,
     pub keys: IdempotencyKeys,
     /// The data of a range's outgoing slice.
@@ -42,7 +43,8 @@ pub(crate) enum RowKind {
     EventPage = 2,
     Consumer = 3,
     IdempotencyKey = 4,
-    /// An idempotency key under a routing key. This kind and the next two exist since level 16.
+    /// An idempotency key that is scoped to a routing key. This kind and the next two exist since cluster
+    /// level 16.
     RoutedKey = 5,
     OutgoingPart = 6,
     IncomingPart = 7,
@@ -79,13 +81,12 @@ impl FromIterator<(Bytes, Option<Bytes>)> for TableRows {
 }
 
 impl TableRows {
-    /// Whether no row changes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The keys in order, each with its new value.
+    /// Iterates over the changed rows in key order. A removed row has the value `None`.
     pub fn iter(&self) -> impl Iterator<Item = (&Bytes, Option<&Bytes>)> {
         self.0.iter().map(|(key, value)| (key, value.as_ref()))
     }
@@ -134,13 +135,13 @@ impl Tables {
         of_events.into_iter().chain(self.keys.next_expiry_ms()).any(|expiry_ms| expiry_ms < time_ms)
     }
 
-    /// The part that is encoded with an applied point: everything except the rows.
+    /// Returns a copy without the rows. This is the part that is encoded with an applied point.
     #[must_use]
     pub fn without_rows(&self) -> Self {
         self.sessions.without_rows().into()
     }
 
-    /// All rows, sorted by key.
+    /// Returns all rows, sorted by key.
     #[must_use]
     pub fn rows(&self) -> Vec<(Bytes, Bytes)> {
         self.iter_rows().collect()
@@ -184,7 +185,7 @@ impl Tables {
         }
     }
 
-    /// All rows, concatenated.
+    /// Encodes all rows into one buffer.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut bytes = BytesMut::new();
@@ -202,7 +203,8 @@ impl Tables {
         self.decode_checked(bytes, |_| Ok(()))
     }
 
-    /// Calls `check` after each row, because small rows need several times their size in memory.
+    /// Like `decode`, but calls `check` after each row, because small rows need several times their encoded
+    /// size in memory.
     fn decode_checked(
         &mut self,
         mut bytes: Bytes,
@@ -260,14 +262,15 @@ impl Tables {
     }
 }
 
-/// Appends a byte string with its length.
+/// Appends a length-prefixed byte string.
 pub(super) fn put_part(bytes: &mut impl BufMut, part: &[u8]) {
     // Group limits keep every part far below 4 GiB.
     bytes.put_u32_le(u32::try_from(part.len()).unwrap_or(u32::MAX));
     bytes.put_slice(part);
 }
 
-/// Removes the output of [`put_part`] from the front; none if it is truncated.
+/// Removes a byte string written by [`put_part`] from the front of `bytes`. Returns `None` if it is
+/// truncated.
 pub(super) fn take_part(bytes: &mut Bytes) -> Option<Bytes> {
     let length = usize::try_from(bytes.try_get_u32_le().ok()?).ok()?;
     (length <= bytes.remaining()).then(|| bytes.split_to(length))

@@ -5,7 +5,7 @@ use quorate_proto::entry::Routing;
 use quorate_types::{Partitioning, RangeRefusal, RangeState, Route};
 use std::sync::Arc;
 
-/// The bounds as of one applied point. An unsharded group refuses nothing.
+/// Checks requests against a range's bounds as of one applied point. An unsharded group refuses nothing.
 #[derive(Default)]
 pub(crate) struct RangeGate {
     range: Option<Arc<RangeState>>,
@@ -21,7 +21,8 @@ impl RangeGate {
         self.is_fenced
     }
 
-    /// An unsharded group counts as ordered, because sharding it later makes it so.
+    /// Returns the group's partitioning. An unsharded group counts as ordered, because it gets ordered
+    /// partitioning if it is sharded later.
     pub(crate) fn partitioning(&self) -> Partitioning {
         self.range.as_ref().map_or(Partitioning::Ordered, |range| range.partitioning)
     }
@@ -38,7 +39,8 @@ impl RangeGate {
         refuse(range, self.is_fenced, routing.route())
     }
 
-    /// A query without a route is about whatever the range owns.
+    /// Returns the reason why the range cannot serve a query, if any. A query without a route applies to all
+    /// keys that the range owns.
     pub(crate) fn refuse_query(point: &AppliedPoint, route: Option<&Route>) -> Option<RangeRefusal> {
         refuse(point.range.as_ref()?, point.is_fenced(), route)
     }

@@ -1,4 +1,5 @@
-//! A replica as one range of a sharded group: the check of routing keys, and the orders that move slices.
+//! Implements a replica's role as one range of a sharded group: checking routing keys, and applying the
+//! control entries that move slices between ranges.
 
 mod call;
 mod gate;

@@ -16,11 +16,12 @@ use std::{
     sync::Arc,
 };
 
-/// No log reaches this index. Refusing it keeps index arithmetic from overflowing.
+/// An upper bound that no real log reaches. Refusing a base at or above it keeps index arithmetic from
+/// overflowing.
 const INDEX_MAX: u64 = 1 << 63;
 /// Bounds the allocation for a key or a value. A snapshot block cannot hold more.
 const FIELD_BYTES_MAX: u32 = 64 << 20;
-/// The memory of the pairs that are passed to the store at once.
+/// The approximate memory size of one batch of pairs that is passed to the store.
 const BATCH_BYTES: usize = 1 << 20;
 
 /// The properties of the original group that affect its outcomes.
@@ -35,13 +36,13 @@ pub struct ReplayIdentity {
 }
 
 impl ReplayIdentity {
-    /// The code that executes the entries after `point`.
+    /// Returns the code that executes the entries after `point`.
     #[must_use]
     pub fn code_at(&self, point: &AppliedPoint) -> CodeId {
         CodeId { plugin: point.plugin(self.initial_plugin), execution: self.settings_at(point).execution }
     }
 
-    /// The settings for the entries after `point`.
+    /// Returns the settings for the entries after `point`.
     #[must_use]
     pub fn settings_at<'a>(&'a self, point: &'a AppliedPoint) -> &'a GroupSettings {
         point.settings.as_deref().unwrap_or(&self.initial_settings)
@@ -62,7 +63,7 @@ pub struct ReplayPorts {
 }
 
 impl ReplayPorts {
-    /// Ports that keep everything in memory.
+    /// Creates ports that keep everything in memory.
     #[must_use]
     pub fn in_memory(disk: &MemoryDisk) -> Self {
         Self {
@@ -114,7 +115,8 @@ pub(super) fn open(
     })?)
 }
 
-/// A log that starts at the base. A replica would otherwise discard a base that does not load, and start empty.
+/// Presents the log as starting at the base. Otherwise, a replica would discard a base that fails to load,
+/// and start with an empty state.
 struct AfterBase {
     base: u64,
     history: Arc<dyn History>,

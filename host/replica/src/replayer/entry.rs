@@ -37,7 +37,7 @@ pub struct ReplayedCall {
 /// The cause of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallInput {
-    /// A client's command, for the plugin or about a session or a consumer.
+    /// A client's command, which either goes to the plugin or manages a session or a consumer.
     Command(Command),
     /// The timer with this ID fired.
     Timer(u64),
@@ -53,7 +53,7 @@ impl CallInput {
 }
 
 impl ReplayedEntry {
-    /// The commands and timers, without the commands that only manage sessions or consumers.
+    /// Iterates over the commands and timers, except for commands that only manage sessions or consumers.
     pub fn plugin_calls(&self) -> impl Iterator<Item = &ReplayedCall> {
         self.calls.iter().filter(|call| call.input.is_for_plugin())
     }
@@ -65,7 +65,7 @@ impl ReplayedEntry {
         })
     }
 
-    /// The reason why this checkpoint, upgrade or reconfiguration failed.
+    /// Returns the reason why this entry's checkpoint, upgrade or reconfiguration failed, if it did.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
         match &self.checkpoint {
@@ -74,7 +74,8 @@ impl ReplayedEntry {
         }
     }
 
-    /// `timers` are those that were pending before the entry.
+    /// Pairs each call in `result` with its input. `timers` must be the timers that were pending before the
+    /// entry.
     pub(crate) fn new(
         entry: CommittedEntry,
         time_ms: u64,
@@ -95,7 +96,8 @@ impl ReplayedEntry {
     }
 }
 
-/// A due timer does not fire if an earlier call of the same entry set or cancelled it.
+/// Returns the timer that caused each call. A due timer does not fire if an earlier call of the same entry
+/// set or canceled it.
 fn fired(due: Vec<u64>, calls: &[Call]) -> Vec<CallInput> {
     let (mut due, mut changed) = (due.into_iter(), BTreeSet::new());
     let next = |call: &Call| {

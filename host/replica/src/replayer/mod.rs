@@ -36,9 +36,10 @@ pub struct Replayer {
     identity: ReplayIdentity,
     ports: ReplayPorts,
     logs: MemoryLog,
-    /// The last index at which the digest is known to be the recorded one.
+    /// The last index at which the digest was verified against the recorded digest.
     verified: u64,
-    /// The index and the digest of the last recorded entry, once an entry of the replayer's own has followed it.
+    /// The index and digest of the last recorded entry. Set once the replayer has applied a synthetic entry
+    /// after it.
     last_recorded: Option<(u64, StateDigest)>,
 }
 
@@ -56,25 +57,26 @@ impl Replayer {
     ) -> Result<Self, ReplayFault> {
         let logs = MemoryLog::default();
         let replica = base::open(identity, header, state, &ports, Arc::new(logs.clone()))?;
-        // The lines from loading the base belong to no entry.
+        // Drop the log lines from loading the base, because they belong to no entry.
         drop(logs.take());
         let (observer, verified) = (replica.observer(), header.point.index);
         Ok(Self { replica, observer, identity: identity.clone(), ports, logs, verified, last_recorded: None })
     }
 
-    /// The position and the host's replicated state after the last applied entry.
+    /// Returns the position and the host's replicated state after the last applied entry.
     #[must_use]
     pub fn applied(&self) -> &AppliedPoint {
         self.replica.applied()
     }
 
-    /// The plugin and the execution version that are running.
+    /// Returns the running plugin and execution version.
     #[must_use]
     pub fn code(&self) -> CodeId {
         self.replica.code()
     }
 
-    /// The code that must be added to [`ReplayPorts::plugins`] before this entry can be applied.
+    /// Returns the code that must be added to [`ReplayPorts::plugins`] before this entry can be applied, if
+    /// any.
     #[must_use]
     pub fn missing_code(&self, body: &EntryBody) -> Option<CodeId> {
         self.replica.lacks_for(body)
@@ -165,7 +167,8 @@ impl Replayer {
         self.observer.rest();
     }
 
-    /// The state that an export at this index contains. A memory machine has one only directly after a checkpoint.
+    /// Returns the state that an export at this index would contain. For a memory machine, that exists only
+    /// directly after a checkpoint.
     ///
     /// # Errors
     /// Fails if a port fails.
@@ -182,8 +185,9 @@ impl Replayer {
         Ok(Some(StateReader::of_snapshot(source)))
     }
 
-    /// Takes a range's outgoing slice back, if it has one. Only [`Self::into_state`] or [`Self::into_state_under`] may
-    /// follow, and their summary keeps the recorded index and digest.
+    /// Makes a range re-adopt its outgoing slice, if it has one. Only [`Self::into_state`] or
+    /// [`Self::into_state_under`] may be called afterward, and their summary keeps the recorded index and
+    /// digest.
     ///
     /// # Errors
     /// Fails if the plugin cannot adopt the slice, or if a port fails.
@@ -233,7 +237,8 @@ impl Replayer {
                 (value > summary.settings.limits.get(name)?).then_some((*name, value))
             });
             let edit = SettingsEdit::new(None, raised).expect("the names are those of limits");
-            // A reconfiguration is a checkpoint under the new limits. Its number must exceed all recorded ones.
+            // A reconfiguration takes a checkpoint under the new limits. Its activation number must exceed
+            // all recorded ones.
             let body = if edit.is_empty() {
                 EntryBody::Checkpoint { time_ms }
             } else {

@@ -1,4 +1,4 @@
-//! The state at the end of a replay.
+//! Describes and streams the state at the end of a replay.
 
 use super::ReplayIdentity;
 use crate::{
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use quorate_types::{GroupSettings, MachineKind, PluginDigest, RangeState};
 use std::{io::Read, sync::Arc};
 
-/// The size of the pieces in which a snapshot is read.
+/// The size of the chunks in which a snapshot is read.
 const PIECE_BYTES: u64 = 1 << 20;
 
 /// Everything that an import needs besides the state's bytes.
@@ -20,15 +20,15 @@ pub struct StateSummary {
     pub kind: MachineKind,
     /// The plugin that the group ran at this index.
     pub plugin: PluginDigest,
-    /// That plugin's state version.
+    /// The plugin's state version.
     pub state_version: u32,
     /// The execution version and the limits at this index.
     pub settings: GroupSettings,
     /// The pending timers.
     pub timers: PendingTimers,
-    /// The retained events, consumers and idempotency keys. Its sessions are not imported.
+    /// The retained events, consumers and idempotency keys. Any sessions in these tables are not imported.
     pub tables: Tables,
-    /// The bounds of a range. The state lacks an outgoing slice.
+    /// The bounds, if the group is a range. The state does not include the keys of an outgoing slice.
     pub range: Option<Arc<RangeState>>,
     /// The number of consecutive traps that freezes the group; 0 means never.
     pub freeze_after: u32,
@@ -36,7 +36,7 @@ pub struct StateSummary {
     pub is_frozen: bool,
     /// The index of the last recorded entry in the state.
     pub index: u64,
-    /// That entry's Raft term.
+    /// The Raft term of the entry at `index`.
     pub term: u64,
     /// The group's time, in milliseconds since the Unix epoch.
     pub time_ms: u64,
@@ -92,7 +92,7 @@ impl StateReader {
         Self(Source::Snapshot(source))
     }
 
-    /// Returns the next piece of about 1 MiB, or `None` at the end.
+    /// Returns the next chunk of about 1 MiB, or `None` at the end.
     ///
     /// # Errors
     /// Fails if the scratch space cannot be read.

@@ -1,4 +1,5 @@
-//! Orders of an operator: another plugin or other settings from here on, and what is done about commands that trap.
+//! Applies control entries (`Order`): plugin upgrades, reconfigurations, freezing after traps, and storage
+//! quota changes.
 
 use super::{CheckpointResult, EntryResult, Machine, Replica, ReplicaStart, store};
 use crate::{
@@ -16,24 +17,25 @@ use quorate_proto::entry::{Activation, EntryBody, Order};
 use quorate_types::{CodeId, PluginDigest, SettingsEdit};
 use std::sync::Arc;
 
-/// What is kept of why a plugin could not be activated.
+/// The length to which the reason for a failed activation is truncated.
 const FAILURE_BYTES_MAX: usize = 512;
 
-/// How the state of one plugin becomes that of another.
+/// How the state is carried over in an upgrade or a reconfiguration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StateMigration {
-    /// The version of the state stays the same. Whether the next plugin must read all of it.
+    /// The state version does not change. If `must_read_all` is set, the new plugin must read the entire
+    /// saved state.
     Unchanged { whole: bool },
-    /// The next plugin migrates the state from this version.
+    /// The new plugin migrates the state from state version `from`.
     Migrate { from: u32 },
-    /// The plugin stays, and continues under other settings.
+    /// The plugin stays the same, and continues with new settings.
     Reconfigure,
 }
 
-/// The change that a numbered order asks for.
+/// The change that an upgrade or reconfiguration entry requests.
 #[derive(Clone, Copy)]
 enum Requested<'a> {
-    /// Another plugin. `whole`: it must read all of the state.
+    /// An upgrade to another plugin. If `must_read_all` is set, that plugin must read the entire saved state.
     Plugin {
         activation: Activation,
         whole: bool,
@@ -44,7 +46,8 @@ enum Requested<'a> {
     },
 }
 
-/// How the state gets to `next`, or why it cannot.
+/// Determines how the state is carried over to the plugin `next`, or returns the reason why that is
+/// impossible.
 fn migration(before: &dyn Plugin, next: &dyn Plugin, whole: bool) -> Result<StateMigration, String> {
     if before.kind() != next.kind() {
         let (before, next) = (before.kind(), next.kind());
@@ -62,7 +65,7 @@ fn migration(before: &dyn Plugin, next: &dyn Plugin, whole: bool) -> Result<Stat
     }
 }
 
-/// What taking the state over to another plugin did.
+/// The result of a successful migration to a new plugin or new settings.
 struct Migrated {
     next: ReplicaStart,
     changes: StoreChanges,
@@ -70,7 +73,7 @@ struct Migrated {
 }
 
 impl Replica {
-    /// Does what an operator has ordered. `point` is the entry, without its digest.
+    /// Applies a control entry. `point` is the entry's applied point, whose digest is not yet updated.
     pub(super) fn order(
         &mut self,
         entry: &CommittedEntry,
@@ -79,7 +82,8 @@ impl Replica {
         mut digest: EntryDigest,
     ) -> Result<EntryResult, ReplicaFault> {
         let encoded = match (order, &entry.body) {
-            // As nodes see it that know of no difference between the two.
+            // Hash this as `Activate`, so that the digest matches on nodes that do not distinguish the two
+            // variants.
             (Order::ActivateWhole(activation), EntryBody::Order { time_ms, .. }) => {
                 EntryBody::Order { time_ms: *time_ms, order: Order::Activate(*activation) }.encode()
             }
@@ -106,7 +110,7 @@ impl Replica {
                 self.ordered(point, digest)
             }
             Order::Full { bytes } => {
-                // A memory machine may have no instance now, so its next call measures it.
+                // A memory machine may have no instance now, so its size is measured at its next call.
                 let bytes = if matches!(self.machine, Machine::Store(_)) { *bytes } else { 0 };
                 point.full.get_or_insert(Full::of(bytes));
                 self.ordered(point, digest)
@@ -130,7 +134,7 @@ impl Replica {
         Ok(EntryResult { index, ..EntryResult::default() })
     }
 
-    /// Writes what an entry changed in the store, with its point.
+    /// Writes an entry's store changes together with its applied point. Does nothing for a memory machine.
     pub(super) fn commit(&self, changes: StoreChanges, point: &AppliedPoint) -> Result<(), ReplicaFault> {
         match self.machine {
             Machine::Memory(_) => Ok(()),
@@ -161,8 +165,8 @@ impl Replica {
             (AppliedPoint { digest: digest.finish(), activation, ..point.clone() }, record)
         };
         if let Some(last) = point.activation.as_ref().filter(|last| last.number >= number) {
-            // Told twice, or of one that another has overtaken: what came of the last one stays what is
-            // known.
+            // The entry is a duplicate, or a later activation has superseded it. Report a failure, but keep
+            // the record of the last activation in the replicated state.
             let record = ActivationRecord {
                 failure: Some(format!("upgrade {} of the group was activated before", last.number)),
                 ..with(None).1.as_ref().clone()
@@ -186,7 +190,7 @@ impl Replica {
                 }
                 let outgoing = point.range.as_ref().and_then(|range| range.outgoing.as_ref());
                 if outgoing.is_some_and(|slice| slice.state_version != next.state_version()) {
-                    // A migration would miss the slice, which could then never come back.
+                    // A migration would miss the outgoing slice, so this range could never re-adopt it.
                     Err("the state version cannot change while a slice is moving to another range".to_owned())
                 } else {
                     migration(self.start.plugin.as_ref(), next.as_ref(), whole)
@@ -255,7 +259,8 @@ impl Replica {
         }
     }
 
-    /// Moves the state to the plugin and settings that `after` names, or returns the reason why it stays as it is.
+    /// Migrates the state to the plugin and settings that `after` specifies. The inner error is the reason
+    /// why the migration failed, in which case the state is unchanged.
     fn migrate(
         &mut self,
         migration: StateMigration,

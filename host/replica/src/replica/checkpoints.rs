@@ -1,4 +1,4 @@
-//! Checkpoints of a replica: when they are due, and what is prepared in the background.
+//! Decides when a replica's next checkpoint is due, and dispatches the work of background checkpoints.
 
 use super::{
     BackgroundCheckpoint, Machine, PreparedCheckpoint, Replica, background::Pending, memory::MemoryMachine,
@@ -6,15 +6,16 @@ use super::{
 use crate::{CheckpointPolicy, ReplicaFault, checkpoint_policy::Growth};
 
 impl Replica {
-    /// The work of a checkpoint in the background that has begun, to be done by whoever has the time, and
-    /// handed back by [`Replica::checkpoint_prepared`]. Given out once. What is not handed back in time is
-    /// done where it is needed.
+    /// Returns the work of the background checkpoint in progress, at most once per checkpoint. The caller
+    /// runs it on any thread, and passes the result to [`Replica::checkpoint_prepared`]. If the result has
+    /// not arrived by the `TakeOver` entry, the replica does the work itself.
     pub fn background_checkpoint(&mut self) -> Option<BackgroundCheckpoint> {
         let start = self.start.clone();
         self.pending()?.hand_out(&start)
     }
 
-    /// Takes back what came of that work; of a checkpoint that is not under way any more it is dropped.
+    /// Accepts the result of a `BackgroundCheckpoint`. The result is dropped if that checkpoint is no longer
+    /// in progress.
     pub fn checkpoint_prepared(&mut self, prepared: PreparedCheckpoint) -> Result<(), ReplicaFault> {
         self.check_running()?;
         let start = self.start.clone();
@@ -31,8 +32,8 @@ impl Replica {
         self.stop_on_fault(result)
     }
 
-    /// The index of the checkpoint that is under way in the background, and whether its successor can take
-    /// over: the leader then proposes that.
+    /// Returns the index of the background checkpoint in progress, and whether its successor is ready. Once
+    /// it is, the leader proposes the `TakeOver` entry.
     #[must_use]
     pub fn checkpoint_under_way(&self) -> Option<(u64, bool)> {
         let Machine::Memory(MemoryMachine { pending: Some(pending), .. }) = &self.machine else {
@@ -53,27 +54,30 @@ impl Replica {
         self.checkpoint_policy = policy;
     }
 
-    /// Whether so much was applied since the last checkpoint or snapshot that another one is due. For a
-    /// memory machine the leader then proposes a checkpoint, and asks again when that is applied; for a store
-    /// machine the node calls [`Replica::snapshot`].
+    /// Whether the log has grown enough since the last checkpoint or snapshot to warrant another. For a
+    /// memory machine, the leader then proposes a checkpoint, and checks again after it is applied. For a
+    /// store machine, the node calls [`Replica::snapshot`].
     #[must_use]
     pub fn checkpoint_due(&self) -> bool {
-        // A state of unknown size counts as a small one.
+        // A state of unknown size is treated as small.
         let recorded_bytes = self.recorded_size.map_or(0, |size| size.bytes);
         let state_bytes = || match self.machine {
-            // A snapshot would compete with the slices and be outdated at once, so the bounds stretch to their limit.
+            // A snapshot would compete with the moving slices and be outdated immediately, so raise the
+            // thresholds to their maximum.
             Machine::Store(_) if self.growth.is_resharding(self.applied.time_ms) => u64::MAX,
             _ => self.start.snapshots.newest_bytes().ok().flatten().unwrap_or(recorded_bytes),
         };
-        // What a store machine has on disk it does not apply again: its log is bounded by entries and bytes.
+        // A store machine does not replay the commands that it has on disk, so only entries and bytes bound
+        // its log.
         let commands = if matches!(self.machine, Machine::Store(_)) { 0 } else { self.growth.commands };
         let growth = Growth { commands, ..self.growth };
         self.checkpoint_under_way().is_none()
             && self.checkpoint_policy.is_due(&growth, self.applied.tables.retained_bytes(), state_bytes)
     }
 
-    /// Whether enough was applied since the last checkpoint or snapshot for another one when its time has
-    /// come, which whoever has a clock says. The next steps are those of [`Replica::checkpoint_due`].
+    /// Whether enough entries were applied since the last checkpoint or snapshot to justify a periodic one.
+    /// The caller has the clock, and decides when the interval has elapsed. It then proceeds as for
+    /// [`Replica::checkpoint_due`].
     #[must_use]
     pub fn checkpoint_due_by_time(&self) -> bool {
         self.checkpoint_under_way().is_none() && self.checkpoint_policy.is_due_by_time(&self.growth)

@@ -1,4 +1,4 @@
-//! Applies a range order on either kind of machine, and commits its changes.
+//! Applies a `RangeOrder` on either kind of machine, and commits its changes.
 
 use super::{EntryResult, Machine, Replica, ReplicaStart};
 use crate::{
@@ -24,13 +24,14 @@ impl Replica {
         self.growth.is_resized
     }
 
-    /// The size of the slices adopted since the last snapshot or measurement began, or since the replica was opened.
+    /// Returns the size of the slices adopted since the last snapshot or measurement began, or since the
+    /// replica was opened.
     #[must_use]
     pub fn adopted_bytes(&self) -> u64 {
         self.growth.adopted_bytes
     }
 
-    /// Applies a range order. `point` is that of the entry, without its digest.
+    /// Applies a `RangeOrder`. `point` is the entry's applied point, whose digest is not yet updated.
     pub(super) fn reshard(
         &mut self,
         entry: &CommittedEntry,
@@ -99,9 +100,11 @@ impl Replica {
     }
 }
 
-/// The limits of the call that an order makes. A range must be able to take back whatever it has released.
+/// Returns the limits for the plugin call that `order` makes. A range must be able to re-adopt anything that
+/// it has released.
 fn slice_limits(order: &RangeOrder, range: &RangeState, limits: &GroupLimits) -> GroupLimits {
-    // Too many timers are a reason for the target to refuse, because it could then set no others.
+    // The timer limit still applies to the target, because exceeding it would prevent the target from setting
+    // other timers.
     let of_sizes = || GroupLimits { timers_max: limits.timers_max, ..limits.admitting_any_state() };
     match order {
         RangeOrder::Release(release) if release.is_exempt => limits.admitting_any_state(),
@@ -113,7 +116,8 @@ fn slice_limits(order: &RangeOrder, range: &RangeState, limits: &GroupLimits) ->
     }
 }
 
-/// A view whose scans bypass the block cache. Released keys are never read again, and would displace those that are.
+/// A view whose scans bypass the block cache. Released keys are never read again, and would evict keys that
+/// are.
 struct Uncached(Arc<dyn StoreView>);
 
 impl StoreView for Uncached {
@@ -130,7 +134,7 @@ impl StoreView for Uncached {
     }
 }
 
-/// A replica's machine while it applies a range order.
+/// A replica's machine while it applies a `RangeOrder`.
 struct OrderMachine<'a> {
     start: &'a ReplicaStart,
     limits: GroupLimits,
@@ -140,7 +144,7 @@ struct OrderMachine<'a> {
     position: Position,
     /// The call and its changes to the store.
     called: Option<(SliceCall, Overlay)>,
-    /// The reply of the call, if it is kept.
+    /// The call's reply, set once its changes are to be kept.
     kept: Option<Bytes>,
 }
 

@@ -1,4 +1,4 @@
-//! Snapshots of a replica: taken, sent and installed.
+//! Takes, exports and installs a replica's snapshots.
 
 use super::{Machine, Replica, memory::MemoryMachine, store};
 use crate::{
@@ -11,13 +11,14 @@ use quorate_types::MachineKind;
 use std::sync::Arc;
 
 impl Replica {
-    /// The newest snapshot that this replica has on disk.
+    /// Returns the newest snapshot that this replica has on disk.
     pub fn newest_snapshot(&self) -> Result<Option<SnapshotInfo>, ReplicaFault> {
         self.start.snapshots.newest().map_err(ReplicaFault::while_doing("listing the snapshots"))
     }
 
-    /// A snapshot of a store machine as of now, to be written by whoever has the time; none for a memory
-    /// machine (propose a checkpoint) and none when nothing was applied since the newest one.
+    /// Captures a store machine's current state as a snapshot, which the caller can write on any thread.
+    /// Returns `None` if nothing was applied since the newest snapshot, or for a memory machine, which needs
+    /// a checkpoint entry instead.
     pub fn snapshot(&mut self) -> Result<Option<StoreSnapshot>, ReplicaFault> {
         self.check_running()?;
         if self.kind() == MachineKind::Memory {
@@ -33,8 +34,8 @@ impl Replica {
         Ok(snapshot)
     }
 
-    /// The state of a store machine as of now, whether there is a snapshot of it or not: to be sent. None for
-    /// a memory machine.
+    /// Captures a store machine's current state, for example to send it to a peer, even if a snapshot of it
+    /// exists. Returns `None` for a memory machine.
     pub fn state_now(&self) -> Result<Option<StoreSnapshot>, ReplicaFault> {
         self.check_running()?;
         if self.kind() == MachineKind::Memory {
@@ -46,12 +47,11 @@ impl Replica {
         Ok(Some(StoreSnapshot { header, view, snapshots: self.start.snapshots.clone() }))
     }
 
-    /// Replaces the state by the snapshot at `index`, which a peer sent and
-    /// [`Snapshots`](crate::ports::Snapshots) holds by now. A snapshot that is not ahead of the state changes
-    /// nothing.
+    /// Replaces the state with the snapshot at `index`, which was received from a peer and is already stored
+    /// in [`Snapshots`](crate::ports::Snapshots). A snapshot that is not newer than the state is ignored.
     ///
-    /// A fault stops the replica, except for [no room](ReplicaFault::is_no_room): then the same is to be
-    /// tried again.
+    /// A fault stops the replica, unless the node has [no capacity for another
+    /// instance](ReplicaFault::is_no_room). In that case, the caller must retry later.
     pub fn install_snapshot(&mut self, index: u64) -> Result<(), ReplicaFault> {
         self.check_running()?;
         if index <= self.applied.index {
@@ -59,7 +59,7 @@ impl Replica {
         }
         match self.install_next(index) {
             Err(fault) if fault.is_no_room() => {
-                // What it has is of no use any more, and takes the room of one.
+                // The current instance is obsolete, and releasing it frees capacity for the new one.
                 self.rest();
                 Err(fault)
             }
@@ -89,8 +89,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Writes the state it has as a snapshot, for whoever looks into what went wrong: of a replica that has
-    /// met a fault, and is of no other use. None when a machine has nothing to write it with.
+    /// Writes the state of a replica that has stopped on a fault as a snapshot, so that the fault can be
+    /// investigated. Returns `None` if a memory machine has no instance or fails to save.
     pub fn write_evidence(self) -> Result<Option<SnapshotInfo>, ReplicaFault> {
         let header = self.start.header(AppliedPoint::clone(&self.applied));
         match self.machine {

@@ -1,4 +1,5 @@
-//! Store machines: a fresh instance per entry, each command in the overlay, one commit.
+//! Runs a store machine. Each entry gets a fresh instance, its commands write to an overlay, and the overlay
+//! is committed once.
 
 use super::{ReplicaStart, activation::StateMigration};
 use crate::{
@@ -12,8 +13,8 @@ use crate::{
 use quorate_types::{Position, RangeState};
 use std::{mem, sync::Arc};
 
-/// Finds the state on disk, or makes it from the newest snapshot or from nothing. With the plugin that it is
-/// of.
+/// Opens the state on disk, or creates it from the newest snapshot or as an empty state. Returns the plugin
+/// that the state belongs to, and its applied point.
 pub(super) fn open(start: &ReplicaStart) -> Result<(ReplicaStart, AppliedPoint), ReplicaFault> {
     let applied = start.state.applied().map_err(ReplicaFault::while_doing("reading the applied point"))?;
     let newest = start.snapshots.newest().map_err(ReplicaFault::while_doing("listing the snapshots"))?;
@@ -25,8 +26,8 @@ pub(super) fn open(start: &ReplicaStart) -> Result<(ReplicaStart, AppliedPoint),
         return Err(ReplicaFault::StateBehindLog { applied: reached, begins_behind });
     }
     match (applied, newest) {
-        // The store may have lost commits that were not yet durable, and the log may be cut up to the
-        // snapshot.
+        // Use the store only if it is at least as recent as the newest snapshot. It may have lost commits
+        // that were not yet durable, and the log may be compacted up to the snapshot.
         (Some(applied), newest) if newest.is_none_or(|newest| newest <= applied.index) => {
             Ok((start.at(&applied)?, applied))
         }
@@ -41,7 +42,8 @@ pub(super) fn open(start: &ReplicaStart) -> Result<(ReplicaStart, AppliedPoint),
     }
 }
 
-/// Replaces the state by that of a snapshot. With the plugin that it is of.
+/// Replaces the state with the snapshot at `index`. Returns the plugin that the state belongs to, and its
+/// applied point.
 pub(super) fn load(start: &ReplicaStart, index: u64) -> Result<(ReplicaStart, AppliedPoint), ReplicaFault> {
     let start = start.for_snapshot(index)?;
     let (header, mut source) = open_snapshot(&start, index)?;
@@ -58,8 +60,8 @@ pub(super) fn load(start: &ReplicaStart, index: u64) -> Result<(ReplicaStart, Ap
     Ok((start, point))
 }
 
-/// Executes an entry. With what came of it, what it changed in the store. `empty_ranges`: what is known of
-/// the store, before and after.
+/// Executes an entry, and returns the results of its calls and its store changes. `empty_ranges` caches the
+/// key ranges that are known to be empty, and is updated to reflect the entry.
 pub(super) fn execute(
     start: &ReplicaStart,
     entry: &CommittedEntry,
@@ -85,24 +87,26 @@ pub(super) fn execute(
     Ok((calls, changes))
 }
 
-/// The machine of one entry: an instance that sees no other, and what its commands have changed.
+/// A store machine while it executes one entry: an instance that serves only this entry, and the changes made
+/// so far.
 struct StoreEntry<'a> {
     start: &'a ReplicaStart,
     instance: Option<ApplyInstance>,
-    /// Whether that has been called.
+    /// Whether `instance` has already executed a call.
     is_used: bool,
-    /// Changes of the entry; none until a command is applied.
+    /// The entry's changes. `None` until the first call.
     overlay: Option<Overlay>,
-    /// What is known of the store until there is an overlay, which takes it over. Lost with an entry that
-    /// meets a fault.
+    /// The cache of empty key ranges, which moves into the overlay when that is created. It is lost if the
+    /// entry ends with a fault.
     empty_ranges: &'a mut EmptyRangeCache,
-    /// What the group takes, if it is full.
+    /// Restricts growth if the group's tenant has reached its storage quota.
     full: Option<Full>,
     range: Option<Arc<RangeState>>,
 }
 
 impl StoreEntry<'_> {
-    /// Has a call have no effect by which a full group would get fuller.
+    /// Replaces a call's outcome with `Outcome::Full` if the call would grow a group that has reached its
+    /// storage quota.
     fn hold_back(&mut self, task: &Task, call: Call, overlay: &Overlay) -> Result<Call, ReplicaFault> {
         let (Some(full), Outcome::Reply(_)) = (&mut self.full, &call.outcome) else { return Ok(call) };
         let growth = overlay.command_growth().map_err(ReplicaFault::while_doing("measuring a command"))?;
@@ -159,8 +163,9 @@ impl EntryMachine for StoreEntry<'_> {
             self.overlay = Some(overlay);
             if let Outcome::Trapped(trap) = &call.outcome {
                 (self.instance, self.is_used) = (None, false);
-                // The verdict on a command must not depend on what its neighbours did to the instance.
-                // From execution version 2 on, the kind of a trap is not replicated and so cannot decide this.
+                // Retry on a fresh instance: a command's outcome must not depend on what other commands of
+                // the entry did to the instance. From execution version 2 on, the kind of a trap is not
+                // replicated, and so cannot decide whether to retry.
                 let ignores_kind = !self.start.plugin.execution().depends_on_engine();
                 if !was_fresh && (ignores_kind || trap.kind.depends_on_history()) {
                     continue;
@@ -170,7 +175,7 @@ impl EntryMachine for StoreEntry<'_> {
         }
     }
 
-    // Nothing is to be remembered: no instance is ever made again.
+    // A store machine never rebuilds an instance by replay, so it need not record skipped calls.
     fn skip(&mut self, _position: Position) {}
 
     fn skip_from(&mut self, _position: Position) {}
@@ -180,7 +185,7 @@ impl EntryMachine for StoreEntry<'_> {
     }
 }
 
-/// What taking the state over to the plugin of `next` changes in it, or why that plugin cannot.
+/// Migrates the state to the plugin of `next`. Returns the store changes, or the plugin's failure.
 pub(super) fn migrate(
     next: &ReplicaStart,
     migration: StateMigration,

@@ -1,14 +1,14 @@
-//! What has been done of an entry is undone when there is no room for another instance in the middle of it:
-//! nothing of it is committed yet, so the whole entry can be applied once there is room.
+//! Undoes a partly applied entry when the node has no capacity for another instance. Nothing is committed at
+//! that point, so the whole entry can be retried later.
 
 use super::{Machine, Replica, memory};
 use crate::{CommittedEntry, ReplicaFault, checkpoint_policy::Growth};
 
-/// What applying an entry changes before it is applied.
+/// The fields that applying an entry changes before the entry is committed.
 pub(super) struct Before {
     growth: Growth,
     unattested_entries: u64,
-    /// What the calls change in a memory machine; a store machine changes nothing before it commits.
+    /// The undo state of a memory machine. A store machine changes nothing before it commits.
     memory: Option<memory::Before>,
 }
 
@@ -21,7 +21,7 @@ impl Replica {
         Before { growth: self.growth, unattested_entries: self.unattested_entries, memory }
     }
 
-    /// Makes it as if this entry had never come.
+    /// Restores the replica to its state before `entry`.
     pub(super) fn undo(&mut self, before: Before, entry: &CommittedEntry) -> Result<(), ReplicaFault> {
         let Before { growth, unattested_entries, memory } = before;
         (self.growth, self.unattested_entries) = (growth, unattested_entries);

@@ -1,10 +1,13 @@
+//! Gives a shadow copy read-only access to one of the group's snapshots.
+
 use crate::{
     in_memory::MemorySnapshots,
     ports::{HostFault, SnapshotHeader, SnapshotInfo, SnapshotWriter, Snapshots},
 };
 use std::{io::Read, sync::Arc};
 
-/// The snapshots of a copy: one of the group's own, read only, below those that the copy takes in memory.
+/// The snapshots of a shadow copy: the copy's own in-memory snapshots, layered over one read-only snapshot of
+/// the real group.
 pub(super) struct ShadowSnapshots {
     pub(super) group: Arc<dyn Snapshots>,
     pub(super) base: Option<SnapshotInfo>,

@@ -1,7 +1,7 @@
-//! The stream: a magic, blocks, an end.
+//! Encodes and decodes the stream format of a store snapshot: a magic number, blocks of pairs, and a trailer.
 //!
 //! ```text
-//! magic    8 bytes, with the version of the format in the last
+//! magic    8 bytes, the last of which is the format version
 //! block    length of the pairs (u32, not 0), their CRC-32C (u32), the pairs
 //! pair     length of the key (u32), key, length of the value (u32), value
 //! end      0 (u32), number of pairs (u64), CRC-32C over the checksums of all blocks and that number (u32)
@@ -17,14 +17,14 @@ use std::{
 
 const MAGIC: [u8; MAGIC_BYTES] = *b"quorkv\0\x01";
 const MAGIC_BYTES: usize = 8;
-/// What stands before the pairs of a block: their length and their checksum.
+/// The size of a block's header, which holds the length and the checksum of its pairs.
 pub(super) const BLOCK_HEADER_BYTES: usize = 8;
 const END_BYTES: usize = 16;
-/// The most a block may claim to hold: more than the largest pair any group allows, little enough to be read
-/// at once.
+/// The maximum length that a block may declare. It exceeds the largest pair that any group allows, but is
+/// small enough to read into memory at once.
 pub(super) const BLOCK_BYTES_MAX: u32 = 64 << 20;
 
-/// How far a stream has come that is being written.
+/// The running pair count and checksum of a stream that is being written.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Encoder {
     pairs: u64,
@@ -36,7 +36,7 @@ impl Encoder {
         (Self::default(), Bytes::from_static(&MAGIC))
     }
 
-    /// What comes next, when all its pairs were added.
+    /// Fills in the header of a complete block, and returns the block's bytes.
     pub(super) fn block(&mut self, block: Block) -> Result<Bytes, HostFault> {
         let Block { mut bytes, pairs } = block;
         let (header, content) = bytes.split_at_mut(BLOCK_HEADER_BYTES);
@@ -58,26 +58,28 @@ impl Encoder {
     }
 }
 
-/// A block that pairs are added to.
+/// A block that is being filled with pairs.
 pub(super) struct Block {
     bytes: BytesMut,
     pairs: u64,
 }
 
 impl Block {
-    /// Makes a block for about so many bytes.
+    /// Creates an empty block with capacity for `bytes` bytes of pairs.
     pub(super) fn with_capacity(bytes: usize) -> Self {
         let mut block = BytesMut::with_capacity(BLOCK_HEADER_BYTES.saturating_add(bytes));
         block.put_bytes(0, BLOCK_HEADER_BYTES);
         Self { bytes: block, pairs: 0 }
     }
 
-    /// A block of so many encoded pairs, which follow [`BLOCK_HEADER_BYTES`] of space for its header.
+    /// Creates a block from `pairs` encoded pairs, which follow [`BLOCK_HEADER_BYTES`] of space for the
+    /// header.
     pub(super) fn of_encoded(bytes: BytesMut, pairs: u64) -> Self {
         Self { bytes, pairs }
     }
 
-    /// Adds a pair. The lengths fit, or the block's does not.
+    /// Adds a pair. If a length overflows `u32`, the block is too large as well, and `Encoder::block` refuses
+    /// it.
     pub(super) fn add(&mut self, key: &[u8], value: &[u8]) {
         for part in [key, value] {
             self.bytes.put_u32_le(u32::try_from(part.len()).unwrap_or(u32::MAX));
@@ -98,20 +100,21 @@ fn length(bytes: usize) -> Result<u32, HostFault> {
         .ok_or_else(|| HostFault::because(format!("a snapshot cannot hold a block of {bytes} bytes")))
 }
 
-/// A place between two blocks of a stream, and what has to be known to read on from there.
+/// A position between two blocks of a stream, with the decoder state that is needed to resume there.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StreamMark {
-    /// How many bytes of the stream are before it.
+    /// The number of stream bytes before this position.
     pub offset: u64,
-    /// How many pairs are.
+    /// The number of pairs before this position.
     pub pairs: u64,
-    /// The checksum over the checksums of their blocks.
+    /// The running checksum over the checksums of the blocks before this position.
     pub checksum: u32,
     pub last_key: Option<Bytes>,
 }
 
 impl StreamMark {
-    /// The pairs of the block that comes next, which has so many bytes with its header.
+    /// Verifies the content of the next block against `checksum`, advances past the block, and returns its
+    /// pairs.
     fn take(&mut self, block: Bytes, checksum: u32) -> Result<Vec<(Bytes, Bytes)>, HostFault> {
         if crc32c::crc32c(&block) != checksum {
             return Err(damaged("block checksum mismatch"));
@@ -134,7 +137,7 @@ impl StreamMark {
             pairs.push((key, value));
         }
         self.pairs += u64::try_from(pairs.len()).unwrap_or(0);
-        // A copy: one that is a part of its block would keep all of it in memory.
+        // Copy the key, because a slice of the block would keep the whole block in memory.
         self.last_key = pairs.last().map(|(last, _)| Bytes::copy_from_slice(last));
         Ok(pairs)
     }
@@ -161,44 +164,44 @@ pub(super) fn check_magic(magic: [u8; MAGIC_BYTES]) -> Result<(), HostFault> {
     Ok(())
 }
 
-/// Takes a stream in as it comes, in pieces of any size.
+/// Decodes a stream incrementally, from chunks of any size.
 #[derive(Debug, Default)]
 pub struct StreamDecoder {
     mark: StreamMark,
-    /// The piece that came last, as long as it begins with a whole block.
+    /// The unread part of the latest chunk, if no earlier bytes were left over. This avoids a copy.
     piece: Bytes,
-    /// Otherwise: what waits for more.
+    /// The unread bytes, once a block spans several chunks.
     waiting: BytesMut,
     has_ended: bool,
 }
 
 impl StreamDecoder {
-    /// Reads on behind what was read before: from the [mark](Self::mark) of an earlier one, or from the
-    /// beginning.
+    /// Creates a decoder that resumes at the [position](Self::position) of an earlier decoder. The default
+    /// position is the start of the stream.
     #[must_use]
     pub fn new(mark: StreamMark) -> Self {
         Self { mark, ..Self::default() }
     }
 
-    /// Where the first block begins that was not given out yet.
+    /// Returns the position of the first block that has not been returned yet.
     #[must_use]
     pub fn mark(&self) -> &StreamMark {
         &self.mark
     }
 
-    /// How many bytes of the stream came.
+    /// Returns the number of stream bytes received so far.
     #[must_use]
     pub fn received(&self) -> u64 {
         self.mark.offset.saturating_add(u64::try_from(self.unread().len()).unwrap_or(0))
     }
 
-    /// Whether the end was read, and all before it is as it was written.
+    /// Whether the trailer has been read, and the whole stream has passed its checks.
     #[must_use]
     pub fn has_ended(&self) -> bool {
         self.has_ended
     }
 
-    /// The next piece. What can be read of the one before is to be read first.
+    /// Adds the next chunk. The caller should first decode all complete blocks of the previous chunk.
     pub fn push(&mut self, piece: Bytes) {
         if self.unread().is_empty() {
             self.piece = piece;
@@ -209,10 +212,10 @@ impl StreamDecoder {
         }
     }
 
-    /// The pairs of the next block; none when more has to come first, or the stream has ended.
+    /// Returns the pairs of the next block, or `None` if more data is needed or the stream has ended.
     ///
     /// # Errors
-    /// When the stream is damaged.
+    /// Fails if the stream is damaged.
     pub fn next_block(&mut self) -> Result<Option<Vec<(Bytes, Bytes)>>, HostFault> {
         if self.has_ended {
             return if self.unread().is_empty() {
@@ -277,7 +280,7 @@ impl<'a> BlockReader<'a> {
         Ok(reader)
     }
 
-    /// The pairs of the next block; none behind the last.
+    /// Returns the pairs of the next block, or `None` after the last block.
     pub(super) fn next(&mut self) -> Result<Option<Vec<(Bytes, Bytes)>>, HostFault> {
         let length = u32::from_le_bytes(self.array()?);
         if length == 0 {
@@ -297,7 +300,7 @@ impl<'a> BlockReader<'a> {
         let pairs = u64::from_le_bytes(self.array()?);
         let checksum = u32::from_le_bytes(self.array()?);
         self.mark.check_end(pairs, checksum)?;
-        // Reading on to the end lets a source that checks the whole of its content say so.
+        // Read to the end, so that a source that checksums its whole content can report a mismatch.
         let mut rest = [0; 1];
         match self.source.read(&mut rest)? {
             0 => Ok(()),

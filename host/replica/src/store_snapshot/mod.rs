@@ -1,4 +1,5 @@
-//! Snapshots of store machines: the keys and values of a view, as a stream of checked blocks.
+//! Writes and loads the snapshots of store machines: the keys and values of a view, as a stream of
+//! checksummed blocks.
 
 mod format;
 #[cfg(any(test, fuzzing))]
@@ -17,8 +18,8 @@ pub use format::{StreamDecoder, StreamMark};
 use std::{io::Read, sync::Arc};
 pub use stream::StoreStream;
 
-/// A snapshot of a store machine that is yet to be written. May be sent to another thread; apply goes on
-/// meanwhile.
+/// A store machine's state at one index, not yet written as a snapshot. It can be written on another thread
+/// while the replica keeps applying entries.
 pub struct StoreSnapshot {
     pub(crate) header: SnapshotHeader,
     pub(crate) view: Arc<dyn StoreView>,
@@ -26,20 +27,20 @@ pub struct StoreSnapshot {
 }
 
 impl StoreSnapshot {
-    /// What will be in it.
+    /// Returns the header that describes the captured state.
     #[must_use]
     pub fn header(&self) -> &SnapshotHeader {
         &self.header
     }
 
-    /// Turns the snapshot into a stream, to be sent without being written.
+    /// Turns the snapshot into a stream, so that it can be sent without being written to disk.
     #[must_use]
     pub fn into_stream(self) -> StoreStream {
         StoreStream::new(self.header, self.view)
     }
 
-    /// Reads the whole state and returns the size that its snapshot would have. Reports the bytes so far after each
-    /// piece of about a mebibyte.
+    /// Reads the whole state, and returns the size that its snapshot would have. Calls `progress` with the
+    /// byte count so far after each chunk of about 1 MiB.
     pub fn measure(self, mut progress: impl FnMut(u64)) -> Result<StateSize, ReplicaFault> {
         let (index, table_bytes) = (self.header.point.index, self.header.point.tables.encode().len() as u64);
         let mut bytes = table_bytes;
@@ -51,12 +52,12 @@ impl StoreSnapshot {
         Ok(StateSize { index, bytes, table_bytes: Some(table_bytes) })
     }
 
-    /// Writes it.
+    /// Writes the snapshot, and makes it durable.
     pub fn write(self) -> Result<SnapshotInfo, ReplicaFault> {
         self.write_in_pieces(|_| {})
     }
 
-    /// Writes it, and tells behind each piece, of about a mebibyte, how many bytes it has by then.
+    /// Like `write`, but calls `progress` with the byte count so far after each chunk of about 1 MiB.
     pub fn write_in_pieces(self, mut written: impl FnMut(u64)) -> Result<SnapshotInfo, ReplicaFault> {
         let snapshots = self.snapshots.clone();
         let write = || {
@@ -73,7 +74,7 @@ impl StoreSnapshot {
     }
 }
 
-/// Loads the pairs of a snapshot, in the chunks they were written in.
+/// Passes the pairs of a snapshot to `loader`, one block at a time.
 pub(crate) fn load_pairs(source: &mut dyn Read, loader: &mut dyn StateLoader) -> Result<(), HostFault> {
     let mut blocks = BlockReader::begin(source)?;
     while let Some(pairs) = blocks.next()? {

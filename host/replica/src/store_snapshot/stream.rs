@@ -1,3 +1,5 @@
+//! Encodes a store view as a seekable snapshot stream, on demand.
+
 use super::format::{Block, Encoder};
 use crate::{
     overlay::successor,
@@ -6,26 +8,26 @@ use crate::{
 use bytes::Bytes;
 use std::{fmt, sync::Arc};
 
-/// The most pairs read from the view at once.
+/// The maximum number of pairs in one scan of the view.
 const PAGE_PAIRS_MAX: usize = 4_096;
-/// The most bytes read from the view at once, but for a single larger pair.
+/// The maximum size of one scan of the view, unless a single pair is larger.
 const PAGE_BYTES_MAX: u64 = 1 << 20;
-/// So far apart are the places from which the stream can be read again, each of which costs memory for a key.
+/// The minimum distance between seek points. Each seek point holds a key in memory.
 const MARKS_BYTES_APART: u64 = 16 << 20;
 
-/// The state of a store machine as a stream of bytes that are made when they are read, from any place on. At
-/// one index they are the same on every replica.
+/// A store machine's state as a byte stream that is encoded on demand, and can be read from any offset. For a
+/// given log index, the bytes are the same on every replica.
 pub struct StoreStream {
     header: SnapshotHeader,
     view: Arc<dyn StoreView>,
-    /// Where the piece behind the current one begins.
+    /// The start of the chunk after the current one.
     next: Mark,
-    /// Places before that.
+    /// Earlier positions at which encoding can restart, in offset order.
     marks: Vec<Mark>,
     piece: Bytes,
 }
 
-/// A place between two pieces, and what comes there.
+/// A position between two chunks, with the state that is needed to resume encoding there.
 #[derive(Clone, Debug)]
 struct Mark {
     offset: u64,
@@ -41,23 +43,23 @@ enum Follows {
 }
 
 impl StoreStream {
-    /// The state that this view shows.
+    /// Creates a stream of the state in `view`.
     #[must_use]
     pub fn new(header: SnapshotHeader, view: Arc<dyn StoreView>) -> Self {
         let next = Mark { offset: 0, encoder: Encoder::default(), follows: Follows::Beginning };
         Self { header, view, marks: vec![next.clone()], next, piece: Bytes::new() }
     }
 
-    /// What state it is.
+    /// Returns the header that describes the state.
     #[must_use]
     pub fn header(&self) -> &SnapshotHeader {
         &self.header
     }
 
-    /// Up to `bytes_max` bytes from `offset` on; none at the end and behind it.
+    /// Returns up to `bytes_max` bytes from `offset`. The result is empty at or beyond the end of the stream.
     ///
     /// # Errors
-    /// When the state cannot be read.
+    /// Fails if the state cannot be read.
     pub fn read_at(&mut self, offset: u64, bytes_max: usize) -> Result<Bytes, HostFault> {
         if offset < self.piece_begins() {
             let from = self.marks.partition_point(|mark| mark.offset <= offset).saturating_sub(1);
@@ -78,7 +80,7 @@ impl StoreStream {
         self.next.offset.saturating_sub(u64::try_from(self.piece.len()).unwrap_or(0))
     }
 
-    /// Makes the next piece; false at the end.
+    /// Encodes the next chunk. Returns `false` at the end of the stream.
     pub(super) fn advance(&mut self) -> Result<bool, HostFault> {
         let Mark { offset, mut encoder, follows } = self.next.clone();
         if self.marks.last().is_none_or(|last| offset >= last.offset.saturating_add(MARKS_BYTES_APART)) {
@@ -117,12 +119,12 @@ impl StoreStream {
         Ok(true)
     }
 
-    /// Whether the current piece is a block of pairs, and not the beginning or the end.
+    /// Whether the current chunk is a block of pairs, rather than the magic number or the trailer.
     pub(super) fn is_at_block(&self) -> bool {
         matches!(&self.next.follows, Follows::PairsFrom(key) if !key.is_empty())
     }
 
-    /// The piece that was made last.
+    /// Returns the chunk that was encoded last.
     pub(super) fn piece(&self) -> &Bytes {
         &self.piece
     }

@@ -1,4 +1,4 @@
-//! Checkpoints in the background of memory machines.
+//! Tests of the background checkpoints of memory machines.
 
 use super::harness::{FUEL, Host, MEMORY_BYTES, text, trap_kind};
 use crate::{
@@ -11,7 +11,7 @@ fn host() -> Host {
     Host::new(MachineKind::Memory)
 }
 
-/// Begins a checkpoint and says where.
+/// Starts a background checkpoint, and returns its index.
 fn begin(host: &mut Host) -> u64 {
     let result = host.append(EntryBody::BackgroundCheckpoint { time_ms: 7 });
     assert_eq!(result.checkpoint, Some(CheckpointResult::UnderWay { checkpoint: result.index }));
@@ -28,7 +28,7 @@ fn take_over(host: &mut Host, checkpoint: u64) -> Option<CheckpointResult> {
     host.append(EntryBody::TakeOver { time_ms: 9, checkpoint }).checkpoint
 }
 
-/// The index of the snapshot.
+/// Returns the snapshot index of a successful checkpoint, and panics otherwise.
 #[track_caller]
 fn taken(result: Option<CheckpointResult>) -> u64 {
     match result {
@@ -78,8 +78,9 @@ fn until_it_is_taken_over_a_restart_goes_back_to_the_checkpoint_before() {
     assert_eq!(host.replica.checkpoint_under_way(), Some((checkpoint, false)), "it begins again");
 }
 
-/// Applies these and takes over, on a replica that prepares in time, on one that does not, and on one that
-/// restarts behind it: what the last command burns and says must be the same.
+/// Applies `before`, starts a background checkpoint, applies the entries in `between`, takes over, and
+/// applies `last`. Checks that the results, including fuel, are the same whether or not the successor is
+/// prepared in time, and whether or not the replica restarts after the takeover.
 fn last_call(before: &[&str], between: &[&[&str]], last: &str) -> (Option<CheckpointResult>, Call) {
     let run = |prepares: bool, restarts: bool| {
         let mut host = host();
@@ -137,7 +138,8 @@ fn a_plugin_that_cannot_save_or_load_goes_on_from_where_it_was() {
 
 #[test]
 fn a_successor_on_which_a_command_traps_does_not_take_over() {
-    // What fits the budget of the apply instance, and not that of one that was loaded at the checkpoint.
+    // Search for a command that fits the fuel budget on the apply instance, but not on an instance that was
+    // loaded at the checkpoint.
     let refused = (1..20).find_map(|count| {
         let before = vec!["add a 1"; count];
         let burns = (0..200).rev().map(|less| format!("burn {}", FUEL - less));
@@ -147,7 +149,7 @@ fn a_successor_on_which_a_command_traps_does_not_take_over() {
             begin(&mut host);
             trap_kind(&host.apply_one(burns)).is_none()
         });
-        // The largest that does.
+        // Take the most expensive command that fits.
         let burns = fits.by_ref().last()?;
         match last_call(&before, &[&[&burns]], "add b 1") {
             (Some(CheckpointResult::Failed(failure)), call) => Some((failure.to_string(), text(&call))),
@@ -206,8 +208,8 @@ fn a_snapshot_whose_tail_is_damaged_is_refused() {
     host.reopen().expect("it is whole again");
 }
 
-/// A peer's snapshot has come, and the log begins with it: what the replica applied before is not in it any
-/// more.
+/// Simulates receiving a peer's snapshot, which removes all entries that the replica has applied from its
+/// log. Returns the snapshot's index.
 fn log_begins_with_snapshot(host: &mut Host) -> u64 {
     let mut peer = Host::with_history(MachineKind::Memory, host.disk.history.clone());
     peer.catch_up().expect("no fault");
@@ -255,7 +257,7 @@ fn a_log_that_lacks_what_it_should_hold_is_a_fault() {
     let CheckpointResult::Taken(_) = host.checkpoint() else { panic!("nothing is in its way") };
     begin(&mut host);
     let work = host.replica.background_checkpoint().expect("one is under way");
-    // Not cut: gone.
+    // The entry is lost rather than compacted.
     host.disk.history.lose(host.replica.applied().index);
     assert!(work.run().is_err());
 }

@@ -1,4 +1,4 @@
-//! Retained events: reading, trimming, and surviving restarts and imports.
+//! Tests of retained events: reading, trimming, and surviving restarts and imports.
 
 use super::{
     activation::is_the_same_everywhere,

@@ -1,5 +1,5 @@
-//! Random histories of native plugins: what heap histories do to fuel and memory is planned there, so that
-//! this is quick.
+//! Checks that replicas agree on random histories. The native plugin simulates the effect of heap history on
+//! fuel and memory, which keeps these tests fast.
 
 use super::harness::{BOTH, FUEL, MEMORY_BYTES, limits, trap_kind};
 use crate::{
@@ -23,7 +23,7 @@ fn command(random: &mut Random) -> Bytes {
         1 => "reject".into(),
         2 => format!("remove n{name}"),
         3 => "clear".into(),
-        // Near the budget: whether it fits hangs on the heap.
+        // Close to the fuel budget, so whether the command fits depends on the heap's history.
         4 | 5 => format!("burn {}", FUEL - 200 + random.below(100)),
         6 | 7 => format!("take {}", random.below(MEMORY_BYTES / 2)),
         8 => format!("reply {}", random.below(130)),
@@ -69,7 +69,7 @@ fn fuzz(kind: MachineKind) -> Fuzz {
     }
 }
 
-/// What comes of each seed. Panics at the first difference.
+/// Runs every seed, and returns the reports. Panics at the first difference between replicas.
 fn reports(kind: MachineKind) -> Vec<FuzzReport> {
     let report = |seed| {
         fuzz(kind).run(seed).unwrap_or_else(|difference| panic!("{kind} machine, seed {seed}: {difference}"))

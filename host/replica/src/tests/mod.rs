@@ -1,3 +1,5 @@
+//! Tests of `Replica` and `Observer`, with the native test plugin on an in-memory disk.
+
 mod activation;
 mod background;
 mod callers;

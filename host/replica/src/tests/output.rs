@@ -1,4 +1,4 @@
-//! The bound on what the calls of one entry give back.
+//! Tests of `entry_output_bytes_max`, the limit on the total output of one entry's calls.
 
 use super::harness::{BOTH, Host, entry_of, limits, set_initial_limits, text, trap_kind};
 use crate::{
@@ -9,11 +9,11 @@ use quorate_types::MachineKind;
 
 const FULL: Option<TrapKind> = Some(TrapKind::EntryFull);
 
-/// Gives back more than 300 bytes before its end.
+/// An entry whose output exceeds 300 bytes before its last command.
 const FULL_ENTRY: [&str; 8] =
     ["reply 100", "add n 1", "trap", "reply 100", "add n 1", "reply 100", "add n 1", "trap"];
 
-/// Opens a replica from the disk of the host, in a group with this bound.
+/// Reopens the replica from the host's disk, with this output limit.
 fn open(host: &mut Host, entry_output_bytes_max: u64) {
     let limits = GroupLimits { entry_output_bytes_max, ..limits() };
     let mut start = host.start.clone();
@@ -80,7 +80,7 @@ fn replicas_that_restart_or_are_rebuilt_leave_out_the_same() {
         first.apply(&["trap", "add a 1"]);
         first.append(full);
         let (digest, added) = (first.replica.applied().digest, first.get("n"));
-        // A trap has a memory machine made again from what it did.
+        // A trap makes a memory machine rebuild its instance from the executed commands.
         first.apply(&["trap", "add a 1"]);
         assert_eq!(first.get("n"), added, "{kind}: asked of an observer that did the same again");
         let end = first.replica.applied().clone();

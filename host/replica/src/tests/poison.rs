@@ -1,4 +1,4 @@
-//! Groups that freeze after too many traps.
+//! Tests of groups that freeze after too many consecutive traps.
 
 use super::harness::{BOTH, Host, text, trap_kind};
 use crate::{
@@ -53,7 +53,8 @@ fn timers_wait_while_a_group_is_frozen() {
         assert_eq!(host.fire(1_000), []);
         assert_eq!(host.replica.applied().timers.len(), 2);
         order(&mut host, Order::Unfreeze);
-        // An instance of a memory machine that is made again does not fire them at the wrong place.
+        // Rebuilding a memory machine's instance must not fire the timers at the entry that was applied while
+        // frozen.
         host.apply(&["add a 1"]);
         assert_eq!(host.fire(1_000).len(), 2);
         assert_eq!(host.get("fired-20"), "1");

@@ -1,4 +1,5 @@
-//! Commands of sessions: applied once, whatever happens to the replica in between.
+//! Tests that a session's commands are applied exactly once, across retries, restarts, snapshots and
+//! upgrades.
 
 use super::harness::{BOTH, Host, text, trap_kind};
 use crate::{
@@ -41,7 +42,7 @@ fn open(host: &mut Host) -> SessionId {
     }
 }
 
-/// How many commands were not applied again.
+/// Counts the commands that were deduplicated.
 fn repeats(result: &EntryResult) -> usize {
     result.commands.iter().filter(|call| call.repeats.is_some()).count()
 }
@@ -65,7 +66,7 @@ fn a_command_that_is_sent_again_is_not_applied_again() {
         assert_eq!((text(&again.commands[0]), text(&again.commands[1])), ("3".into(), "13".into()));
         let at = |index, ordinal| Some(Position { index, ordinal, time_ms: 100 });
         assert_eq!([again.commands[0].repeats, again.commands[1].repeats], [at(first.index, 1), None]);
-        // Also within one entry.
+        // Duplicates within one entry are detected too.
         let twice = apply(&mut host, &[once(session, 2, "add a 100"), once(session, 2, "add a 100")]);
         assert_eq!((text(&twice.commands[0]), text(&twice.commands[1])), ("113".into(), "113".into()));
         assert_eq!(twice.commands[1].repeats, at(twice.index, 0));
@@ -104,7 +105,7 @@ fn rejections_and_traps_are_repeated_as_well() {
     }
 }
 
-/// Commands that do all that sessions can do, some of them twice.
+/// Returns commands that cover every session operation, some of them twice.
 fn commands(session: SessionId) -> Vec<Command> {
     vec![
         once(session, 1, "add a 1"),
@@ -249,7 +250,7 @@ fn a_session_ends_by_the_time_of_the_log() {
         let session = open(&mut host);
         host.append(entry(100 + TIMEOUT_MS, &[once(session, 1, "add a 1")]));
         assert_eq!(host.get("a"), "1", "just in time");
-        // Whatever entry carries the time.
+        // Any entry with a later timestamp expires the session.
         host.append(EntryBody::commands(101 + 2 * TIMEOUT_MS, [plain("add a 2")]));
         assert!(host.replica.applied().tables.sessions.is_empty());
         host.restart();

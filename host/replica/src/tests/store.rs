@@ -1,3 +1,5 @@
+//! Tests of applying entries to store machines, and of the rules that they share with memory machines.
+
 use super::harness::{BOTH, FUEL, Host, MEMORY_BYTES, committed, configuration, entry_of, text, trap_kind};
 use crate::{
     EntryBody, ReplicaFault,
@@ -60,7 +62,7 @@ fn a_trap_leaves_nothing_behind_and_its_neighbours_are_applied() {
 #[test]
 fn each_entry_has_an_instance_of_its_own() {
     let mut host = host();
-    // The heap makes the second command of an entry burn otherwise than the first.
+    // The heap's history makes the second command of an entry use a different amount of fuel than the first.
     let together = host.apply(&["add a 1", "add a 1"]);
     let apart = [host.apply_one("add a 1"), host.apply_one("add a 1")];
     assert_eq!(apart[0].fuel, apart[1].fuel);
@@ -92,7 +94,8 @@ fn a_command_that_runs_out_on_a_used_instance_is_tried_on_a_fresh_one() {
 fn a_retried_command_changes_the_store_once() {
     let mut host = host();
     let padding = format!("burn {}", FUEL - 197);
-    // Fills the heap until adding runs out, whatever its shape: then it is tried again.
+    // The earlier commands use the heap, so a later command exceeds a limit regardless of the heap's layout,
+    // and is retried on a fresh instance.
     let calls = host.apply(&[&padding, &padding, "add a 1", &format!("take {MEMORY_BYTES}"), "add a 1"]);
     assert_eq!((text(&calls[2]), text(&calls[4])), ("1".into(), "2".into()));
     assert_eq!(value(&host, "a"), Some("2".into()));
@@ -143,7 +146,7 @@ fn a_command_over_the_limit_traps_without_being_run() {
         let calls = host.apply(&["add a 1", &long, "add a 1"]);
         assert_eq!(trap_kind(&calls[1]), Some(TrapKind::LimitExceeded), "{kind}");
         assert_eq!(host.get("a"), "2", "{kind}");
-        // What came behind it is the same without it having been there.
+        // The other commands have the same results as without the oversized command.
         let mut other = Host::new(kind);
         let without = other.apply(&["add a 1", "add a 1"]);
         assert_eq!((&calls[0], &calls[2]), (&without[0], &without[1]), "{kind}");

@@ -1,3 +1,5 @@
+//! Tests of setting, canceling and firing timers, for both kinds of machine.
+
 use super::harness::{BOTH, FUEL, Host, text, trap_kind};
 use crate::{
     EntryBody,
@@ -5,7 +7,7 @@ use crate::{
 };
 use bytes::Bytes;
 
-// Commands are at 5 ms.
+// `Host::apply` stamps its commands with a log time of 5 ms.
 
 fn pending(host: &Host) -> Vec<(u64, u64)> {
     host.replica.applied().timers.iter().collect()

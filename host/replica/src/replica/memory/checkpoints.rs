@@ -1,4 +1,4 @@
-//! Checkpoints of a memory machine: at once, and prepared in the background.
+//! Takes the checkpoints of a memory machine, either in place or in the background.
 
 use super::{MemoryMachine, discard};
 use crate::{
@@ -13,12 +13,12 @@ use crate::{
 use quorate_proto::entry::EntryBody;
 use std::sync::Arc;
 
-/// What a checkpoint came to: what was saved, or why the plugin could not.
+/// The result of a checkpoint: the snapshot, or the plugin's failure.
 type Saved = Result<SnapshotInfo, CallFailure>;
 
 impl MemoryMachine {
-    /// Does what an entry says of checkpoints, and fills the digest of the entry into its `point`. `digest`
-    /// is of all else in the entry.
+    /// Performs the entry's checkpoint step, if it has one, and stores the entry's final digest in `point`.
+    /// `digest` must already cover the rest of the entry.
     pub(in crate::replica) fn finish_entry(
         &mut self,
         start: &Arc<ReplicaStart>,
@@ -55,8 +55,8 @@ impl MemoryMachine {
         Ok(Some(CheckpointResult::UnderWay { checkpoint: self.begin_checkpoint(point) }))
     }
 
-    /// Begins a checkpoint in the background at this point, unless one is under way. Gives the index of the
-    /// one that is.
+    /// Starts a background checkpoint at `point`, unless one is already in progress. Returns the index of the
+    /// checkpoint in progress.
     fn begin_checkpoint(&mut self, point: &AppliedPoint) -> u64 {
         let pending = self.pending.get_or_insert_with(|| {
             let (base, skipped) = (self.base.clone(), self.skipped.clone());
@@ -65,8 +65,8 @@ impl MemoryMachine {
         pending.index()
     }
 
-    /// Has the successor of this checkpoint take the place of the apply instance, by the entry of `point`.
-    /// None when that checkpoint is not under way.
+    /// Replaces the apply instance with the successor of `checkpoint`, as of the entry at `point`. Returns
+    /// `None` if that checkpoint is not in progress.
     fn take_over(
         &mut self,
         start: &Arc<ReplicaStart>,
@@ -75,24 +75,26 @@ impl MemoryMachine {
     ) -> Result<Option<Saved>, ReplicaFault> {
         let under_way = self.pending.as_deref_mut().filter(|pending| pending.index() == checkpoint);
         let Some(pending) = under_way else { return Ok(None) };
-        // Before it is taken: if there is no room for this now, it is still there when this is tried again.
+        // Prepare before taking `self.pending`, so that it is still there for the retry if the node has no
+        // capacity for another instance.
         pending.prepare(start)?;
         let Some(pending) = self.pending.take() else { return Ok(None) };
-        // When it fails, the apply instance has not been touched.
+        // If the takeover fails, the apply instance is unchanged.
         Ok(Some(pending.take_over(start, point)?.map(|(instance, info)| {
             *self = Self::at(Base::of_snapshot(point), instance);
             info
         })))
     }
 
-    /// Saves, throws the instance away, and goes on from what was saved, by the entry of `point`.
+    /// Takes an in-place checkpoint at `point`: saves the state, drops the instance, and loads the snapshot
+    /// into a fresh one.
     fn checkpoint(
         &mut self,
         start: &ReplicaStart,
         point: &AppliedPoint,
         growth: &mut Growth,
     ) -> Result<Saved, ReplicaFault> {
-        // What a checkpoint in the background would have come to is come to now.
+        // This checkpoint makes any background checkpoint unnecessary.
         self.pending = None;
         let instance = self.take_instance(start, point, growth)?;
         let saved = match save(start, instance, point)? {
@@ -100,14 +102,14 @@ impl MemoryMachine {
             Err(failure) => Err(failure),
         };
         if saved.is_err() {
-            // Saving may have changed the instance, on every replica but those that restart: all make it
-            // again.
+            // Saving may have changed the instance, and a replica that restarts would not have those changes.
+            // So every replica rebuilds its instance.
             self.instance = None;
         }
         Ok(saved)
     }
 
-    /// Takes the instance out, which stands at this point.
+    /// Removes and returns the apply instance as of `point`, rebuilding it first if necessary.
     pub(super) fn take_instance(
         &mut self,
         start: &ReplicaStart,
@@ -118,7 +120,8 @@ impl MemoryMachine {
         self.instance.take().ok_or_else(|| ReplicaFault::Stopped { cause: "no instance".into() })
     }
 
-    /// Goes on from what was just saved; what does not load is discarded.
+    /// Loads the snapshot that was just saved at `point` into a new apply instance. Discards the snapshot if
+    /// it fails to load.
     pub(super) fn load_saved(
         &mut self,
         start: &ReplicaStart,
@@ -137,7 +140,8 @@ impl MemoryMachine {
         }
     }
 
-    /// Saves what the apply instance holds, which is of no use afterwards; none when a trap has cost it.
+    /// Saves the apply instance's state for diagnosis, consuming the machine. Returns `None` if there is no
+    /// instance, as after a trap, or if the plugin fails to save.
     pub(in crate::replica) fn write_evidence(
         self,
         start: &ReplicaStart,
@@ -148,14 +152,15 @@ impl MemoryMachine {
     }
 }
 
-/// The digest of an entry that ends a checkpoint.
+/// Returns the digest of an entry that completes a checkpoint, successfully (`taken`) or not.
 fn with_checkpoint(digest: &EntryDigest, taken: bool) -> StateDigest {
     let mut digest = digest.clone();
     digest.add_checkpoint(taken);
     digest.finish()
 }
 
-/// Has an instance save its state, of the plugin of `start`, and throws it away.
+/// Saves an instance's state as a snapshot that is attributed to the plugin of `start`, and drops the
+/// instance.
 pub(super) fn save(
     start: &ReplicaStart,
     instance: ApplyInstance,
@@ -175,8 +180,8 @@ fn save_as(
     }
 }
 
-/// Has an instance save its state, and throws it away. Until the snapshot is finished nobody finds it, also not after a
-/// crash.
+/// Saves an instance's state, and drops the instance. The snapshot stays invisible, even after a crash, until
+/// the returned writer is finished.
 pub(super) fn save_unfinished(
     start: &ReplicaStart,
     instance: ApplyInstance,

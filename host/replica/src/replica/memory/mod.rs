@@ -1,4 +1,5 @@
-//! Memory machines: an apply instance from checkpoint to checkpoint, made again after a trap.
+//! Runs a memory machine. Its apply instance lives from one checkpoint to the next, and is rebuilt after a
+//! trap.
 
 mod checkpoints;
 mod migration;
@@ -19,28 +20,29 @@ use crate::{
 use quorate_types::Position;
 use std::sync::Arc;
 
-/// The apply instance and what it takes to make it again.
+/// A memory machine's apply instance, and the information that is needed to rebuild it.
 ///
-/// What the instance has seen is a function of the log: the checkpoint it was loaded from, and every command
-/// since that did not trap.
+/// The instance's state is a function of the log: the checkpoint that it was loaded from, and every later
+/// command that did not trap.
 pub(super) struct MemoryMachine {
-    /// The apply instance; none after a trap and while the group sleeps, until the next command needs it.
+    /// The apply instance. `None` after a trap and while the group hibernates, until the next command needs
+    /// it.
     instance: Option<ApplyInstance>,
     base: Base,
     skipped: Arc<Skipped>,
-    /// The digest of what the instance has done, or will have done again before it goes on.
+    /// The digest of the instance's calls since `base`, which a rebuild must reproduce.
     done: ReplayDigest,
-    /// A checkpoint in the background.
+    /// The background checkpoint in progress, if any.
     pub(super) pending: Option<Box<Pending>>,
 }
 
-/// What the calls of an entry change.
+/// The fields that an entry's calls change, saved so that the entry can be undone.
 pub(super) struct Before {
     skipped: Arc<Skipped>,
     done: ReplayDigest,
 }
 
-/// What an observer needs to know of the apply instance.
+/// The information that an observer needs to reproduce the apply instance's state.
 #[derive(Clone)]
 pub(crate) struct MemoryPoint {
     pub(crate) base: Base,
@@ -49,13 +51,15 @@ pub(crate) struct MemoryPoint {
 
 type Loaded = Result<(AppliedPoint, MemoryMachine), CallFailure>;
 
-/// A machine with the plugin that its state is of.
+/// An opened machine, with its applied point and the plugin that its state belongs to.
 type Opened = (ReplicaStart, AppliedPoint, MemoryMachine);
 
 impl MemoryMachine {
-    /// Opens the newest snapshot that the plugin can load, or else begins with nothing. One that it cannot
-    /// load is from a checkpoint that failed, if the node went down before it could be discarded; but not if
-    /// the log was cut up to it, or begins with it.
+    /// Opens the newest snapshot that the plugin can load, or starts empty if there is none.
+    ///
+    /// A snapshot that fails to load is discarded: it is left from a failed checkpoint, after which the node
+    /// crashed. However, if the log has been compacted up to that snapshot or starts with it, the failure is
+    /// a fault.
     pub(super) fn open(start: &ReplicaStart) -> Result<Opened, ReplicaFault> {
         loop {
             let newest = start.snapshots.newest();
@@ -98,7 +102,7 @@ impl MemoryMachine {
         Self { instance: Some(instance), base, skipped, done, pending: None }
     }
 
-    /// Lets go of the instance. Nothing is lost: what it did stands in the log.
+    /// Drops the instance. Nothing is lost, because it can be rebuilt from its base and the log.
     pub(super) fn rest(&mut self) {
         self.instance = None;
     }
@@ -111,8 +115,8 @@ impl MemoryMachine {
         Before { skipped: self.skipped.clone(), done: self.done.clone() }
     }
 
-    /// Makes the machine as if the entry at `index` had never come. The instance may have done part of it, so
-    /// it goes.
+    /// Restores the machine to its state before the entry at `index`. The instance is dropped, because it may
+    /// have executed part of that entry.
     pub(super) fn undo(
         &mut self,
         start: &ReplicaStart,
@@ -121,7 +125,7 @@ impl MemoryMachine {
     ) -> Result<(), ReplicaFault> {
         let Before { skipped, done } = before;
         *self = Self { instance: None, skipped, done, base: self.base.clone(), pending: self.pending.take() };
-        // What a checkpoint has saved, if it was one.
+        // Discard the entry's snapshot, in case the entry was a checkpoint.
         discard(start, index)
     }
 
@@ -129,7 +133,6 @@ impl MemoryMachine {
         MemoryPoint { base: self.base.clone(), skipped: self.skipped.clone() }
     }
 
-    /// Executes an entry.
     pub(super) fn execute(
         &mut self,
         start: &ReplicaStart,
@@ -145,7 +148,7 @@ impl MemoryMachine {
         Ok(calls)
     }
 
-    /// Records a call of a range order, which a rebuild must reproduce.
+    /// Records the call that a `RangeOrder` made, which a rebuild must reproduce.
     pub(super) fn note_call(&mut self, position: Position, call: &Call) {
         self.done.add(position, call);
     }
@@ -158,7 +161,7 @@ impl MemoryMachine {
         Arc::make_mut(&mut self.skipped).add_range_change(index, change);
     }
 
-    /// Has a successor that follows apply this entry too, all of which is done.
+    /// Passes a fully applied entry to the background checkpoint in progress, if any.
     pub(super) fn entry_applied(
         &mut self,
         start: &ReplicaStart,
@@ -170,9 +173,9 @@ impl MemoryMachine {
         }
     }
 
-    /// Gives the instance, which is made again if the last command trapped or the group slept: from its base
-    /// and what came behind it, up to but without `position`. `entry` is the one that is being applied, of
-    /// which the history need not know yet.
+    /// Returns the instance as it is just before `position`. If the instance was dropped after a trap or for
+    /// hibernation, rebuilds it from its base and the later entries. `entry` is the entry being applied,
+    /// which may not be readable from the log yet.
     pub(super) fn instance_before(
         &mut self,
         start: &ReplicaStart,
@@ -183,7 +186,7 @@ impl MemoryMachine {
         if self.instance.is_none() {
             let base = self.base.clone();
             let diverged = || ReplicaFault::Diverged { base: base.index, index: position.index };
-            // The base loaded before, so that it does not now is a divergence.
+            // The base has loaded before, so a failure to load it now is a divergence.
             let mut instance = execution::load_base(start, &base)?.map_err(|_| diverged())?;
             let mut done = ReplayDigest::default();
             let mut replay = Replay {
@@ -206,18 +209,18 @@ impl MemoryMachine {
             }
             self.instance = Some(instance);
         }
-        // Just made, if it was not there.
+        // The instance was just rebuilt if it was missing.
         self.instance.as_mut().ok_or(ReplicaFault::Stopped { cause: "no instance".into() })
     }
 }
 
-/// The machine while it executes one entry.
+/// A memory machine while it executes one entry.
 struct MemoryEntry<'a> {
     machine: &'a mut MemoryMachine,
     start: &'a ReplicaStart,
     entry: &'a CommittedEntry,
     growth: &'a mut Growth,
-    /// Lent to each call, none of which has a use for it.
+    /// An empty overlay that is reused across calls. A memory machine never accesses it.
     store: Option<Overlay>,
     full: Option<Full>,
 }

@@ -1,4 +1,4 @@
-//! Plugins that break the contract, refusals, and recoveries.
+//! Tests of resharding failures: plugins that break the contract, refused slices, and recoveries.
 
 use super::*;
 use crate::{Activation, Configuration, Order, SetBounds};
@@ -20,7 +20,7 @@ impl Range {
         SetBounds { expected_generation, epoch, bounds, generation: 50, closed: 0, neighbor: None }
     }
 
-    /// Returns the failure of the upgrade, if any.
+    /// Upgrades the range to `plugin`, and returns the reason if that fails.
     fn upgrade(&mut self, number: u64, plugin: CounterPlugin) -> Option<String> {
         let digest = PluginDigest::of(&number.to_le_bytes());
         self.0.disk.plugins.add(digest, Arc::new(plugin));

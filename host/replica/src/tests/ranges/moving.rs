@@ -1,4 +1,4 @@
-//! Keys, and everything that belongs to them, on their way to another range.
+//! Tests of moving keys to another range, together with their idempotency records, deadlines and consumers.
 
 use super::*;
 use crate::{ConsumerChange, ConsumerCommand, ReplicaFault, Ticket, ports::SessionAnswer};

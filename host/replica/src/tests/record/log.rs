@@ -1,4 +1,5 @@
-//! A log in which all happens that can happen to a command or a timer, and logs drawn from seeds.
+//! Builds the logs for the golden tests: a fixed log that covers every case for commands and timers, and
+//! seeded random logs.
 
 use super::super::harness::configuration;
 use crate::{Activation, Command, EntryBody, Order, Ticket, testing::Random};
@@ -12,8 +13,8 @@ const FIRST: SessionId = SessionId { term: 1, number: 1 };
 const SECOND: SessionId = SessionId { term: 1, number: 2 };
 const NOBODY: SessionId = SessionId { term: 9, number: 9 };
 
-/// The plugin the group begins with, one with the same version of the state, and one that migrates to the
-/// next.
+/// Returns the digests of three plugins: the initial one, one with the same state version, and one that
+/// migrates to the next state version.
 pub(super) fn plugins() -> [PluginDigest; 3] {
     ["native", "same", "next"].map(|name| PluginDigest::of(name.as_bytes()))
 }
@@ -40,13 +41,13 @@ fn activate(time_ms: u64, number: u64, plugin: usize) -> EntryBody {
     EntryBody::Order { time_ms, order: Order::Activate(Activation { number, plugin }) }
 }
 
-/// Its first entry has the index 2.
+/// Returns the fixed log. Its first entry has index 2.
 pub(super) fn fixed() -> Vec<EntryBody> {
     let open = || Command::OpenSession { timeout_ms: TIMEOUT_MS, scope: 0 };
     let keep = |session, answered_below| Command::KeepSession { session, answered_below };
     vec![
         commands(10, &["add a 1", "reject", "trap", "add a 2", "time", "emit t 5"]),
-        // What depends on the calls before it.
+        // These commands' results depend on the earlier calls on the same instance.
         commands(20, &["take 600", "take 600", "add b 1", "burn 890"]),
         commands(20, &["burn 5000", "add b 1", "burn 890"]),
         commands(30, &["add a 4", LONG, "add a 8", "reply 101"]),
@@ -81,7 +82,7 @@ pub(super) fn fixed() -> Vec<EntryBody> {
                 once(FIRST, 3, LONG),
             ],
         ),
-        // Full behind the first.
+        // The first command reaches the entry's output limit.
         sessions(
             60,
             [
@@ -108,7 +109,7 @@ pub(super) fn fixed() -> Vec<EntryBody> {
             ],
         ),
         commands(90, &["timer 18 10", "cancel 17", "timer 17 60", "timer-and-reject 10"]),
-        // Full before the last, and one before cancels another.
+        // The output limit is reached before the last timer, and an earlier timer cancels another.
         EntryBody::Timers { time_ms: 200 },
         EntryBody::Timers { time_ms: 210 },
         commands(310, &["trap", "add a 1"]),
@@ -133,7 +134,7 @@ pub(super) fn fixed() -> Vec<EntryBody> {
         EntryBody::TakeOver { time_ms: 413, checkpoint: 21 },
         commands(414, &["trap", "add d 1"]),
         EntryBody::Order { time_ms: 415, order: Order::FreezeAfter { traps: 2 } },
-        // Frozen behind the fourth.
+        // The group freezes at the fourth command.
         sessions(
             416,
             [
@@ -163,14 +164,14 @@ pub(super) fn fixed() -> Vec<EntryBody> {
         commands(709, &["mend", "break-load"]),
         EntryBody::Checkpoint { time_ms: 710 },
         commands(711, &["trap", "mend"]),
-        // To a version of the state that came before.
+        // A downgrade to an earlier state version.
         activate(712, 3, 0),
         commands(713 + TIMEOUT_MS, &["add a 1"]),
         sessions(713 + TIMEOUT_MS, [once(SECOND, 5, "add a 1"), open()]),
     ]
 }
 
-/// A log of so many entries, drawn from a seed.
+/// Generates a random log with `entries` entries from `seed`.
 pub(super) fn drawn(seed: u64, entries: u64) -> Vec<EntryBody> {
     let random = &mut Random::new(seed);
     let (mut time_ms, mut begun, mut upgrades) = (0, 0, 0);
@@ -221,7 +222,7 @@ fn session_command(random: &mut Random) -> Command {
         _ => {
             let sequence = 1 + random.below(8);
             let answered_below = sequence.saturating_sub(random.below(10));
-            // As a rule the same command whenever its sequence comes.
+            // A sequence number usually maps to the same command, so that most repeats are valid retries.
             let other = random.below(8) / 7;
             let command = command(&mut Random::new(100 * session.number + sequence + other));
             Command::Apply {

@@ -1,3 +1,5 @@
+//! Records the calls that plugin instances receive, for the golden tests.
+
 use crate::{
     interception::{Interceptor, Request},
     ports::{HostFault, Instance},
@@ -5,7 +7,7 @@ use crate::{
 use quorate_types::Position;
 use std::sync::{Arc, Mutex};
 
-/// What the instances of a plugin are asked, on whatever occasion, in order.
+/// Records every call into any instance of a plugin, in order.
 #[derive(Clone, Default)]
 pub(super) struct Notes(Arc<Mutex<Vec<String>>>);
 
