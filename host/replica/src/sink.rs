@@ -126,14 +126,14 @@ mod tests {
         let read = |bytes: usize, says: bool| {
             let lent = LentReader::new(Box::new(&b"12345678"[..]), u64::MAX);
             let mut source = lent.source();
-            source.read_exact(&mut vec![0; bytes]).expect("there are as many");
+            source.read_exact(&mut vec![0; bytes]).expect("the source has enough bytes");
             if says {
                 assert_eq!(source.read(&mut []).expect("no fault"), 0);
             }
-            lent.was_read().expect("it was lent")
+            lent.was_read().expect("the source was not reclaimed yet")
         };
         assert!(read(8, false));
-        assert!(!read(4, false), "it never asked for the rest");
-        assert!(!read(8, true), "it read ahead, and left some of it");
+        assert!(!read(4, false), "the instance never read the rest");
+        assert!(!read(8, true), "the instance read ahead, but signaled unused bytes");
     }
 }

@@ -161,8 +161,8 @@ mod tests {
         let mut pending = timers(&[(1, 30)]);
         assert!(!pending.fire(1, 29));
         assert!(pending.fire(1, 30));
-        assert!(!pending.fire(1, 30), "it has fired");
-        assert!(!pending.fire(2, 30), "it was never set");
+        assert!(!pending.fire(1, 30), "the timer has already fired");
+        assert!(!pending.fire(2, 30), "the timer was never set");
         assert!(pending.is_empty());
     }
 
@@ -181,7 +181,7 @@ mod tests {
         pending.change(&[(1, Some(0)), (2, Some(109)), (3, Some(111))].into(), 100, &limits());
         assert_eq!(pending.iter().collect::<Vec<_>>(), [(1, 110), (2, 110), (3, 111)]);
         pending.change(&[(1, Some(0))].into(), u64::MAX - 1, &limits());
-        assert!(!pending.fire(1, u64::MAX - 1), "the end of time is not passed");
+        assert!(!pending.fire(1, u64::MAX - 1), "the due time saturates instead of overflowing");
     }
 
     #[test]

@@ -35,7 +35,7 @@ impl Replica {
             return Err(ReplicaFault::Gap { index: entry.index, expected });
         }
         assert!(entry.term >= self.applied.term, "the term of entry {expected} is that of an earlier leader");
-        assert_eq!(self.start.code_at(&self.applied), self.code(), "it runs other code than its log says");
+        assert_eq!(self.start.code_at(&self.applied), self.code(), "the running code differs from the code that the log specifies");
         let point = self.point_of(entry)?;
         self.growth.add(entry);
         let mut digest = EntryDigest::new(self.applied.digest, entry.index);

@@ -68,7 +68,7 @@ fn equal_code_answers_the_same_from_the_founding_and_from_a_snapshot() {
         let report = group.shadow(NativePlugin::new(kind), LIMITS).expect("no failure");
         assert_eq!((report.from, report.through, report.entries), (from, last, 1));
         assert_eq!((report.commands, report.differing), (3, 0));
-        assert_eq!(group.0.replica.applied().digest, digest, "the group is as it was");
+        assert_eq!(group.0.replica.applied().digest, digest, "a shadow run must not change the group");
     }
 }
 
@@ -93,11 +93,11 @@ fn commands_of_sessions_are_done_once_in_a_copy_as_well() {
         // Use one session that is in the snapshot, and one that is opened after it.
         append(&mut group, vec![once(session, 1), open(), once(later, 1)]);
         append(&mut group, vec![once(later, 1), once(session, 2)]);
-        let report = group.shadow(NativePlugin::new(kind), LIMITS).expect("it runs");
+        let report = group.shadow(NativePlugin::new(kind), LIMITS).expect("the shadow run succeeds");
         assert_eq!((report.commands, report.differing), (4, 0), "{report:?}");
         // The candidate's migration multiplies the state by ten. Only the retry of the command that the
         // snapshot has cached gets the same reply.
-        let report = group.shadow(NativePlugin::with_state_version(kind, 1), LIMITS).expect("it runs");
+        let report = group.shadow(NativePlugin::with_state_version(kind, 1), LIMITS).expect("the shadow run succeeds");
         let first =
             report.differences.first().map(|difference| (difference.ordinal, difference.command.clone()));
         assert_eq!(first, Some((2, Some(b"add a 1".as_slice().into()))), "{report:?}");
@@ -147,7 +147,7 @@ fn a_migration_that_fails_is_told() {
         group.snapshot();
         group.apply(&["add a 1"]);
         let report = group.shadow(NativePlugin::with_state_version(kind, 2), LIMITS).expect("no failure");
-        assert!(report.activation_failure.expect("it broke").contains("broken as asked"));
+        assert!(report.activation_failure.expect("the migration fails").contains("broken as asked"));
         assert_eq!(report.entries, 0);
     }
 }
@@ -170,7 +170,7 @@ fn what_is_too_long_is_stopped_and_another_activation_refused() {
     let plugin = PluginDigest::of(b"native");
     let order = Order::Activate(Activation { number: 1, plugin });
     let index = group.append(EntryBody::Order { time_ms: 5, order });
-    let failure = group.shadow(next(), LIMITS).expect_err("it would compare another plugin");
+    let failure = group.shadow(next(), LIMITS).expect_err("the log contains an upgrade");
     assert!(matches!(failure, ShadowFailure::Activated { index: at } if at == index), "{failure}");
 }
 
@@ -193,6 +193,6 @@ fn a_version_that_only_emits_more_events_passes_in_a_group_with_a_consumer() {
     let cursor = group.0.replica.applied().tables.events.as_ref().unwrap().newest();
     group.append(consumer(ConsumerChange::Acknowledge(cursor)));
     let report =
-        group.shadow(NativePlugin::with_state_version(MachineKind::Store, 1), LIMITS).expect("it runs");
+        group.shadow(NativePlugin::with_state_version(MachineKind::Store, 1), LIMITS).expect("the shadow run succeeds");
     assert_eq!((report.entries, report.commands, report.differences), (3, 2, Vec::new()));
 }

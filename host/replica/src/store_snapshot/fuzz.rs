@@ -42,7 +42,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         seeds.push([&[ENTRY][..], &body.encode()[..]].concat());
         let mut seed = vec![TAIL];
         tail::write(&mut seed, &CommittedEntry { index: 2, term: 1, body }, &Skipped::default())
-            .expect("memory");
+            .expect("writing to a Vec cannot fail");
         seeds.push(seed);
     }
     seeds
@@ -150,7 +150,7 @@ fn check_sessions(rows: &[u8]) -> bool {
     if sessions.decode(Bytes::copy_from_slice(rows)).is_err() {
         return false;
     }
-    again.decode(sessions.encode()).expect("they were just encoded");
+    again.decode(sessions.encode()).expect("encoded tables must decode");
     assert_eq!(again, sessions);
     if let Some(events) = &again.events {
         assert_eq!(events.after(events.oldest()).map(|read| read.count() as u64), Ok(events.count()));
@@ -162,8 +162,8 @@ fn check_sessions(rows: &[u8]) -> bool {
 fn check_tail(mut bytes: &[u8]) -> bool {
     let Ok((entry, skipped)) = tail::read(&mut bytes, 2) else { return false };
     let mut written: Vec<u8> = Vec::new();
-    tail::write(&mut written, &entry, &skipped).expect("memory");
-    let (again, skipped_again) = tail::read(&mut written.as_slice(), 2).expect("it was just written");
+    tail::write(&mut written, &entry, &skipped).expect("writing to a Vec cannot fail");
+    let (again, skipped_again) = tail::read(&mut written.as_slice(), 2).expect("a written entry must be readable");
     assert_eq!((again, skipped_again.of_entry(2)), (entry, skipped.of_entry(2)));
     true
 }
@@ -172,7 +172,7 @@ fn check_entry(bytes: &[u8]) -> bool {
     let Ok(body) = EntryBody::decode(&Bytes::copy_from_slice(bytes)) else { return false };
     let encoded = body.encode();
     assert_eq!(EntryBody::peek_time_ms(&encoded), body.time_ms());
-    assert_eq!(EntryBody::decode(&encoded).expect("it was just encoded"), body);
+    assert_eq!(EntryBody::decode(&encoded).expect("an encoded entry must decode"), body);
     true
 }
 

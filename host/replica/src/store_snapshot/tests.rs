@@ -69,7 +69,7 @@ fn decoded(content: &[u8], piece_bytes: usize) -> Result<Pairs, HostFault> {
         }
     }
     assert_eq!(decoder.received(), content.len() as u64);
-    if decoder.has_ended() { Ok(pairs) } else { Err(HostFault::because("it has not ended")) }
+    if decoder.has_ended() { Ok(pairs) } else { Err(HostFault::because("the stream is incomplete")) }
 }
 
 /// Creates a store with many small pairs, followed by three that are each larger than one scan.
@@ -136,8 +136,8 @@ fn a_missing_block_and_keys_out_of_order_are_noticed() {
     let whole = written(&[first.clone(), second.clone()]);
     let block = written(std::slice::from_ref(&first)).len() - written(&[]).len();
     let without_first = [&whole[..8], &whole[8 + block..]].concat();
-    assert!(read(&without_first).expect_err("a block is gone").to_string().contains("missing"));
-    let error = read(&written(&[second, first])).expect_err("the wrong way round");
+    assert!(read(&without_first).expect_err("a block is missing").to_string().contains("missing"));
+    let error = read(&written(&[second, first])).expect_err("the blocks are swapped");
     assert!(error.to_string().contains("ascend"), "{error}");
 }
 
@@ -145,7 +145,7 @@ fn a_missing_block_and_keys_out_of_order_are_noticed() {
 fn another_format_is_told_from_damage() {
     let mut content = written(&[]);
     content[7] = 2;
-    let error = read(&content).expect_err("from the future");
+    let error = read(&content).expect_err("the format is too new");
     assert!(error.to_string().contains("format 2"), "{error}");
     assert!(read(b"not at all a snapshot").expect_err("nonsense").to_string().contains("invalid header"));
 }
@@ -154,7 +154,7 @@ fn another_format_is_told_from_damage() {
 fn a_length_that_lies_is_not_believed() {
     let mut content = written(&[pairs(1, 1)]);
     content[8..12].copy_from_slice(&u32::MAX.to_le_bytes());
-    let error = read(&content).expect_err("4 GiB are not there");
+    let error = read(&content).expect_err("the block claims to be 4 GiB long");
     assert!(error.to_string().contains("exceeds the maximum size"), "{error}");
 }
 

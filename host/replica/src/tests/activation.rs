@@ -33,7 +33,7 @@ fn host(kind: MachineKind, versions: &[u32]) -> Host {
 }
 
 fn record(result: &EntryResult) -> &ActivationRecord {
-    result.activation.as_deref().expect("an order to run another plugin has an outcome")
+    result.activation.as_deref().expect("an upgrade entry has an activation record")
 }
 
 /// Checks that a restart, a replay of the whole log on a new disk, and a snapshot installed on a new disk all
@@ -49,7 +49,7 @@ pub(super) fn is_the_same_everywhere(host: &mut Host) {
     let disk = MemoryDisk { history, plugins: plugins.clone(), ..MemoryDisk::default() };
     let mut again = Host::on(host.kind, disk).expect("an empty disk opens");
     again.catch_up().expect("no fault");
-    assert_eq!(*again.replica.applied(), applied, "from the first entry on");
+    assert_eq!(*again.replica.applied(), applied, "after replaying the whole log");
 
     if host.kind == MachineKind::Store {
         let taken = host.replica.snapshot().expect("no fault").expect("something was applied");
@@ -64,7 +64,7 @@ pub(super) fn is_the_same_everywhere(host: &mut Host) {
         for entry in (newest.header.point.index + 1..).map_while(|index| host.disk.history.entry(index)) {
             InMemoryReplica::apply(&mut new, &entry).expect("no fault");
         }
-        assert_eq!(*new.replica.applied(), applied, "from a snapshot on");
+        assert_eq!(*new.replica.applied(), applied, "after installing a snapshot");
         assert_eq!(new.replica.plugin_digest(), plugin);
     }
 }
@@ -76,12 +76,12 @@ fn the_next_plugin_goes_on_with_the_state() {
         host.apply(&["add a 1", "trap"]);
         let result = host.append(activate(1, digest(0)));
         assert_eq!(record(&result).failure, None);
-        assert_eq!(result.checkpoint.is_some(), kind == MachineKind::Memory, "a checkpoint as well");
+        assert_eq!(result.checkpoint.is_some(), kind == MachineKind::Memory, "an upgrade of a memory machine is also a checkpoint");
         assert_eq!(host.replica.plugin_digest(), digest(0));
         let applied = host.replica.applied();
         assert_eq!(applied.active, Some(ActivePlugin { plugin: digest(0), state_version: 0 }));
         assert_eq!(text(&host.apply_one("add a 1")), "2", "nothing is migrated");
-        assert_eq!(host.get("a"), "2", "the observer follows");
+        assert_eq!(host.get("a"), "2", "the observer uses the new plugin's state");
         is_the_same_everywhere(&mut host);
     }
 }
@@ -109,7 +109,7 @@ fn a_plugin_that_leaves_some_of_the_state_unread_does_not_get_it() {
     };
     let mut host = host(MachineKind::Memory, &[0]);
     host.apply(&["add a 1", "half-load"]);
-    let failure = record(&host.append(activation(true))).failure.clone().expect("it is refused");
+    let failure = record(&host.append(activation(true))).failure.clone().expect("the upgrade fails");
     assert!(failure.contains("did not read the state to its end"), "{failure}");
     assert_eq!(host.replica.plugin_digest(), PluginDigest::of(b"native"));
     assert_eq!(host.get("a"), "1");
@@ -147,7 +147,7 @@ fn where_the_next_plugin_fails_the_one_before_goes_on() {
             let mut host = host(kind, &[version]);
             host.apply(&["add a 1", command]);
             let result = host.append(activate(1, digest(version)));
-            let failure = record(&result).failure.clone().expect("it is broken");
+            let failure = record(&result).failure.clone().expect("the upgrade fails");
             assert!(failure.contains(why), "{failure}");
             assert_eq!(host.replica.plugin_digest(), PluginDigest::of(b"native"));
             assert_eq!(host.replica.applied().active, None);
@@ -169,13 +169,13 @@ fn a_plugin_that_cannot_take_the_state_over_is_not_asked() {
         };
         host.disk.plugins.add(PluginDigest::of(b"other"), Arc::new(NativePlugin::new(other)));
         let result = host.append(activate(1, PluginDigest::of(b"other")));
-        let failure = record(&result).failure.clone().expect("of another kind");
+        let failure = record(&result).failure.clone().expect("the plugin is a different kind of machine");
         assert!(failure.contains("machine"), "{failure}");
 
         assert_eq!(record(&host.append(activate(2, digest(2)))).failure, None);
         host.apply(&["add a 1"]);
         let result = host.append(activate(3, digest(0)));
-        let failure = record(&result).failure.clone().expect("it knows no versions");
+        let failure = record(&result).failure.clone().expect("the plugin cannot migrate");
         assert!(failure.contains("its state has version 0, the group's has version 2"), "{failure}");
         assert_eq!(host.replica.plugin_digest(), digest(2));
         assert_eq!(text(&host.apply_one("add a 1")), "2");
@@ -213,9 +213,9 @@ fn a_replica_waits_for_a_plugin_that_is_not_compiled() {
         assert_eq!(late.replica.lacks_for(&entry_of(&["add a 1"])), None);
         // The state on disk belongs to a plugin that is not compiled.
         let disk = MemoryDisk { plugins: CompiledPlugins::default(), ..host.disk.clone() };
-        let fault = Host::on(kind, disk).err().expect("it needs the second version");
+        let fault = Host::on(kind, disk).err().expect("the upgraded plugin is missing");
         assert!(matches!(fault, ReplicaFault::PluginMissing { code } if code.plugin == digest(0)));
-        let mut late = Host::on(kind, host.disk.clone()).expect("now it is there");
+        let mut late = Host::on(kind, host.disk.clone()).expect("the plugin is compiled now");
         late.catch_up().expect("no fault");
         assert_eq!(late.replica.applied(), host.replica.applied());
     }
@@ -264,7 +264,7 @@ impl Plugin for GoesDown {
     }
 
     fn start(&self, _group: &GroupInfo, _limits: &GroupLimits) -> Result<Box<dyn Instance>, HostFault> {
-        Err(HostFault::because("the node goes down"))
+        Err(HostFault::because("simulated crash"))
     }
 }
 
@@ -275,11 +275,11 @@ fn a_crash_while_the_next_plugin_reads_the_state_does_not_give_it_what_it_leaves
     host.apply(&["add a 1", "half-load"]);
     let order = Order::ActivateWhole(Activation { number: 1, plugin: digest(0) });
     InMemoryReplica::append(&mut host, EntryBody::Order { time_ms: 7, order })
-        .expect_err("the node went down");
+        .expect_err("the node crashes");
 
     host.disk.plugins.add(digest(0), Arc::new(NativePlugin::new(MachineKind::Memory)));
     host.restart();
-    assert_eq!(host.replica.plugin_digest(), PluginDigest::of(b"native"), "as on the other replicas");
+    assert_eq!(host.replica.plugin_digest(), PluginDigest::of(b"native"), "the upgrade must fail, as on the other replicas");
     is_the_same_everywhere(&mut host);
 }
 

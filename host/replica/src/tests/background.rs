@@ -19,8 +19,8 @@ fn begin(host: &mut Host) -> u64 {
 }
 
 fn prepare(host: &mut Host) -> PreparedCheckpoint {
-    let work = host.replica.background_checkpoint().expect("one is under way");
-    assert!(host.replica.background_checkpoint().is_none(), "it is given out once");
+    let work = host.replica.background_checkpoint().expect("a checkpoint is in progress");
+    assert!(host.replica.background_checkpoint().is_none(), "the work is dispatched only once");
     work.run().expect("no fault")
 }
 
@@ -42,7 +42,7 @@ fn commands_go_on_while_a_checkpoint_is_prepared() {
     let mut host = host();
     host.apply(&["add a 1", "add b 2"]);
     let checkpoint = begin(&mut host);
-    let work = host.replica.background_checkpoint().expect("one is under way");
+    let work = host.replica.background_checkpoint().expect("a checkpoint is in progress");
     host.apply(&["add a 10"]);
     let prepared = work.run().expect("no fault");
     host.apply(&["add a 100"]);
@@ -50,7 +50,7 @@ fn commands_go_on_while_a_checkpoint_is_prepared() {
     host.replica.checkpoint_prepared(prepared).expect("no fault");
     assert_eq!(host.replica.checkpoint_under_way(), Some((checkpoint, true)));
     host.apply(&["add a 1000"]);
-    assert_eq!(host.disk.snapshots.indexes(), [0; 0], "no entry has named it yet");
+    assert_eq!(host.disk.snapshots.indexes(), [0; 0], "the snapshot is invisible until the takeover entry");
     let index = taken(take_over(&mut host, checkpoint));
     assert_eq!((index, host.disk.snapshots.indexes()), (host.replica.applied().index, vec![index]));
     assert_eq!(host.replica.checkpoint_under_way(), None);
@@ -67,15 +67,15 @@ fn commands_go_on_while_a_checkpoint_is_prepared() {
 fn until_it_is_taken_over_a_restart_goes_back_to_the_checkpoint_before() {
     let mut host = host();
     host.apply(&["add a 1"]);
-    let CheckpointResult::Taken(first) = host.checkpoint() else { panic!("nothing is in its way") };
+    let CheckpointResult::Taken(first) = host.checkpoint() else { panic!("the checkpoint failed") };
     let checkpoint = begin(&mut host);
     let prepared = prepare(&mut host);
     host.replica.checkpoint_prepared(prepared).expect("no fault");
-    host.reopen().expect("it opens");
+    host.reopen().expect("the replica reopens");
     assert_eq!(host.replica.applied().index, first.header.point.index);
     assert_eq!(host.disk.snapshots.indexes(), [first.header.point.index]);
     host.catch_up().expect("no fault");
-    assert_eq!(host.replica.checkpoint_under_way(), Some((checkpoint, false)), "it begins again");
+    assert_eq!(host.replica.checkpoint_under_way(), Some((checkpoint, false)), "the checkpoint starts again");
 }
 
 /// Applies `before`, starts a background checkpoint, applies the entries in `between`, takes over, and
@@ -122,9 +122,9 @@ fn the_successor_has_the_memory_of_one_that_was_loaded() {
     let most = format!("take {}", MEMORY_BYTES - 10);
     let (result, call) = last_call(&[&most], &[&["add a 1"]], "take 100");
     taken(result);
-    assert_eq!(trap_kind(&call), None, "what was taken before the checkpoint is free again");
+    assert_eq!(trap_kind(&call), None, "memory allocated before the checkpoint is free again");
     let (_, call) = last_call(&["add a 1"], &[&[&most]], "take 100");
-    assert_eq!(trap_kind(&call), Some(TrapKind::OutOfMemory), "what was taken behind it is not");
+    assert_eq!(trap_kind(&call), Some(TrapKind::OutOfMemory), "memory allocated after the checkpoint is still in use");
 }
 
 #[test]
@@ -156,9 +156,9 @@ fn a_successor_on_which_a_command_traps_does_not_take_over() {
             _ => None,
         }
     });
-    let (failure, reply) = refused.expect("their heaps differ");
+    let (failure, reply) = refused.expect("the two instances have different heaps");
     assert!(failure.contains("entry 4"), "{failure}");
-    assert_eq!(reply, "1", "the group goes on");
+    assert_eq!(reply, "1", "the group keeps running");
 }
 
 #[test]
@@ -167,10 +167,10 @@ fn one_checkpoint_is_under_way_at_a_time_and_one_that_waits_makes_it_needless() 
     let checkpoint = begin(&mut host);
     let again = host.append(EntryBody::BackgroundCheckpoint { time_ms: 7 });
     assert_eq!(again.checkpoint, Some(CheckpointResult::UnderWay { checkpoint }));
-    assert_eq!(take_over(&mut host, again.index), None, "that one never began");
+    assert_eq!(take_over(&mut host, again.index), None, "the second checkpoint never started");
     let prepared = prepare(&mut host);
-    let CheckpointResult::Taken(inline) = host.checkpoint() else { panic!("nothing is in its way") };
-    host.replica.checkpoint_prepared(prepared).expect("too late, and no fault");
+    let CheckpointResult::Taken(inline) = host.checkpoint() else { panic!("the checkpoint failed") };
+    host.replica.checkpoint_prepared(prepared).expect("a stale result is dropped without a fault");
     assert_eq!(take_over(&mut host, checkpoint), None);
     assert_eq!(host.disk.snapshots.indexes(), [inline.header.point.index]);
 }
@@ -194,18 +194,18 @@ fn a_snapshot_whose_tail_is_damaged_is_refused() {
     let whole = host.disk.snapshots.content(index).expect("just taken");
     let info = host.disk.snapshots.newest().expect("no fault").expect("just taken");
     let saved = usize::try_from(info.header.tail.expect("a tail").saved_bytes).expect("small");
-    assert!(whole.len() > saved, "the entry behind the checkpoint is in it");
+    assert!(whole.len() > saved, "the tail contains the entry after the checkpoint");
     let mut long = whole.to_vec();
     long.push(0);
     let mut large = whole.to_vec();
     large[saved..saved + 4].copy_from_slice(&u32::MAX.to_le_bytes());
     for content in [whole.slice(..whole.len() - 1), whole.slice(..saved + 2), long.into(), large.into()] {
         host.disk.snapshots.replace_content(index, content);
-        let refused = host.reopen().expect_err("it is damaged").to_string();
+        let refused = host.reopen().expect_err("the tail is damaged").to_string();
         assert!(refused.contains("tail"), "{refused}");
     }
     host.disk.snapshots.replace_content(index, whole);
-    host.reopen().expect("it is whole again");
+    host.reopen().expect("the snapshot is intact again");
 }
 
 /// Simulates receiving a peer's snapshot, which removes all entries that the replica has applied from its
@@ -213,9 +213,9 @@ fn a_snapshot_whose_tail_is_damaged_is_refused() {
 fn log_begins_with_snapshot(host: &mut Host) -> u64 {
     let mut peer = Host::with_history(MachineKind::Memory, host.disk.history.clone());
     peer.catch_up().expect("no fault");
-    let CheckpointResult::Taken(info) = peer.checkpoint() else { panic!("nothing is in its way") };
+    let CheckpointResult::Taken(info) = peer.checkpoint() else { panic!("the checkpoint failed") };
     let index = info.header.point.index;
-    host.disk.snapshots.receive_newest(&peer.disk.snapshots).expect("it has one");
+    host.disk.snapshots.receive_newest(&peer.disk.snapshots).expect("the peer has a snapshot");
     host.disk.history.cut_through(index);
     index
 }
@@ -225,10 +225,10 @@ fn a_checkpoint_is_dropped_whose_entries_a_snapshot_has_taken_the_place_of() {
     let mut host = host();
     host.apply(&["add a 1", "add b 2"]);
     begin(&mut host);
-    let work = host.replica.background_checkpoint().expect("one is under way");
+    let work = host.replica.background_checkpoint().expect("a checkpoint is in progress");
     host.apply(&["add a 10"]);
     let index = log_begins_with_snapshot(&mut host);
-    let prepared = work.run().expect("that it cannot be made is no fault");
+    let prepared = work.run().expect("a superseded checkpoint is not a fault");
     host.replica.checkpoint_prepared(prepared).expect("no fault");
     assert_eq!(host.replica.checkpoint_under_way(), None);
     host.replica.install_snapshot(index).expect("no fault");
@@ -244,7 +244,7 @@ fn a_successor_is_dropped_that_can_follow_no_more() {
     let prepared = prepare(&mut host);
     host.apply(&["add a 10"]);
     let index = log_begins_with_snapshot(&mut host);
-    host.replica.checkpoint_prepared(prepared).expect("that it cannot follow is no fault");
+    host.replica.checkpoint_prepared(prepared).expect("a superseded successor is not a fault");
     assert_eq!(host.replica.checkpoint_under_way(), None);
     host.replica.install_snapshot(index).expect("no fault");
     assert_eq!(host.get("a"), "11");
@@ -254,9 +254,9 @@ fn a_successor_is_dropped_that_can_follow_no_more() {
 fn a_log_that_lacks_what_it_should_hold_is_a_fault() {
     let mut host = host();
     host.apply(&["add a 1"]);
-    let CheckpointResult::Taken(_) = host.checkpoint() else { panic!("nothing is in its way") };
+    let CheckpointResult::Taken(_) = host.checkpoint() else { panic!("the checkpoint failed") };
     begin(&mut host);
-    let work = host.replica.background_checkpoint().expect("one is under way");
+    let work = host.replica.background_checkpoint().expect("a checkpoint is in progress");
     // The entry is lost rather than compacted.
     host.disk.history.lose(host.replica.applied().index);
     assert!(work.run().is_err());

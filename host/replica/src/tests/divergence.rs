@@ -33,10 +33,10 @@ fn a_replica_that_noted_what_most_did_goes_on() {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
         let first = attest(&mut host);
-        verdict(&mut host, first, 0).expect("it agrees");
+        verdict(&mut host, first, 0).expect("the digests match");
         let second = attest(&mut host);
-        verdict(&mut host, other(first), 0).expect("too late: it has noted another since");
-        assert_ne!(first.digest, second.digest, "everything before is in it");
+        verdict(&mut host, other(first), 0).expect("the check is ignored, because a newer digest has been recorded");
+        assert_ne!(first.digest, second.digest, "the digest covers all earlier entries");
         assert_eq!(text(&host.apply_one("add a 1")), "2");
     }
 }
@@ -48,7 +48,7 @@ fn a_replica_that_noted_something_else_stops_and_says_since_when() {
         host.apply(&["add a 1"]);
         let attested = attest(&mut host);
         host.apply(&["add a 1"]);
-        let fault = verdict(&mut host, other(attested), 2).expect_err("it has diverged");
+        let fault = verdict(&mut host, other(attested), 2).expect_err("the replica has diverged");
         assert!(matches!(fault, ReplicaFault::Outvoted { agreed: 2, index } if index == attested.index));
         let said = fault.to_string();
         assert!(said.contains("all replicas still agreed at entry 2"), "{said}");
@@ -67,9 +67,9 @@ fn what_was_noted_outlives_a_restart_and_is_in_snapshots() {
             MachineKind::Memory => drop(host.checkpoint()),
             MachineKind::Store => host.disk.state.flush(),
         }
-        host.reopen().expect("its own disk opens");
+        host.reopen().expect("the replica reopens");
         assert_eq!(host.replica.applied().attested, Some(attested));
-        verdict(&mut host, other(attested), 0).expect_err("it remembers what it has noted");
+        verdict(&mut host, other(attested), 0).expect_err("the recorded digest survived the restart");
     }
 }
 
@@ -92,10 +92,10 @@ fn what_a_diverged_replica_holds_can_be_kept() {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
         let attested = attest(&mut host);
-        verdict(&mut host, other(attested), 0).expect_err("it has diverged");
+        verdict(&mut host, other(attested), 0).expect_err("the replica has diverged");
         let snapshots = host.disk.snapshots.clone();
-        let kept = host.into_replica().write_evidence().expect("no fault").expect("it has a state");
-        assert_eq!(kept.header.point.index, attested.index, "the verdict is not in it");
+        let kept = host.into_replica().write_evidence().expect("no fault").expect("the replica has a state to save");
+        assert_eq!(kept.header.point.index, attested.index, "the snapshot ends before the `VerifyDigest` entry");
         assert_eq!(snapshots.newest().expect("no fault"), Some(kept));
     }
 }

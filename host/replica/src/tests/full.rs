@@ -26,13 +26,13 @@ fn a_full_group_takes_what_leaves_it_no_fuller_until_there_is_room() {
     assert_eq!((text(&calls[1]), text(&calls[4])), ("2".to_owned(), "100".to_owned()));
     assert_eq!([host.get("b"), host.get("d")], ["0", "0"]);
     let before = host.replica.applied().clone();
-    assert_eq!(before.full.expect("it is full").grown, 0, "two bytes less and two more");
+    assert_eq!(before.full.expect("the group is full").grown, 0, "two bytes were removed and two were added");
     host.restart();
     assert_eq!(*host.replica.applied(), before);
     assert!(is_full(&host.apply_one("add d 1")));
 
-    assert!(!is_full(&host.apply_one("clear")), "all of it goes at once");
-    assert!(host.replica.applied().full.expect("it is full").grown < 0);
+    assert!(!is_full(&host.apply_one("clear")), "clearing the whole state is allowed");
+    assert!(host.replica.applied().full.expect("the group is full").grown < 0);
     order(&mut host, Order::Room);
     assert_eq!(text(&host.apply_one("add d 1")), "1");
 }
@@ -59,7 +59,7 @@ fn timers_fire_in_a_full_group() {
     order(&mut host, Order::Full { bytes: 0 });
     assert_eq!(host.fire(1_000).len(), 1);
     assert_eq!(host.get("fired-20"), "1");
-    assert!(host.replica.applied().full.expect("it is full").grown > 0);
+    assert!(host.replica.applied().full.expect("the group is full").grown > 0);
 }
 
 #[test]

@@ -88,7 +88,7 @@ impl Host {
 
     /// Reopens the replica from its disk, and applies the entries that its state lacks.
     pub(super) fn restart(&mut self) -> Vec<EntryResult> {
-        self.reopen().expect("its own disk opens");
+        self.reopen().expect("the replica reopens");
         self.catch_up().expect("no fault")
     }
 
@@ -136,7 +136,7 @@ impl Host {
 
     pub(super) fn checkpoint(&mut self) -> CheckpointResult {
         let result = self.append(EntryBody::Checkpoint { time_ms: 0 });
-        result.checkpoint.expect("a memory machine says what came of a checkpoint")
+        result.checkpoint.expect("a memory machine returns a checkpoint result")
     }
 
     pub(super) fn query(&mut self, request: &str) -> Call {
@@ -161,7 +161,7 @@ pub(super) fn committed(index: u64, body: EntryBody) -> CommittedEntry {
 pub(super) fn text(call: &Call) -> String {
     match &call.outcome {
         Outcome::Reply(reply) => String::from_utf8(reply.to_vec()).expect("text"),
-        other => panic!("{other:?} is no reply"),
+        other => panic!("{other:?} is not a reply"),
     }
 }
 

@@ -22,16 +22,16 @@ fn the_apply_instance_lives_from_checkpoint_to_checkpoint() {
     let mut host = host();
     let half = format!("take {}", MEMORY_BYTES / 2 + 1);
     assert_eq!(trap_kind(&host.apply_one(&half)), None);
-    assert_eq!(trap_kind(&host.apply_one(&half)), Some(TrapKind::OutOfMemory), "the memory is still taken");
+    assert_eq!(trap_kind(&host.apply_one(&half)), Some(TrapKind::OutOfMemory), "the first allocation is still in use");
     assert!(is_taken(&host.checkpoint()));
-    assert_eq!(trap_kind(&host.apply_one(&half)), None, "a fresh instance has it again");
+    assert_eq!(trap_kind(&host.apply_one(&half)), None, "the checkpoint started a fresh instance with a fresh heap");
 }
 
 #[test]
 fn a_checkpoint_saves_the_state_and_goes_on_from_it() {
     let mut host = host();
     host.apply(&["add a 1", "add b 2"]);
-    let CheckpointResult::Taken(info) = host.checkpoint() else { panic!("nothing is in its way") };
+    let CheckpointResult::Taken(info) = host.checkpoint() else { panic!("the checkpoint failed") };
     assert_eq!(info.header.point, *host.replica.applied());
     assert_eq!(host.disk.snapshots.content(info.header.point.index), Some("a 1\nb 2\n".into()));
     assert_eq!(text(&host.apply_one("add a 1")), "2");
@@ -67,7 +67,7 @@ fn a_command_that_ran_out_on_the_apply_instance_is_not_tried_again() {
     let mut host = host();
     host.apply_one("take 1");
     let call = host.apply_one(&format!("take {MEMORY_BYTES}"));
-    assert_eq!(trap_kind(&call), Some(TrapKind::OutOfMemory), "every replica's instance has taken that byte");
+    assert_eq!(trap_kind(&call), Some(TrapKind::OutOfMemory), "every replica's instance has allocated the same byte");
     assert_eq!(call.fuel, FUEL);
 }
 
@@ -143,7 +143,7 @@ fn a_snapshot_left_by_a_crash_in_a_failing_checkpoint_is_discarded_at_opening() 
     let point = crate::ports::AppliedPoint { index: good + 2, ..host.replica.applied().clone() };
     write_snapshot(&host.start, point, b"a 1\nbreak-load 1\n");
     assert_eq!(host.disk.snapshots.indexes(), [good, good + 2]);
-    host.reopen().expect("the older one loads");
+    host.reopen().expect("the older snapshot loads");
     assert_eq!((host.replica.applied().index, host.disk.snapshots.indexes()), (good, vec![good]));
     host.catch_up().expect("no fault");
     assert_eq!(host.get("a"), "1");
@@ -178,11 +178,11 @@ fn entries_that_come_out_otherwise_when_applied_again_stop_the_replica() {
     let other = Arc::new(MemoryHistory::default());
     other.push(1, entry_of(&["add a 2"]));
     let mut replica =
-        Replica::open(ReplicaStart { history: other, ..host.start.clone() }).expect("nothing yet");
+        Replica::open(ReplicaStart { history: other, ..host.start.clone() }).expect("an empty disk opens");
     let entry = host.disk.history.entry(2).expect("just appended");
     replica.apply(&entry).expect("no fault");
     let trapping = host.disk.history.push(1, entry_of(&["trap", "add a 1"]));
-    let fault = replica.apply(&trapping).expect_err("the second command needs the instance again");
+    let fault = replica.apply(&trapping).expect_err("the second command needs a rebuild, which diverges");
     assert!(matches!(fault, ReplicaFault::Diverged { base: 1, index: 3 }), "{fault}");
 }
 
@@ -191,9 +191,9 @@ fn a_log_that_lacks_entries_stops_the_replica_that_needs_them() {
     let mut host = host();
     host.apply(&["add a 1"]);
     host.disk.history.cut_through(2);
-    assert_eq!(trap_kind(&host.apply_one("trap")), Some(TrapKind::Instruction), "nothing is needed yet");
+    assert_eq!(trap_kind(&host.apply_one("trap")), Some(TrapKind::Instruction), "the rebuild is deferred until the next command");
     let next = host.disk.history.push(1, entry_of(&["add a 1"]));
-    let fault = host.replica.apply(&next).expect_err("entry 2 is gone");
+    let fault = host.replica.apply(&next).expect_err("entry 2 is missing");
     assert!(matches!(fault, ReplicaFault::Host { .. }) && fault.to_string().contains("entry 2"), "{fault}");
 }
 
@@ -219,7 +219,7 @@ fn checkpoints_are_due_by_entries_commands_bytes_and_repeated_commands() {
             if replica.checkpoint_due() {
                 let entry = host.disk.history.push(1, EntryBody::Checkpoint { time_ms: 5 });
                 replica.apply(&entry).expect("no fault");
-                assert!(!replica.checkpoint_due(), "it was just taken");
+                assert!(!replica.checkpoint_due(), "a checkpoint was just taken");
                 return Some(count);
             }
         }
@@ -243,11 +243,11 @@ fn when_time_has_passed_fewer_entries_are_enough_and_none_never_are() {
         let mut replica =
             Replica::open(ReplicaStart { checkpoints: policy, ..host.start.clone() }).expect("empty");
         for applied in 0..entries {
-            assert!(!replica.checkpoint_due_by_time(), "{applied} entries, and {min} are wanted");
+            assert!(!replica.checkpoint_due_by_time(), "{applied} entries were applied, but {min} are required");
             replica.apply(&host.disk.history.push(1, entry_of(&["add a 1"]))).expect("no fault");
         }
         assert!(replica.checkpoint_due_by_time());
         replica.apply(&host.disk.history.push(1, EntryBody::Checkpoint { time_ms: 5 })).expect("no fault");
-        assert!(!replica.checkpoint_due_by_time(), "nothing is new behind the checkpoint");
+        assert!(!replica.checkpoint_due_by_time(), "nothing was applied after the checkpoint");
     }
 }

@@ -94,7 +94,7 @@ fn read_points_share_a_view_until_something_is_applied() {
         assert!(are_one(&first, &point(&host)));
     }
     let second = point(&host);
-    assert!(!are_one(&first, &second), "none is handed on for ever");
+    assert!(!are_one(&first, &second), "a view is not shared indefinitely");
     assert!(are_one(&second, &point(&host)));
     host.apply(&["add a 1"]);
     let third = point(&host);
@@ -116,12 +116,12 @@ fn queries_that_wait_together_share_an_instance_of_a_store_machine() {
     for _ in 0..QUERIES_PER_INSTANCE_MAX {
         ask_next(&mut host.observer, &point, "get a");
     }
-    assert_eq!(ask_next(&mut host.observer, &point, "get a").fuel, fresh, "one answers only so many");
+    assert_eq!(ask_next(&mut host.observer, &point, "get a").fuel, fresh, "an instance answers a limited number of queries");
     host.restart();
     let mut observer = host.replica.observer();
     assert_eq!(ask_next(&mut observer, &point, "get a").fuel, fresh);
     let point = host.replica.read_point().expect("no fault");
-    assert_eq!(ask_next(&mut observer, &point, "get a").fuel, fresh, "the plugin may be another one");
+    assert_eq!(ask_next(&mut observer, &point, "get a").fuel, fresh, "the plugin may have changed, so the instance is not reused");
 }
 
 #[test]
@@ -179,7 +179,7 @@ fn a_memory_observer_never_goes_back() {
     let early = host.replica.read_point().expect("no fault");
     host.apply(&["add a 1"]);
     assert_eq!(host.get("a"), "2");
-    assert_eq!(ask(&mut host.observer, &early, "get a"), "2", "later than asked for is fresh enough");
+    assert_eq!(ask(&mut host.observer, &early, "get a"), "2", "a state newer than the read point is acceptable");
     let mut another = host.replica.observer();
     assert_eq!(ask(&mut another, &early, "get a"), "1");
     assert_eq!(early.applied().index, 2);
@@ -206,7 +206,7 @@ fn an_observer_asked_for_a_moment_that_is_gone_says_so() {
     host.checkpoint();
     crate::ports::Snapshots::discard(&host.disk.snapshots, base).expect("no fault");
     let request = Bytes::from_static(b"get a");
-    let fault = host.observer.query(&point, &request).expect_err("its snapshot is gone");
+    let fault = host.observer.query(&point, &request).expect_err("the read point's snapshot was discarded");
     assert!(matches!(fault, ReplicaFault::Behind { index } if index == base), "{fault}");
     assert_eq!(host.get("a"), "2");
 }
@@ -220,7 +220,7 @@ fn an_observer_whose_entries_were_cut_off_says_so() {
     let point = host.replica.read_point().expect("no fault");
     host.checkpoint();
     host.disk.history.cut_through(host.replica.applied().index);
-    let fault = host.observer.query(&point, &Bytes::from_static(b"get a")).expect_err("entry 3 is gone");
+    let fault = host.observer.query(&point, &Bytes::from_static(b"get a")).expect_err("entry 3 was compacted");
     assert!(matches!(fault, ReplicaFault::Behind { index: 3 }), "{fault}");
     assert_eq!(host.get("a"), "2");
 }
@@ -231,7 +231,7 @@ fn a_missing_log_is_a_fault_when_nothing_newer_explains_it() {
     host.apply(&["add a 1"]);
     host.disk.history.cut_through(2);
     let point = host.replica.read_point().expect("no fault");
-    let fault = host.observer.query(&point, &Bytes::from_static(b"get a")).expect_err("entry 2 is gone");
+    let fault = host.observer.query(&point, &Bytes::from_static(b"get a")).expect_err("entry 2 is missing");
     assert!(matches!(fault, ReplicaFault::Host { .. }), "{fault}");
 }
 
@@ -262,7 +262,7 @@ fn a_callback_that_traps_spoils_nothing() {
         let point = host.replica.read_point().expect("no fault");
         let event = LifecycleEvent::LeaderStart { term: 3 };
         let callback = host.observer.lifecycle(&point, &event).expect("no fault");
-        assert_eq!(callback.failure.expect("it was asked to").kind, TrapKind::Instruction, "{kind}");
+        assert_eq!(callback.failure.expect("the callback traps").kind, TrapKind::Instruction, "{kind}");
         assert!(callback.proposals.is_empty(), "{kind}");
         assert_eq!(host.get("break-lifecycle"), "1", "{kind}");
         assert_eq!(text(&host.apply_one("add a 1")), "1", "{kind}");

@@ -18,7 +18,7 @@ fn open(host: &mut Host, entry_output_bytes_max: u64) {
     let limits = GroupLimits { entry_output_bytes_max, ..limits() };
     let mut start = host.start.clone();
     set_initial_limits(&mut start, limits);
-    host.replica = Replica::open(start).expect("its disk opens");
+    host.replica = Replica::open(start).expect("the replica reopens");
     host.observer = host.replica.observer();
     host.catch_up().expect("no fault");
 }
@@ -41,11 +41,11 @@ fn commands_behind_a_full_entry_are_not_run_and_say_so() {
         let made = made(&calls);
         assert!((4..=6).contains(&made), "{kind}: {made}");
         for call in &calls[made..] {
-            assert_eq!((trap_kind(call), call.fuel), (FULL, 0), "{kind}: it burns nothing");
+            assert_eq!((trap_kind(call), call.fuel), (FULL, 0), "{kind}: a skipped command uses no fuel");
         }
         let added = FULL_ENTRY[..made].iter().filter(|command| **command == "add n 1").count();
-        assert_eq!(host.get("n"), added.to_string(), "{kind}: what was not run did nothing");
-        assert_eq!(text(&host.apply_one("add a 1")), "1", "{kind}: the next entry begins anew");
+        assert_eq!(host.get("n"), added.to_string(), "{kind}: skipped commands have no effect");
+        assert_eq!(text(&host.apply_one("add a 1")), "1", "{kind}: the limit resets for the next entry");
     }
 }
 
@@ -82,7 +82,7 @@ fn replicas_that_restart_or_are_rebuilt_leave_out_the_same() {
         let (digest, added) = (first.replica.applied().digest, first.get("n"));
         // A trap makes a memory machine rebuild its instance from the executed commands.
         first.apply(&["trap", "add a 1"]);
-        assert_eq!(first.get("n"), added, "{kind}: asked of an observer that did the same again");
+        assert_eq!(first.get("n"), added, "{kind}: the observer must replay the same commands");
         let end = first.replica.applied().clone();
         first.disk.state.crash();
         open(&mut first, 300);
@@ -101,13 +101,13 @@ fn timers_behind_a_full_entry_stay_pending_and_fire_in_the_next() {
         host.apply(&["timer 30 50"]);
         for left in [2, 1, 0] {
             let calls = host.fire(100);
-            assert_eq!((calls.len(), made(&calls)), (1, 1), "{kind}: always one");
+            assert_eq!((calls.len(), made(&calls)), (1, 1), "{kind}: at least one timer fires per entry");
             assert_eq!(host.replica.applied().timers.len(), left, "{kind}");
         }
         host.apply(&["trap"]);
         host.apply(&["add a 1"]);
         for timer in [10, 20, 30] {
-            assert_eq!(host.get(&format!("fired-{timer}")), "1", "{kind}: {timer}, also once it is rebuilt");
+            assert_eq!(host.get(&format!("fired-{timer}")), "1", "{kind}: timer {timer} must fire once, even after a rebuild");
         }
         let applied = host.replica.applied().clone();
         host.disk.state.crash();

@@ -33,7 +33,7 @@ impl LogSink for Lines {
 fn host(kind: MachineKind) -> (Host, Arc<Lines>) {
     let (mut host, lines) = (Host::new(kind), Arc::new(Lines::default()));
     host.start.log_sink = lines.clone();
-    host.reopen().expect("its own disk opens");
+    host.reopen().expect("the replica reopens");
     (host, lines)
 }
 
@@ -45,10 +45,10 @@ fn every_save_and_load_of_a_replica_is_logged_once() {
     host.checkpoint();
     assert_eq!(lines.take(), ["3 saving", "3 loading"]);
     assert_eq!(host.get("a"), "1");
-    assert!(lines.take().is_empty(), "an observer repeats what the apply instance has done");
+    assert!(lines.take().is_empty(), "an observer only repeats the apply instance's load, so it logs nothing");
     host.apply(&["trap", "add a 1"]);
-    assert_eq!(lines.take(), ["3 loading"], "the apply instance is made again");
-    host.reopen().expect("its own disk opens");
+    assert_eq!(lines.take(), ["3 loading"], "the apply instance is rebuilt");
+    host.reopen().expect("the replica reopens");
     assert_eq!(lines.take(), ["3 loading"]);
 }
 
@@ -57,15 +57,15 @@ fn a_checkpoint_in_the_background_is_logged_as_well() {
     let (mut host, lines) = host(MachineKind::Memory);
     host.apply(&["add a 1"]);
     let checkpoint = host.append(EntryBody::BackgroundCheckpoint { time_ms: 7 }).index;
-    let work = host.replica.background_checkpoint().expect("one is under way");
+    let work = host.replica.background_checkpoint().expect("a checkpoint is in progress");
     let prepared = work.run().expect("no fault");
     assert_eq!(lines.take(), ["3 saving", "3 loading"]);
     host.replica.checkpoint_prepared(prepared).expect("no fault");
     host.apply(&["add a 1"]);
     host.append(EntryBody::TakeOver { time_ms: 9, checkpoint });
-    assert!(lines.take().is_empty(), "all of it was done before");
+    assert!(lines.take().is_empty(), "the takeover neither saves nor loads");
     host.restart();
-    assert_eq!(lines.take(), ["3 loading"], "from a snapshot with a tail");
+    assert_eq!(lines.take(), ["3 loading"], "a snapshot with a tail is loaded once");
 }
 
 #[test]

@@ -23,13 +23,13 @@ fn a_group_freezes_in_the_middle_of_an_entry_and_takes_commands_again_when_told(
         let mut host = Host::new(kind);
         order(&mut host, Order::FreezeAfter { traps: 2 });
         let calls = host.apply(&["add a 1", "trap", "add a 1", "trap", "trap", "add a 1", "trap"]);
-        assert_eq!(text(&calls[2]), "2", "two in a row are needed");
+        assert_eq!(text(&calls[2]), "2", "only two consecutive traps freeze the group");
         assert_eq!(trap_kind(&calls[4]), Some(TrapKind::Instruction));
         assert!(calls[5..].iter().all(is_frozen), "{calls:?}");
         let frozen_at = host.replica.applied().poison.frozen_at;
         assert_eq!(frozen_at, Some(host.replica.applied().index));
         assert!(is_frozen(&host.apply_one("add a 1")));
-        assert_eq!(host.get("a"), "2", "it answers queries");
+        assert_eq!(host.get("a"), "2", "a frozen group still answers queries");
         let before = host.replica.applied().clone();
         host.restart();
         assert_eq!(*host.replica.applied(), before);
@@ -38,7 +38,7 @@ fn a_group_freezes_in_the_middle_of_an_entry_and_takes_commands_again_when_told(
         order(&mut host, Order::Unfreeze);
         assert_eq!(text(&host.apply_one("add a 1")), "3");
         let calls = host.apply(&["trap", "add a 1"]);
-        assert_eq!(text(&calls[1]), "4", "the count begins anew");
+        assert_eq!(text(&calls[1]), "4", "unfreezing resets the trap count");
         host.restart();
         assert_eq!(host.get("a"), "4");
     }
@@ -69,7 +69,7 @@ fn a_timer_that_traps_counts() {
         let mut host = Host::new(kind);
         order(&mut host, Order::FreezeAfter { traps: 1 });
         host.apply(&["timer 12 50", "timer 13 60"]);
-        assert_eq!(host.fire(1_000).len(), 1, "the second is not fired any more");
+        assert_eq!(host.fire(1_000).len(), 1, "the second timer must not fire");
         assert!(host.replica.applied().poison.is_frozen());
     }
 }
@@ -83,12 +83,12 @@ fn another_plugin_ends_it() {
         order(&mut host, Order::FreezeAfter { traps: 1 });
         host.apply(&["refuse-migrate", "trap"]);
         order(&mut host, Order::Activate(Activation { number: 1, plugin: digest }));
-        assert!(is_frozen(&host.apply_one("add a 1")), "one that failed does not");
+        assert!(is_frozen(&host.apply_one("add a 1")), "a failed upgrade does not unfreeze the group");
         order(&mut host, Order::Unfreeze);
         host.apply(&["remove refuse-migrate", "trap"]);
         order(&mut host, Order::Activate(Activation { number: 2, plugin: digest }));
         assert_eq!(text(&host.apply_one("add a 1")), "1");
-        assert_eq!(host.replica.applied().poison.freeze_after, 1, "the policy stays");
+        assert_eq!(host.replica.applied().poison.freeze_after, 1, "an upgrade keeps the freeze threshold");
     }
 }
 

@@ -36,7 +36,7 @@ fn host(kind: MachineKind) -> Host {
 
 /// Applies a control entry, and returns the reason if it fails.
 fn failure(host: &mut Host, order: EntryBody) -> Option<String> {
-    host.append(order).activation.expect("the order has an outcome").failure.clone()
+    host.append(order).activation.expect("the control entry has an activation record").failure.clone()
 }
 
 #[test]
@@ -49,14 +49,14 @@ fn new_limits_apply_from_their_entry_on_also_in_a_replay() {
         let raised = [("fuel_per_command", 3 * FUEL), ("fuel_per_query", 3 * FUEL)];
         assert_eq!(failure(&mut host, order(1, None, &raised)), None);
         assert_eq!(trap_kind(&host.apply_one(&burn)), None);
-        assert_eq!(trap_kind(&host.query(&burn)), None, "queries follow");
+        assert_eq!(trap_kind(&host.query(&burn)), None, "the new limit applies to queries too");
         assert_eq!(text(&host.apply_one("add a 1")), "2");
         is_the_same_everywhere(&mut host);
         assert_eq!(trap_kind(&host.apply_one(&burn)), None, "the limits survive a restart");
 
         assert_eq!(failure(&mut host, order(2, None, &[("fuel_per_command", FUEL)])), None);
         assert_eq!(trap_kind(&host.apply_one(&burn)), Some(TrapKind::OutOfFuel));
-        assert_eq!(trap_kind(&host.query(&burn)), None, "other limits stay");
+        assert_eq!(trap_kind(&host.query(&burn)), None, "the other limits are unchanged");
         is_the_same_everywhere(&mut host);
     }
 }

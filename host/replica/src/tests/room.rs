@@ -50,7 +50,7 @@ impl Plugin for Cramped {
     fn start(&self, group: &GroupInfo, limits: &GroupLimits) -> Result<Box<dyn Instance>, HostFault> {
         let asked = self.room.asked.fetch_add(1, Ordering::Relaxed) + 1;
         if asked == self.room.refused.load(Ordering::Relaxed) {
-            return Err(HostFault::no_room("as many live as may"));
+            return Err(HostFault::no_room("the instance limit is reached"));
         }
         self.plugin.start(group, limits)
     }
@@ -130,7 +130,7 @@ fn an_entry_that_finds_no_room_is_applied_later_as_if_it_came_then() {
                         assert!(fault.is_no_room(), "{fault}");
                         assert_eq!(host.replica.applied().index, entry.index - 1);
                         refusals += 1;
-                        host.replica.apply(&entry).expect("there is room")
+                        host.replica.apply(&entry).expect("the retry has capacity")
                     }
                     Ok(result) => result,
                 };
@@ -138,11 +138,11 @@ fn an_entry_that_finds_no_room_is_applied_later_as_if_it_came_then() {
                 assert_eq!(result.checkpoint, expected.checkpoint, "{kind}, {refused}");
             }
             assert_eq!(refusals, 1, "{kind}: {refused} of {instances}");
-            assert!(room.asked.load(Ordering::Relaxed) > instances, "something was done again");
+            assert!(room.asked.load(Ordering::Relaxed) > instances, "the retry starts more instances");
             assert_eq!(*host.replica.applied(), expected, "{kind}: {refused} of {instances}");
             assert_eq!(host.disk.snapshots.indexes(), roomy.disk.snapshots.indexes());
             host.restart();
-            assert_eq!(*host.replica.applied(), expected, "and from its disk");
+            assert_eq!(*host.replica.applied(), expected, "after a restart");
         }
     }
 }
@@ -155,8 +155,8 @@ fn a_snapshot_that_finds_no_room_is_installed_later() {
     let (mut host, _) = host(MachineKind::Memory, 1);
     host.disk.snapshots.receive_newest(&other.disk.snapshots);
     let index = other.replica.applied().index;
-    let fault = host.replica.install_snapshot(index).expect_err("there is no room");
+    let fault = host.replica.install_snapshot(index).expect_err("the node has no capacity");
     assert!(fault.is_no_room(), "{fault}");
-    host.replica.install_snapshot(index).expect("there is room");
+    host.replica.install_snapshot(index).expect("the retry has capacity");
     assert_eq!(host.replica.applied(), other.replica.applied());
 }

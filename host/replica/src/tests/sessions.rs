@@ -98,7 +98,7 @@ fn rejections_and_traps_are_repeated_as_well() {
         assert!(matches!(first.commands[0].outcome, Outcome::Rejection(_)));
         assert_eq!(again.commands[0].outcome, first.commands[0].outcome);
         assert_eq!(trap_kind(&again.commands[1]), Some(TrapKind::Instruction));
-        assert_eq!(again.commands[1].fuel, 0, "nothing was run");
+        assert_eq!(again.commands[1].fuel, 0, "the plugin was not called");
         assert_eq!(host.replica.applied().poison.traps_in_a_row, 0, "a trap is counted once");
         assert_eq!(repeats(&again), 3);
         assert_eq!(host.get("a"), "1");
@@ -165,7 +165,7 @@ fn a_replica_that_begins_again_at_any_place_has_the_same_sessions() {
             }
             let before = host.replica.applied().clone();
             host.restart();
-            assert_eq!(*host.replica.applied(), before, "after {place}");
+            assert_eq!(*host.replica.applied(), before, "after command {place}");
             assert_eq!(host.replica.applied().tables.sessions, applied.tables.sessions);
         }
         assert_eq!(host.get("a"), "23");
@@ -180,7 +180,7 @@ fn snapshots_hold_the_sessions() {
         apply(&mut host, &[once(session, 1, "add a 1"), once(session, 2, "trap")]);
         let index = match kind {
             MachineKind::Store => {
-                let snapshot = host.replica.snapshot().expect("no fault").expect("something is new");
+                let snapshot = host.replica.snapshot().expect("no fault").expect("there are new entries");
                 snapshot.write().expect("no fault").header.point.index
             }
             MachineKind::Memory => match host.checkpoint() {
@@ -205,7 +205,7 @@ fn a_checkpoint_in_the_background_holds_the_sessions_of_where_it_is_taken_over()
     let session = open(&mut host);
     apply(&mut host, &[once(session, 1, "add a 1")]);
     let checkpoint = host.append(EntryBody::BackgroundCheckpoint { time_ms: 101 }).index;
-    let work = host.replica.background_checkpoint().expect("one is under way");
+    let work = host.replica.background_checkpoint().expect("a checkpoint is in progress");
     apply(&mut host, &[once(session, 1, "add a 1"), once(session, 2, "add a 2")]);
     let prepared = work.run().expect("no fault");
     host.replica.checkpoint_prepared(prepared).expect("no fault");
@@ -234,7 +234,7 @@ fn another_plugin_has_the_same_sessions() {
             let order = Order::Activate(Activation { number, plugin });
             let before = host.replica.applied().tables.sessions.clone();
             let result = host.append(EntryBody::Order { time_ms: 100, order });
-            assert_eq!(result.activation.expect("it was ordered").failure, None);
+            assert_eq!(result.activation.expect("an upgrade entry has an activation record").failure, None);
             assert_eq!(host.replica.applied().tables.sessions, before);
             host.restart();
             let again = apply(&mut host, &[once(session, 1, "add a 1")]);
@@ -249,7 +249,7 @@ fn a_session_ends_by_the_time_of_the_log() {
         let mut host = Host::new(kind);
         let session = open(&mut host);
         host.append(entry(100 + TIMEOUT_MS, &[once(session, 1, "add a 1")]));
-        assert_eq!(host.get("a"), "1", "just in time");
+        assert_eq!(host.get("a"), "1", "the session has not expired yet");
         // Any entry with a later timestamp expires the session.
         host.append(EntryBody::commands(101 + 2 * TIMEOUT_MS, [plain("add a 2")]));
         assert!(host.replica.applied().tables.sessions.is_empty());
@@ -269,7 +269,7 @@ fn a_command_that_was_not_run_may_be_sent_again() {
         let first = apply(&mut host, &[once(session, 1, "trap"), once(session, 2, "add a 1")]);
         assert_eq!(first.commands[1].outcome, Outcome::Frozen);
         let again = apply(&mut host, &[once(session, 1, "trap")]);
-        assert_eq!(trap_kind(&again.commands[0]), Some(TrapKind::Instruction), "what is known is told");
+        assert_eq!(trap_kind(&again.commands[0]), Some(TrapKind::Instruction), "a frozen group still returns cached outcomes");
         host.append(EntryBody::Order { time_ms: 7, order: Order::Unfreeze });
         let again = apply(&mut host, &[once(session, 2, "add a 1")]);
         assert_eq!((text(&again.commands[0]), repeats(&again)), ("1".into(), 0));
@@ -299,7 +299,7 @@ fn what_sessions_did_is_in_the_digest() {
             digest(Command::CloseSession { session }),
         ];
         for (place, one) in all.iter().enumerate() {
-            assert!(!all[..place].contains(one), "the digest of case {place} is that of an earlier one");
+            assert!(!all[..place].contains(one), "case {place} has the same digest as an earlier case");
         }
     }
 }

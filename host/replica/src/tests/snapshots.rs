@@ -15,7 +15,7 @@ pub(super) fn take(host: &mut Host) -> u64 {
     match host.kind {
         MachineKind::Memory => drop(host.checkpoint()),
         MachineKind::Store => {
-            let snapshot = host.replica.snapshot().expect("no fault").expect("something is new");
+            let snapshot = host.replica.snapshot().expect("no fault").expect("there are new entries");
             snapshot.write().expect("no fault");
         }
     }
@@ -31,7 +31,7 @@ fn a_state_that_ends_before_its_log_begins_is_refused() {
         }
         host.disk.history.cut_through(4);
         let disk = MemoryDisk { history: host.disk.history.clone(), ..MemoryDisk::default() };
-        let fault = Host::on(kind, disk).err().expect("entries 2 to 4 are nowhere");
+        let fault = Host::on(kind, disk).err().expect("entries 2 to 4 are in neither the state nor the log");
         assert!(matches!(fault, ReplicaFault::StateBehindLog { applied: 1, begins_behind: 4 }), "{fault}");
     }
 }
@@ -40,7 +40,7 @@ fn a_state_that_ends_before_its_log_begins_is_refused() {
 fn a_snapshot_of_a_store_is_of_the_moment_it_was_asked_for() {
     let mut host = Host::new(MachineKind::Store);
     host.apply(&["add a 1", "add b 1"]);
-    let snapshot = host.replica.snapshot().expect("no fault").expect("something is new");
+    let snapshot = host.replica.snapshot().expect("no fault").expect("there are new entries");
     assert_eq!(snapshot.header().point, *host.replica.applied());
     host.apply(&["add a 1", "remove b"]);
     let info = snapshot.write().expect("no fault");
@@ -57,7 +57,7 @@ fn nothing_new_needs_no_snapshot_and_a_memory_machine_has_checkpoints() {
     assert!(host.replica.snapshot().expect("no fault").is_none(), "nothing was applied");
     host.apply(&["add a 1"]);
     take(&mut host);
-    assert!(host.replica.snapshot().expect("no fault").is_none(), "nothing is new");
+    assert!(host.replica.snapshot().expect("no fault").is_none(), "there are no new entries");
     host.append(EntryBody::Empty);
     assert!(host.replica.snapshot().expect("no fault").is_some());
     let mut host = Host::new(MachineKind::Memory);
@@ -143,13 +143,13 @@ fn a_damaged_snapshot_of_a_store_stops_the_replica() {
     host.disk.snapshots.replace_content(index, content.into());
     let mut other = Host::new(MachineKind::Store);
     other.disk.snapshots.receive_newest(&host.disk.snapshots);
-    let fault = other.replica.install_snapshot(index).expect_err("one bit is wrong");
+    let fault = other.replica.install_snapshot(index).expect_err("one bit is flipped");
     assert!(fault.to_string().contains("damaged"), "{fault}");
     assert!(matches!(
-        other.replica.apply(&host.disk.history.entry(2).expect("2")),
+        other.replica.apply(&host.disk.history.entry(2).expect("entry 2 exists")),
         Err(ReplicaFault::Stopped { .. })
     ));
-    assert_eq!(other.disk.state.applied().expect("no fault"), None, "half a state is no state");
+    assert_eq!(other.disk.state.applied().expect("no fault"), None, "a partly loaded state has no applied point");
 }
 
 #[test]
@@ -174,14 +174,14 @@ fn a_snapshot_of_another_plugin_or_kind_is_refused() {
         let index = take(&mut host);
         let mut other = Host::new(other_kind);
         other.disk.snapshots.receive_newest(&host.disk.snapshots);
-        let fault = other.replica.install_snapshot(index).expect_err("of another kind");
+        let fault = other.replica.install_snapshot(index).expect_err("the snapshot belongs to a different kind of machine");
         assert!(matches!(fault, ReplicaFault::SnapshotOfOther { .. }), "{fault}");
 
         let mut start = host.start.clone();
         start.plugin_digest = PluginDigest::of(b"another plugin");
         start.initial_plugin = start.plugin_digest;
         start.state = Arc::new(MemoryStore::default());
-        let fault = crate::Replica::open(start).err().expect("of another plugin");
+        let fault = crate::Replica::open(start).err().expect("the snapshot belongs to a different plugin");
         assert!(matches!(fault, ReplicaFault::SnapshotOfOther { .. }), "{fault}");
     }
 }
@@ -195,10 +195,10 @@ fn growth_is_counted_from_the_newest_snapshot_over_a_restart() {
         for _ in 0..4 {
             host.apply(&["add a 1"]);
         }
-        host.reopen().expect("its own disk opens");
+        host.reopen().expect("the replica reopens");
         let mut start = host.start.clone();
         start.checkpoints.entries_max = 4;
-        let mut replica = crate::Replica::open(start).expect("its own disk opens");
+        let mut replica = crate::Replica::open(start).expect("the replica reopens");
         while let Some(entry) = host.disk.history.entry(replica.applied().index + 1) {
             assert!(!replica.checkpoint_due(), "{kind}");
             replica.apply(&entry).expect("no fault");
@@ -227,7 +227,7 @@ fn a_large_state_is_saved_less_often() {
             }
             let mut replica =
                 crate::Replica::open(ReplicaStart { checkpoints: policy, ..host.start.clone() })
-                    .expect("its own disk opens");
+                    .expect("the replica reopens");
             let due = (1..=10).find(|_| {
                 replica.apply(&host.disk.history.push(1, EntryBody::Empty)).expect("no fault");
                 replica.checkpoint_due()

@@ -84,7 +84,7 @@ fn a_command_that_runs_out_on_a_used_instance_is_tried_on_a_fresh_one() {
         let alone = host.apply_one(&command);
         assert_eq!(trap_kind(&alone), None, "{command} just fits on a fresh instance");
         let calls = host.apply(&["take 1", &command, &too_much, "add a 1"]);
-        assert_eq!(calls[1], alone, "its neighbour must not show");
+        assert_eq!(calls[1], alone, "the previous command must not affect the result");
         assert_eq!(trap_kind(&calls[2]), Some(kind), "{too_much} fits on no instance");
         assert_eq!(text(&calls[3]), "1");
     }
@@ -157,7 +157,7 @@ fn a_command_over_the_limit_traps_without_being_run() {
 fn an_entry_that_does_not_follow_stops_the_replica() {
     for kind in BOTH {
         let mut host = Host::new(kind);
-        let fault = host.replica.apply(&committed(3, EntryBody::Empty)).expect_err("2 is missing");
+        let fault = host.replica.apply(&committed(3, EntryBody::Empty)).expect_err("entry 2 is missing");
         assert!(matches!(fault, ReplicaFault::Gap { index: 3, expected: 2 }), "{fault}");
         let fault = host.replica.apply(&committed(2, EntryBody::Empty)).expect_err("stopped");
         assert!(matches!(&fault, ReplicaFault::Stopped { cause } if cause.contains("entry 3")), "{fault}");
@@ -173,11 +173,11 @@ fn a_fault_of_the_host_is_no_outcome_and_commits_nothing() {
     let applied = host.replica.applied().clone();
     host.disk.state.commit(changes, &applied).expect("no fault");
     let entry = host.disk.history.push(1, entry_of(&["add a 1", "add b 1"]));
-    let fault = host.replica.apply(&entry).expect_err("the plugin's host met what cannot be");
+    let fault = host.replica.apply(&entry).expect_err("the corrupt value causes a host fault");
     assert!(matches!(fault, ReplicaFault::Host { fault: HostFault { .. }, .. }), "{fault}");
     assert_eq!(value(&host, "a"), Some("1".into()));
     assert_eq!(host.disk.state.applied().expect("no fault"), Some(applied));
-    assert!(host.replica.apply(&entry).is_err(), "it stays stopped");
+    assert!(host.replica.apply(&entry).is_err(), "the replica stays stopped");
 }
 
 #[test]

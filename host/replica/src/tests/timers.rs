@@ -28,7 +28,7 @@ fn a_timer_fires_once_at_the_first_entry_of_timers_that_is_late_enough() {
         assert_eq!(calls.len(), 1, "{kind}");
         assert_eq!(calls[0].events[0].payload, Bytes::from_static(b"10"), "{kind}");
         assert_eq!(fired(&mut host, 10), "1", "{kind}");
-        assert!(host.fire(200).is_empty(), "{kind}: it has fired");
+        assert!(host.fire(200).is_empty(), "{kind}: the timer has already fired");
         assert_eq!(host.replica.applied().timers.next_ms(), None, "{kind}");
     }
 }
@@ -97,11 +97,11 @@ fn a_firing_is_held_to_the_rules_of_a_command() {
         assert_eq!(trap_kind(&calls[1]), Some(TrapKind::Instruction), "{kind}");
         assert_eq!((trap_kind(&calls[2]), calls[2].fuel), (Some(TrapKind::OutOfFuel), FUEL), "{kind}");
         for id in [1, 2, 5] {
-            assert_eq!(fired(&mut host, id), "0", "{kind}: what it did is dropped");
+            assert_eq!(fired(&mut host, id), "0", "{kind}: the timer's changes are discarded");
         }
         assert!(calls.iter().all(|call| call.events.is_empty()), "{kind}");
-        assert!(pending(&host).is_empty(), "{kind}: it is pending no more, whatever came of it");
-        assert_eq!(text(&host.apply_one("add a 1")), "2", "{kind}: the machine goes on");
+        assert!(pending(&host).is_empty(), "{kind}: a fired timer is removed, whatever its outcome");
+        assert_eq!(text(&host.apply_one("add a 1")), "2", "{kind}: the machine keeps running");
     }
 }
 
@@ -137,7 +137,7 @@ fn timers_survive_restarts_lost_commits_and_snapshots() {
         host.disk.state.crash();
         host.restart();
         assert_eq!(*host.replica.applied(), applied, "{kind}");
-        assert_eq!(fired(&mut host, 10), "1", "{kind}: not lost, and not done twice");
+        assert_eq!(fired(&mut host, 10), "1", "{kind}: the timer fires exactly once");
 
         let index = super::snapshots::take(&mut host);
         let mut other = Host::new(kind);

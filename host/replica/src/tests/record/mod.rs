@@ -65,7 +65,7 @@ impl Recorder {
     /// reapplies.
     fn restart(&mut self) -> Vec<(u64, String)> {
         self.host.disk.state.crash();
-        self.host.reopen().expect("its own disk opens");
+        self.host.reopen().expect("the replica reopens");
         let mut again = Vec::new();
         while let Some(entry) = self.host.disk.history.entry(self.host.replica.applied().index + 1) {
             let result = self.host.replica.apply(&entry).expect("no fault");
@@ -78,11 +78,11 @@ impl Recorder {
         let applied = self.host.replica.applied();
         let mut text = format!("entry {} {}\n", result.index, applied.digest);
         for (place, call) in result.commands.iter().enumerate() {
-            writeln!(text, "  {place} {}", call_text(call)).expect("a string takes it");
+            writeln!(text, "  {place} {}", call_text(call)).expect("writing to a String cannot fail");
         }
         for first in result.commands.iter().filter_map(|call| call.repeats) {
             writeln!(text, "  repeats {}/{}/{}", first.index, first.ordinal, first.time_ms)
-                .expect("a string takes it");
+                .expect("writing to a String cannot fail");
         }
         text + &self.checkpoint_text(result.checkpoint.as_ref()) + &point_text(applied)
     }
@@ -182,7 +182,7 @@ fn logs_of_all_kinds_come_to_what_they_always_have() {
     for seed in 0..DRAWN_LOGS {
         let log = log::drawn(seed, DRAWN_ENTRIES);
         let [memory, store] = BOTH.map(|kind| short_hash([record(kind, &log).concat().as_bytes()]));
-        writeln!(text, "{seed} {memory} {store}").expect("a string takes it");
+        writeln!(text, "{seed} {memory} {store}").expect("writing to a String cannot fail");
     }
     assert_eq!(text, include_str!("drawn.txt"));
 }
@@ -199,7 +199,7 @@ fn a_replica_that_restarts_or_sleeps_behind_any_entry_comes_to_the_same() {
         for place in 1..log.len() {
             let mut recorder = Recorder::new(kind);
             for (at, body) in log.iter().enumerate() {
-                check(&expected, at, &recorder.append(body.clone()), &format!("{kind}, behind {place}"));
+                check(&expected, at, &recorder.append(body.clone()), &format!("{kind}, restart after {place}"));
                 if at == place {
                     for (index, again) in recorder.restart() {
                         let at = usize::try_from(index - 2).expect("small");
@@ -226,7 +226,7 @@ fn a_replica_that_restarts_and_sleeps_by_chance_comes_to_the_same() {
                 0 => {
                     for (index, again) in recorder.restart() {
                         let at = usize::try_from(index - 2).expect("small");
-                        check(&expected, at, &again, &format!("{kind}, seed {seed}, again"));
+                        check(&expected, at, &again, &format!("{kind}, seed {seed}, reapplied"));
                     }
                 }
                 1 => recorder.host.replica.rest(),

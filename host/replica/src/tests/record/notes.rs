@@ -13,7 +13,7 @@ pub(super) struct Notes(Arc<Mutex<Vec<String>>>);
 
 impl Notes {
     pub(super) fn take(&self) -> Vec<String> {
-        std::mem::take(&mut self.0.lock().expect("no test panics with it"))
+        std::mem::take(&mut self.0.lock().expect("the lock is not poisoned"))
     }
 }
 
@@ -26,7 +26,7 @@ impl Interceptor for Notes {
     ) -> Result<Position, HostFault> {
         let Position { index, ordinal, time_ms } = at;
         let request = format!("{request:?}").to_lowercase();
-        self.0.lock().expect("no test panics with it").push(format!("{request}@{index}/{ordinal}/{time_ms}"));
+        self.0.lock().expect("the lock is not poisoned").push(format!("{request}@{index}/{ordinal}/{time_ms}"));
         Ok(at)
     }
 }
