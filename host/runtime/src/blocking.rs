@@ -1,3 +1,5 @@
+//! Runs blocking work on tokio's blocking pool.
+
 use quorate_transport::spawn_blocking_on;
 use std::fmt::Display;
 use tokio::{runtime::Handle, task::JoinError};
@@ -13,7 +15,7 @@ pub async fn spawn_blocking<T: Send + 'static>(
     spawn_blocking_on(&Handle::current(), work).await
 }
 
-/// Does work that blocks on a thread where it holds up nobody. What it fails by, or breaks with, is told in words.
+/// Runs fallible work on the blocking pool, and converts its error or panic into a message.
 pub(crate) async fn run_blocking<T, E>(
     work: impl FnOnce() -> Result<T, E> + Send + 'static,
 ) -> Result<T, String>

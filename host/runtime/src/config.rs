@@ -1,7 +1,8 @@
-//! What a node is told when it starts.
+//! Defines a node's configuration.
 //!
-//! A row below is all there is to a key of the configuration file: it makes the field of [`NodeConfig`], the
-//! file is checked against it, and `quorate serve --help` and `docs/reference/configuration.md` show it.
+//! Each row of `node_config!` fully defines one key of the configuration file. It generates the field of
+//! [`NodeConfig`], validates the file, and provides the text for `quorate serve --help` and
+//! `docs/reference/configuration.md`.
 
 mod key;
 mod live;
@@ -20,11 +21,12 @@ use quorate_tls::TlsSettings;
 use quorate_types::{Labels, NodeId, PlacementMode};
 use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 
-/// The longest time between what is done again and again: thirty days.
+/// The upper limit for configurable intervals: 30 days.
 const INTERVAL_MS_MAX: u64 = 30 * 24 * 3_600_000;
 const MIB: u64 = 1024 * 1024;
 
-/// How many election timeouts a node that starts waits for the catalog before it serves the groups it knows.
+/// How many election timeouts a starting node waits for the catalog before it serves the groups that it
+/// already knows.
 const CATALOG_ELECTIONS_MAX: u32 = 4;
 /// How often a development node deletes unused plugins.
 const DEVELOPMENT_REMOVAL_INTERVAL: Duration = Duration::from_secs(60);
@@ -52,9 +54,10 @@ macro_rules! default_value {
     };
 }
 
-/// Takes rows of the form `key = default in range, or other value => field: type, flag;`, below one line that
-/// says what the key is for. With the flag `auto` the key accepts `"auto"`, which `start/resources.rs` resolves.
-/// With `reloadable` its readers must use [`LiveConfig`], or `reload.rs` must pass it on.
+/// Generates `NodeConfig` from rows of the form
+/// `key = default in range, or other value => field: type, flag;`, each below a one-line doc comment. With
+/// the flag `auto` the key accepts `"auto"`, which `start/resources.rs` resolves. With `reloadable` its
+/// readers must use [`LiveConfig`], or `reload.rs` must pass it on.
 macro_rules! node_config {
     ($(
         [$section:ident]
@@ -64,39 +67,41 @@ macro_rules! node_config {
                 => $field:ident: $type:ty $(, $flag:ident)?;
         )+
     )+) => {
-        /// What a node is told when it starts.
+        /// The configuration of a node.
         #[derive(Clone, Debug)]
         pub struct NodeConfig {
-            /// The cluster's name; a data folder of another cluster is refused.
+            /// The cluster's name. A data directory of another cluster is refused.
             pub cluster: String,
-            /// This node.
+            /// This node's ID.
             pub node: NodeId,
             /// Whether `node` comes from a pod's ordinal. The node then runs under a later ID of that pod if its data
             /// directory has one, or needs one.
             pub is_ordinal: bool,
-            /// Where it keeps everything.
+            /// The directory that holds all of the node's data.
             pub data_folder: PathBuf,
-            /// Where it keeps the code of compiled plugins together with other programs of its user; none: in
-            /// `data_folder`, alone.
+            /// A cache directory for compiled plugins, shared with other processes of the same user. With
+            /// `None`, the node keeps a private cache in its data directory.
             pub compiled_folder: Option<PathBuf>,
-            /// Where other nodes and clients reach it, as `host:port`.
+            /// The address at which peers and clients reach this node, as `host:port`.
             pub address: String,
-            /// The nodes that found the cluster, id and address, this one among them; or, of one that joins,
-            /// those it asks first.
+            /// The IDs and addresses of the nodes that bootstrap the cluster, including this one. For a
+            /// joining node, the nodes that it contacts first.
             pub founders: Vec<(NodeId, String)>,
-            /// Where clients reach it over HTTP, as `host:port`; empty: at `address`.
+            /// The address at which clients reach this node over HTTP, as `host:port`. If empty, `address` is
+            /// used.
             pub http_address: String,
-            /// Names by which it may be called over HTTP, beside those in the addresses of the cluster.
+            /// The host names accepted in HTTP requests, in addition to those in the cluster's addresses.
             pub http_hosts: Vec<String>,
-            /// Web pages that may call it, such as `https://console.example`.
+            /// The web origins that may call this node, such as `https://console.example`.
             pub http_origins: Vec<String>,
             /// The proxies whose `X-Forwarded-For` header is trusted.
             pub http_trusted_proxies: Vec<IpNet>,
-            /// How it speaks TLS, if it does.
+            /// The TLS settings, or `None` to run without TLS.
             pub tls: Option<TlsSettings>,
-            /// The collector that takes traces, such as `http://127.0.0.1:4317`; none: they are not recorded.
+            /// The URL of the trace collector, such as `http://127.0.0.1:4317`. `None` disables tracing.
             pub traces_collector: Option<String>,
-            /// Of a million requests that belong to no trace, so many begin one.
+            /// The sampling rate for requests that arrive without a trace context: how many per million start
+            /// a new trace.
             pub traces_begun_per_million: u32,
             /// The node's configured labels, such as its zone.
             pub labels: Labels,
@@ -119,7 +124,7 @@ macro_rules! node_config {
         }
 
         impl NodeConfig {
-            /// The keys of the configuration file that have a default, section by section.
+            /// The keys of the configuration file that have a default, ordered by section.
             pub const KEYS: &[Key] = &[$($(Key {
                 section: stringify!($section),
                 name: stringify!($key),
@@ -135,7 +140,7 @@ macro_rules! node_config {
                 },
             },)+)+];
 
-            /// A node with the defaults for everything that has one.
+            /// Creates a configuration with the default value for every optional setting.
             #[must_use]
             pub fn new(
                 cluster: &str,
@@ -190,7 +195,7 @@ node_config! {
     http_idle_ms = 120_000 in 100..=86_400_000 => http_idle_timeout: Duration, reloadable;
     /// Timeout for requests that set no deadline. At most `request_max_ms`.
     request_default_ms = 10_000 in 100..=3_600_000 => request_timeout_default: Duration, reloadable;
-    // Checking and compiling an interpreter takes a minute of a slow machine.
+    // Validating and compiling a plugin that embeds an interpreter takes a minute on a slow machine.
     /// Maximum timeout of any request. An upload may wait up to an hour for its plugin to compile.
     request_max_ms = 300_000 in 100..=3_600_000 => request_timeout_max: Duration, reloadable;
     /// How long a node keeps accepting tokens while it cannot reach the catalog.
@@ -292,7 +297,7 @@ node_config! {
 }
 
 impl NodeConfig {
-    /// When snapshots are due.
+    /// Returns the policy that determines when snapshots are due.
     pub(super) fn checkpoints(&self) -> CheckpointPolicy {
         CheckpointPolicy {
             entries_max: self.snapshot_entries,
@@ -301,7 +306,7 @@ impl NodeConfig {
         }
     }
 
-    /// How the node decides.
+    /// Returns the policy for the node's controller.
     pub(super) fn control(&self) -> ControlPolicy {
         let default = ControlPolicy::default();
         let removal_interval =

@@ -1,5 +1,5 @@
-//! What a request can come to other than an answer. A variant carries the values and the message; all else
-//! stands in [the table of errors](quorate_proto::errors).
+//! The errors that a request can fail with. Each variant carries its values and message. Its reason code,
+//! cause and remedy are in [the table of errors](quorate_proto::errors).
 
 use quorate_catalog::Denied;
 use quorate_machine::PluginRefusal;
@@ -9,147 +9,122 @@ use quorate_replica::ports::{RetentionRefusal, SessionRefusal};
 use quorate_types::{GroupId, GroupName, NodeId, PluginReference, RangeRefusal, TenantName, TokenId};
 use std::time::Duration;
 
-/// The leader of a group, as far as the node that was asked knows.
+/// A group's leader, as far as the node that received the request knows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderHint {
-    /// The node that leads.
     pub node: NodeId,
-    /// Where it takes requests, as `host:port`.
+    /// The leader's address, as `host:port`.
     pub address: String,
 }
 
-/// Why a request was not answered.
+/// The error of a failed request.
 ///
-/// The text says what happened, [`RequestError::cause`] why, [`RequestError::remedy`] what to do, and
-/// [`RequestError::reason`] is the code that programs tell them apart by.
+/// The message describes what happened, [`RequestError::cause`] explains why, and [`RequestError::remedy`]
+/// suggests a fix. [`RequestError::reason`] is the stable code that programs match on.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum RequestError {
-    /// This replica does not lead the group, or the node holds none of its replicas.
+    /// The local replica is not the group's leader, or the node has no replica of the group.
     #[error("this node is not the leader of group {group}{}", leader_text(.leader.as_ref()))]
     NotLeader {
-        /// The group.
         group: GroupId,
-        /// Who leads, when that is known.
+        /// The current leader, if known.
         leader: Option<LeaderHint>,
     },
-    /// No group of that name.
+    /// No group has the requested name or ID.
     #[error("group {name:?} not found")]
     GroupNotFound {
-        /// What was asked for: a name, or a number.
+        /// The requested name or ID.
         name: String,
     },
-    /// The group exists, but its replica here cannot take requests.
+    /// The group exists, but its local replica cannot serve requests yet.
     #[error("group {group} is not ready on this node: {why}")]
     GroupNotReady {
-        /// The group.
         group: GroupId,
-        /// What it waits for.
+        /// The condition that the replica is waiting for.
         why: String,
     },
-    /// The replica of the group on this node met an error and stopped.
+    /// The group's local replica has stopped because of an error.
     #[error("the replica of group {group} on this node has stopped: {why}")]
     ReplicaFailed {
-        /// The group.
         group: GroupId,
-        /// What it met.
+        /// The error that stopped the replica.
         why: String,
     },
-    /// No plugin of that name and version.
+    /// No plugin has the requested name and version.
     #[error("plugin {reference} not found")]
     PluginNotFound {
-        /// What was asked for.
         reference: String,
     },
-    /// No node of that number.
+    /// No node has the requested ID.
     #[error("node {node} not found")]
     NodeNotFound {
-        /// What was asked for.
         node: NodeId,
     },
-    /// The node is being emptied and is given no replica.
+    /// The node is being drained, and accepts no new replicas.
     #[error("node {node} is draining and accepts no new replicas")]
     NodeDraining {
-        /// Which.
         node: NodeId,
     },
-    /// The node holds no replica of the group that can do what is asked.
+    /// The node has no replica of the group with the role that the request needs.
     #[error("node {node} {why} of group {name}")]
     MemberNotFound {
-        /// The group.
         name: GroupName,
-        /// What was asked for.
         node: NodeId,
-        /// What it is not, such as "holds no voter".
+        /// The verb phrase for the message, such as "holds no voter".
         why: &'static str,
     },
-    /// The leadership stays where it is.
+    /// A leadership transfer did not reach its target.
     #[error("failed to transfer leadership of group {name}: {why}")]
     TransferFailed {
-        /// The group.
         name: GroupName,
-        /// What kept it from being handed over.
         why: String,
     },
-    /// The group is not recovered.
+    /// A recovery from quorum loss was refused or failed.
     #[error("failed to recover group {name}: {why}")]
     RecoveryRefused {
-        /// The group.
         name: GroupName,
-        /// What speaks against it.
         why: String,
     },
-    /// A group of that name exists.
+    /// A group with this name already exists.
     #[error("group {name} already exists")]
     NameTaken {
-        /// The name.
         name: GroupName,
     },
-    /// The version of the plugin was published before, with other bytes.
+    /// This plugin version is already published with different contents.
     #[error("{reference} is already published with different contents; published versions are immutable")]
     VersionTaken {
-        /// The plugin.
         reference: PluginReference,
     },
     /// The plugin cannot be deleted or changed while groups run it.
     #[error("{reference} is in use by group {group}")]
     PluginInUse {
-        /// The plugin.
         reference: String,
-        /// One of the groups that run it.
+        /// One of the groups that run the plugin.
         group: String,
     },
-    /// The command is larger than the group takes.
+    /// The command exceeds the group's size limit.
     #[error("the command is {bytes} bytes, but group {group} accepts at most {bytes_max}")]
     CommandTooLarge {
-        /// The group.
         group: GroupId,
-        /// Its size.
         bytes: usize,
-        /// The most there may be.
         bytes_max: usize,
     },
-    /// The query's request is larger than the group takes.
+    /// The query exceeds the group's size limit.
     #[error("the request is {bytes} bytes, but group {group} accepts at most {bytes_max}")]
     RequestTooLarge {
-        /// The group.
         group: GroupId,
-        /// Its size.
         bytes: usize,
-        /// The most there may be.
         bytes_max: usize,
     },
-    /// The group takes no commands, after too many have trapped.
+    /// The group refuses commands because too many in a row have trapped.
     #[error("group {name} is frozen: it reached its limit of consecutive traps")]
     GroupFrozen {
-        /// The group.
         name: GroupName,
     },
-    /// A session does not allow what was asked for. It had no effect.
+    /// The session refused the request, which had no effect.
     #[error("group {group}: {refusal}")]
     SessionRefused {
-        /// The group.
         group: GroupId,
-        /// Why.
         refusal: SessionRefusal,
     },
     /// A request that involves retained events, a consumer or an idempotency key had no effect.
@@ -157,357 +132,302 @@ pub enum RequestError {
     RetentionRefused {
         /// The group's name, or its ID if it no longer exists.
         name: String,
-        /// The reason.
         refusal: RetentionRefusal,
     },
     /// A range did not pass the request to its plugin.
     #[error("range {name}: {:.200}", .refusal.to_string())]
     RangeRefused {
-        /// The range.
         name: GroupName,
-        /// The reason.
         refusal: RangeRefusal,
     },
     /// A request to a sharded group has no routing key.
     #[error("group {name} is sharded, so the request needs a routing key or the name of a range")]
     KeyRequired {
-        /// The group.
         name: GroupName,
     },
     /// The request applies to one range, but names a sharded group.
     #[error("group {name} is sharded, so the request must name one of its ranges")]
     RangeRequired {
-        /// The group.
         name: GroupName,
     },
     /// The request applies only to sharded groups.
     #[error("group {name} is not sharded")]
     NotSharded {
-        /// The group.
         name: GroupName,
     },
     /// A split or merge cannot start.
     #[error("cannot reshard group {name}: {why}")]
     ReshardingRefused {
-        /// The group.
         name: GroupName,
-        /// The cause.
         why: String,
     },
-    /// The error of a range that this node contacted for the client.
+    /// An error from a range that this node contacted on the client's behalf.
     #[error("{message}")]
     Relayed {
-        /// The row of the error table.
+        /// The error's row in the error table.
         kind: &'static ErrorKind,
-        /// The original message.
         message: String,
     },
     /// There is no older version to roll a group back to.
     #[error("group {name} has no previous version to roll back to")]
     NothingToRollBack {
-        /// The group.
         name: GroupName,
     },
     /// A reconfiguration would overlap with another upgrade or reconfiguration.
     #[error("another upgrade or reconfiguration of group {name} is in progress")]
     ChangeInProgress {
-        /// The group.
         name: GroupName,
     },
     /// A feature needs a finalized upgrade.
     #[error("{feature} is not available until the cluster's upgrade is finalized")]
     NotFinalized {
-        /// The feature.
         feature: &'static str,
     },
     /// Nodes prevent the finalization of an upgrade.
     #[error("the upgrade cannot be finalized: {why}")]
     FinalizationBlocked {
-        /// The nodes, each with the cause.
+        /// The blocking nodes, each with its cause.
         why: String,
     },
-    /// No upgrade of the group is under way.
+    /// The group has no upgrade in progress.
     #[error("no upgrade of group {name} is in progress")]
     NoUpgrade {
-        /// The group.
         name: GroupName,
     },
-    /// The name of a deleted group has been used since.
+    /// A deleted group cannot be undeleted, because its name has been reused.
     #[error("cannot undelete group {name}: another group has had its name since")]
     UndeleteRefused {
-        /// The deleted group.
         name: GroupName,
     },
-    /// The state of an import is not acceptable.
+    /// The uploaded state of an import is invalid.
     #[error("cannot import group {name}: {why}")]
     ImportInvalid {
-        /// The new group.
         name: GroupName,
-        /// The problem.
         why: String,
     },
-    /// The state of an import could not be written.
+    /// The uploaded state of an import could not be written to disk.
     #[error("node {node} failed to store the imported state: {why}")]
     ImportNotStored {
-        /// The node.
         node: NodeId,
-        /// The cause.
         why: String,
     },
     /// The plugin cannot take over the group's state.
     #[error("group {name} cannot run {reference}: {why}")]
     UpgradeRefused {
-        /// The group.
         name: GroupName,
-        /// The plugin.
         reference: String,
-        /// What speaks against it.
         why: String,
     },
-    /// A version could not be tried in a copy of the group.
+    /// A plugin version could not be tested on a copy of the group.
     #[error("failed to verify {reference} on a copy of group {name}: {why}")]
     UpgradeUnverified {
-        /// The group.
         name: GroupName,
-        /// The plugin.
         reference: String,
-        /// What speaks against it.
         why: String,
     },
     /// A bounded queue is full.
     #[error("the node is overloaded: {queue} is full")]
     Overloaded {
-        /// Which queue.
+        /// The queue's name, for the message.
         queue: &'static str,
     },
     /// A range is far above its split threshold.
     #[error("range {group} is growing faster than it can be split, so its writers are throttled")]
     RangeThrottled {
-        /// The range.
         group: GroupId,
     },
-    /// A majority of the group did not answer in time; the request certainly had no effect.
+    /// A majority of the group did not respond in time. The request definitely had no effect.
     #[error("group {group} has no quorum: {why} within {waited:.1?}")]
     NoQuorum {
-        /// The group.
         group: GroupId,
-        /// What was waited for in vain.
+        /// The expected event that did not occur, for the message.
         why: &'static str,
-        /// How long.
         waited: Duration,
     },
-    /// The deadline passed; the request certainly had no effect.
+    /// The deadline passed. The request definitely had no effect.
     #[error("deadline exceeded after {waited:.1?} while waiting for {what}")]
     DeadlineExceeded {
-        /// What was waited for.
         what: String,
-        /// How long.
         waited: Duration,
     },
-    /// The command may or may not be applied: its answer was lost.
+    /// The command may or may not have been applied, because its response was lost.
     #[error("the command may or may not have been applied to group {group}: {why}")]
     OutcomeUnknown {
-        /// The group.
         group: GroupId,
-        /// How the answer was lost.
+        /// How the response was lost.
         why: &'static str,
     },
-    /// The bytes are no plugin that this cluster runs.
+    /// The uploaded file is not a plugin that this cluster can run.
     #[error("the plugin was refused: {why}")]
     PluginRefused {
-        /// The kind of the refusal, such as `PLUGIN_FOREIGN_IMPORT`.
+        /// The refusal's row in the error table, such as `PLUGIN_FOREIGN_IMPORT`.
         kind: &'static ErrorKind,
-        /// What is wrong with it.
         why: String,
-        /// What its author can do.
+        /// The suggested fix for the plugin's author.
         remedy: &'static str,
     },
-    /// Something in the request is not as it must be.
+    /// A part of the request is invalid.
     #[error("{what} is not valid: {why}")]
     InvalidArgument {
-        /// Which part of the request.
+        /// The invalid part of the request, such as "the priority".
         what: &'static str,
-        /// What is wrong with it.
         why: String,
     },
-    /// Fewer nodes are there than the group is to have replicas.
+    /// Fewer nodes are available than the request needs.
     #[error("not enough nodes ({wanted} required, {available} available): {why}")]
     NotEnoughNodes {
-        /// How many replicas are to be placed.
+        /// The number of nodes required.
         wanted: usize,
-        /// How many nodes could take one.
+        /// The number of eligible nodes.
         available: usize,
-        /// What keeps the others from it.
+        /// Why the other nodes are not eligible.
         why: String,
     },
-    /// Fewer nodes can take a replica of a new group than it is to have.
+    /// A new group needs more replicas than there are eligible nodes.
     #[error("failed to create group {name}: {why}")]
     GroupUnplaced {
-        /// The group.
         name: GroupName,
-        /// What it was to run.
+        /// The requested plugin, for the command that the remedy suggests.
         plugin: PluginReference,
-        /// How many nodes could take a replica.
+        /// The number of eligible nodes.
         available: usize,
-        /// What keeps the others from it.
+        /// Why the other nodes are not eligible.
         why: String,
     },
-    /// The node holds a replica, and is not removed.
+    /// The node cannot be removed because it still hosts a replica.
     #[error("cannot remove node {node}: it holds a replica of group {group}")]
     NodeInUse {
-        /// The node.
         node: NodeId,
-        /// One of the groups.
+        /// One of the groups with a replica on the node.
         group: GroupName,
     },
     /// The catalog refused a change for a reason that has no code of its own.
     #[error("the catalog refused the change: {why}")]
     CatalogRefused {
-        /// Its reason.
         why: String,
     },
-    /// The disk has no room.
+    /// The node's disk is full.
     #[error("the disk of node {node} is full: {why}")]
     StorageFull {
-        /// The node.
         node: NodeId,
-        /// What could not be written.
+        /// The write error.
         why: String,
     },
-    /// The disk cannot be written, for another reason than its size.
+    /// A disk write failed for a reason other than lack of space.
     #[error("storage failed on node {node}: {why}")]
     StorageFailed {
-        /// The node.
         node: NodeId,
-        /// What happened.
         why: String,
     },
-    /// The disk finishes no write, and fails none either.
+    /// Disk writes neither complete nor fail.
     #[error("the disk of node {node} is stalled; the node is unavailable until writes complete again")]
     StorageStalled {
-        /// The node.
         node: NodeId,
     },
-    /// The node has lost its data folder, and with it what it promised to the others.
+    /// The node has lost its data directory, including the votes and entries that it had acknowledged.
     #[error("node {node} is unavailable: its data directory is not the one that node {by} has on record")]
     FolderLost {
-        /// The node.
         node: NodeId,
-        /// Who knows it with another one.
+        /// The peer that has a different data directory on record for the node.
         by: NodeId,
     },
-    /// The node lives in a copy of the data folder of a node that goes on.
+    /// This process runs on a copy of the data directory of a node that is still running.
     #[error(
         "this process cannot join the cluster: its data directory is a copy, and node {by} is in contact \
          with the original node {node}"
     )]
     FolderRunsTwice {
-        /// The node.
         node: NodeId,
-        /// Who hears the other one.
+        /// The peer that is in contact with the original node.
         by: NodeId,
     },
     /// The node was removed from the cluster.
     #[error("node {node} is unavailable: node {by} reports that it was removed from the cluster")]
     NodeRemoved {
-        /// The node.
         node: NodeId,
-        /// Who says so.
         by: NodeId,
     },
-    /// The node belongs to no cluster yet.
+    /// The node has not bootstrapped or joined a cluster yet.
     #[error("node {node} has not bootstrapped or joined a cluster yet: {why}")]
     NotFounded {
-        /// The node.
         node: NodeId,
-        /// What it waits for.
+        /// The condition that the node is waiting for.
         why: String,
     },
-    /// Two nodes of clusters with the same name have met.
+    /// Two nodes belong to different clusters that have the same name.
     #[error("node {node} and node {by} belong to different clusters with the same name")]
     OtherCluster {
-        /// The node.
         node: NodeId,
-        /// The one that has met it.
         by: NodeId,
     },
-    /// The node cannot read what the cluster writes.
+    /// The node's release cannot read the cluster's data formats.
     #[error("node {node} runs a release that cannot read this cluster's data formats")]
     NodeOutdated {
-        /// The node.
         node: NodeId,
     },
-    /// The observer that answers queries met the host's own failure.
+    /// The observer that ran the query had a host fault.
     #[error("the query failed on this node: {why}")]
     QueryFailed {
-        /// What happened.
         why: String,
     },
-    /// No snapshot could be taken.
+    /// A requested snapshot could not be taken.
     #[error("failed to take a snapshot: {why}")]
     SnapshotFailed {
-        /// What happened.
         why: String,
     },
-    /// Whoever asks may not.
+    /// The caller is not authenticated or not authorized.
     #[error(transparent)]
     Denied(#[from] Denied),
-    /// The node has not reached the catalog for so long that it takes no tokens any more.
+    /// The node has been unable to reach the catalog for so long that it no longer accepts tokens.
     #[error(
         "node {node} has outdated permissions: it has not reached the catalog for longer than rights_kept_ms"
     )]
     RightsOutdated {
-        /// The node.
         node: NodeId,
     },
-    /// There is no such tenant.
+    /// No tenant has the requested name.
     #[error("tenant {tenant} not found")]
     TenantNotFound {
-        /// What was asked for.
         tenant: TenantName,
     },
-    /// A group needs the tenant.
+    /// The tenant cannot be deleted because a group belongs to it or runs one of its plugins.
     #[error("cannot delete tenant {tenant}: group {group} belongs to it or runs one of its plugins")]
     TenantInUse {
-        /// The tenant.
         tenant: TenantName,
-        /// One of the groups.
+        /// One of the groups that depend on the tenant.
         group: GroupName,
     },
-    /// There is no such token.
+    /// No token has the requested ID.
     #[error("token {token} not found")]
     TokenNotFound {
-        /// What was asked for.
         token: TokenId,
     },
-    /// A tenant would have more than it may.
+    /// The request would exceed one of the tenant's quotas.
     #[error("{why}")]
     QuotaExceeded {
-        /// The quota, by the name that it has in the catalog.
+        /// The quota's name in the catalog.
         quota: String,
-        /// What it allows; none: it was lifted just now.
+        /// The limit, or `None` if it has just been removed.
         max: Option<u64>,
-        /// The same in words, with how much there would be.
+        /// The full message, including the usage that the request would cause.
         why: String,
     },
-    /// A tenant uses more than it may in a second. The request had no effect.
+    /// The tenant has exceeded a rate limit. The request had no effect.
     #[error(
         "tenant {tenant} has reached its rate limit of {} for {}; retry in {:.1?}",
         .exceeded.max, .exceeded.quota, .exceeded.retry_after
     )]
     RateExceeded {
-        /// The tenant.
         tenant: String,
-        /// What it may use, and when there is more.
+        /// The limit, and the delay after which the client may retry.
         exceeded: RateExceeded,
     },
     /// The node is shutting down.
     #[error("the node is shutting down")]
     ShuttingDown,
-    /// A failure of the host itself.
+    /// An unexpected failure in the node itself.
     #[error("internal error: {why}")]
     Internal {
-        /// What is known of it.
         why: String,
     },
 }
@@ -520,12 +440,12 @@ fn leader_text(leader: Option<&LeaderHint>) -> String {
 }
 
 impl RequestError {
-    /// The catalog made a change and replied with what belongs to another one.
+    /// Returns the error for a catalog reply that does not match the submitted change.
     pub(crate) fn unexpected_reply() -> Self {
         Self::Internal { why: "unexpected reply from the catalog".to_owned() }
     }
 
-    /// The row of the table of errors.
+    /// Returns this error's row in the error table.
     #[must_use]
     pub fn kind(&self) -> &'static ErrorKind {
         match self {
@@ -622,13 +542,13 @@ impl RequestError {
         }
     }
 
-    /// The code that programs tell errors apart by; `docs/reference/errors.md` explains each.
+    /// Returns the stable reason code that programs match on. `docs/reference/errors.md` explains each code.
     #[must_use]
     pub fn reason(&self) -> &'static str {
         self.kind().reason
     }
 
-    /// Why such a thing happens.
+    /// Returns a general explanation of why this kind of error occurs.
     #[must_use]
     pub fn cause(&self) -> &'static str {
         match self {
@@ -640,7 +560,7 @@ impl RequestError {
         }
     }
 
-    /// What whoever asked can do about it.
+    /// Returns the suggested fix for the caller, with placeholders such as `GROUP` filled in.
     #[must_use]
     pub fn remedy(&self) -> String {
         let remedy = self.kind().remedy;

@@ -1,15 +1,16 @@
-//! One node at work: its threads, its replicas, and the parts that the API calls.
+//! The runtime of one node: its threads, its replicas, and the components that the API calls.
 //!
 //! ```text
-//!  NodeHandle ──► requests ──► shard inbox ──► shard thread ──┬──► log writer ──► disk ──► Persisted ──┐
+//!  NodeHandle ──► requests ──► Raft inbox ───► Raft thread ───┬──► log writer ──► disk ──► Persisted ──┐
 //!  (API)                           ▲                          ├──► peers (tokio)                       │
 //!                                  │                          └──► apply mailboxes ──► Applied ────────┤
 //!                                  └──────────────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! The shard thread only computes; the log writer owns the log's disk; each replica's machine is owned by one
-//! worker with a mailbox, and its queries and callbacks by others. Nothing waits for a full queue: what comes
-//! from outside is refused, and what the shard asked for is always taken.
+//! The Raft thread does no I/O, and the log writer does all writes to the Raft log. Each replica's state
+//! machine is owned by one apply worker with a mailbox, while separate workers run its queries and callbacks.
+//! Nothing blocks on a full queue: external requests are refused, and the results of a Raft worker's own
+//! effects are always accepted.
 //!
 //! The modules are layered: see "Layers of the runtime" in `ARCHITECTURE.md`.
 

@@ -7,8 +7,8 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-/// What counts for each tenant of whose groups this node holds replicas. Those look for it once, when they
-/// are opened.
+/// The usage meter of each tenant that has replicas on this node. A replica looks up its meter once, when it
+/// is opened.
 #[derive(Debug, Default)]
 pub(crate) struct Meters {
     memory: MemoryByTenant,
@@ -16,7 +16,7 @@ pub(crate) struct Meters {
 }
 
 impl Meters {
-    /// Those of a node whose engine counts the memory of instances here.
+    /// `memory` is where the node's engine accounts for the memory of plugin instances.
     pub(crate) fn new(memory: MemoryByTenant) -> Self {
         Self { memory, meters: Mutex::default() }
     }
@@ -25,13 +25,13 @@ impl Meters {
         self.meters.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// That of the groups whose names begin so.
+    /// Returns the tenant's meter, creating it if necessary.
     pub(crate) fn of(&self, tenant: &str) -> Arc<Meter> {
         let meter = || Arc::new(Meter::new(self.memory.of(tenant)));
         self.lock().entry(tenant.to_owned()).or_insert_with(meter).clone()
     }
 
-    /// All of them. Those that no replica has any more are forgotten.
+    /// Returns all meters, after evicting those that no replica uses any more.
     pub(crate) fn all(&self) -> Vec<(String, Arc<Meter>)> {
         let mut meters = self.lock();
         meters.retain(|_, meter| Arc::strong_count(meter) > 1);

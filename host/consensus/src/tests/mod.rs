@@ -1,4 +1,4 @@
-//! A shard seen from outside: one at a time, and many as a cluster under faults.
+//! Black-box tests of the Raft worker, both in isolation and in a simulated cluster with injected faults.
 
 mod admission;
 mod apply_backlog;

@@ -1,4 +1,4 @@
-//! Replicas as they are found on disk.
+//! Tests of opening a replica from its persisted state.
 
 use super::{
     cluster::{Cluster, GROUP, voters},
@@ -79,7 +79,7 @@ fn a_replica_that_joins_waits_for_a_leader() {
     let mut lone = Lone::closed(config());
     lone.open(RaftState::joining(GROUP, ReplicaId(1)));
     assert_eq!(lone.ticks(100), [Effect::ReplicationStalled { group: GROUP, is_stalled: true }]);
-    // And answers one that it does not know.
+    // The replica still responds to a leader that it does not know.
     let heartbeat = super::lone::message(crate::RaftMessageType::Heartbeat, 7, 3);
     let effects = lone.step_and_persist(vec![Input::Message(heartbeat)]);
     let answer = super::lone::sent(&effects).next().expect("an answer");

@@ -1,4 +1,4 @@
-//! Which voters a group prefers as its leader.
+//! Tests of leader priorities, which determine the voter that a group prefers as its leader.
 
 use super::{
     checks::Answer,
@@ -13,7 +13,7 @@ fn priorities(of: &[(u64, u32)]) -> BTreeMap<ReplicaId, u32> {
     of.iter().map(|(replica, priority)| (ReplicaId(*replica), *priority)).collect()
 }
 
-/// A group on nodes 1 to 3 that began with these priorities.
+/// Creates a group on nodes 1 to 3, bootstrapped with the given (replica, priority) pairs.
 fn cluster(seed: u64, of: &[(u64, u32)]) -> Cluster {
     let mut cluster = Cluster::empty(3, seed);
     for member in voters(1..=3) {
@@ -51,7 +51,7 @@ fn the_best_of_those_that_live_leads_next() {
         cluster.crash(NodeId(1));
         let before = cluster.now;
         assert_eq!(cluster.leader_among(&[1]), 3, "seed {seed}");
-        // A timeout of at most two, and one more for the decay.
+        // Allow up to two election timeouts, plus one for the expected priority to decay.
         let waited = (cluster.now - before).as_millis();
         assert!(waited < 3_500, "seed {seed}: nobody waits for the dead for {waited} ms");
     }
@@ -90,7 +90,7 @@ fn priorities_are_changed_without_changing_members() {
     assert!(matches!(answer, Answer::Applied { .. }), "{answer:?}");
     cluster.until("the other leads", |cluster| cluster.leader_of(GROUP) == Some(NodeId(2)));
     assert_eq!(cluster.status(2).configuration.members, voters(1..=3));
-    // A change of members keeps them.
+    // A membership change preserves the priorities.
     let leader = cluster.leader();
     let request = cluster.change_members(leader, voters(1..=2));
     assert!(matches!(cluster.answer(request), Answer::Applied { .. }));
@@ -104,7 +104,7 @@ fn priorities_that_cannot_be_are_refused() {
         let answer = set(&mut cluster, of);
         assert!(matches!(answer, Answer::Refused(Refusal::Configuration { .. })), "{of:?}: {answer:?}");
     }
-    // And members of which none may lead.
+    // A membership change that leaves only voters with priority 0 is refused too.
     assert!(matches!(set(&mut cluster, &[(1, 0), (2, 0)]), Answer::Applied { .. }));
     cluster.until("the one that may", |cluster| cluster.leader_of(GROUP) == Some(NodeId(3)));
     cluster.leader();
@@ -147,7 +147,7 @@ fn a_call_to_campaign_is_ignored_by_who_never_leads() {
     lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 2, 5))]);
     lone.step_and_persist(vec![Input::Message(message(RaftMessageType::TimeoutNow, 2, 5))]);
     assert_eq!(lone.status().role, Role::Follower);
-    // Nor does it campaign for as long as others would long have.
+    // The voter also does not campaign on its own, even after several election timeouts.
     assert!(!kinds(&lone.ticks(60)).contains(&RaftMessageType::RequestPreVote));
 }
 

@@ -1,4 +1,4 @@
-//! Linearizable reads.
+//! Tests of linearizable reads.
 
 use super::{
     checks::Answer,
@@ -15,7 +15,7 @@ fn read(request: u64) -> Input {
     Input::request(GROUP, RequestId(request), Request::Read(ReadMode::Linearizable))
 }
 
-/// The marks of the reads that are asked of the leader.
+/// Returns the context of each `ReadIndex` request sent to the leader.
 fn asked(effects: &[Effect]) -> Vec<Bytes> {
     let reads = sent(effects).filter(|message| message.r#type() == RaftMessageType::ReadIndex);
     reads.map(|message| message.context.clone()).collect()
@@ -29,7 +29,7 @@ fn ready(effects: &[Effect]) -> Vec<(u64, u64)> {
     ready.collect()
 }
 
-/// A follower of replica 2.
+/// Creates a replica that follows replica 2 in term 3.
 fn follower() -> Lone {
     let mut lone = Lone::new(3);
     lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 2, 3))]);
@@ -94,7 +94,7 @@ fn a_read_whose_question_or_answer_is_lost_is_asked_again() {
     let first = asked(&lone.step(vec![read(1)]));
     let mut again = Vec::new();
     for _ in 0..8 {
-        // The leader lives.
+        // The leader keeps sending heartbeats.
         let mut effects = lone.receive(message(RaftMessageType::Heartbeat, 2, 3));
         effects.extend(lone.tick());
         again.extend(asked(&effects));

@@ -1,4 +1,5 @@
-//! The rules that raft 0.7.0 asks of its host: each was found by what happens when it is not kept.
+//! Tests of the rules that raft-rs 0.7.0 imposes on its host. Each test covers a failure that occurs when a
+//! rule is broken.
 
 use super::{
     checks::Answer,
@@ -23,7 +24,8 @@ fn rule_1_a_leader_that_removes_itself_stops_at_once() {
     assert_eq!((status.role, status.leader), (Role::Follower, None));
     let refused = cluster.propose(leader, b"late");
     assert_eq!(cluster.answer(refused), Answer::Refused(Refusal::NotLeader { leader: None }));
-    // The others need not wait for a timeout: the one that is most up to date is told to campaign.
+    // The remaining voters need not wait for an election timeout: the most up-to-date one receives
+    // `TimeoutNow`.
     let before = cluster.now;
     let next = cluster.leader_among(&[leader]);
     assert!(others.contains(&next));
@@ -45,7 +47,7 @@ fn rule_1_a_leader_that_demotes_itself_stops_at_once() {
     cluster.applied([leader], index);
 }
 
-/// Replica 1, to which a snapshot at 50 has just been handed in.
+/// Creates replica 1 and delivers a snapshot at index 50, which is not persisted yet.
 fn restoring() -> (Lone, Vec<Effect>) {
     let mut lone = Lone::new(3);
     let effects = lone.receive(snapshot(2, 5, LogPoint { index: 50, term: 4 }, voters(1..=3)));
@@ -118,7 +120,7 @@ fn rule_4_a_read_before_the_first_commit_of_a_term_waits_for_it() {
     assert_eq!(lone.status().role, Role::Leader);
     let effects = lone.step(vec![Input::request(GROUP, RequestId(7), Request::Read(ReadMode::Linearizable))]);
     assert!(effects.is_empty(), "{effects:?}");
-    // And one that a follower forwards.
+    // A read forwarded by a follower waits too.
     let forwarded = crate::RaftMessage {
         context: Bytes::from_static(b"0123456789abcdef"),
         ..message(RaftMessageType::ReadIndex, 3, 0)
@@ -145,7 +147,8 @@ fn rule_4_a_read_before_the_first_commit_of_a_term_waits_for_it() {
 fn rule_5_a_message_for_a_replica_that_was_here_before_is_ignored() {
     let mut lone = Lone::closed(super::lone::config());
     lone.open(RaftState::joining(GROUP, ReplicaId(9)));
-    // To replica 1, which this node lost: its log must not be expected of replica 9.
+    // The heartbeat is for replica 1, which this node has lost. Its commit index must not be applied to the
+    // empty log of replica 9.
     let heartbeat = crate::RaftMessage { commit: 40, ..message(RaftMessageType::Heartbeat, 2, 3) };
     assert!(lone.receive(heartbeat.clone()).is_empty());
     assert_eq!(lone.status().term, 0);
@@ -181,7 +184,8 @@ fn rule_6_a_panic_in_raft_puts_one_replica_aside_and_no_other() {
     lone.step_and_persist(vec![]);
     let start = RaftState::bootstrap(other, ReplicaId(1), voters(1..=2));
     lone.step(vec![Input::Open(Box::new(start))]);
-    // A leader that says more is committed than this log has: the disk of one of them has lied.
+    // The leader's commit index is beyond the end of this log, as happens when a disk loses acknowledged
+    // writes.
     let lie = crate::RaftMessage { group: 2, commit: 1_000, ..message(RaftMessageType::Heartbeat, 2, 4) };
     let inputs = vec![
         Input::request(other, RequestId(1), Request::Read(ReadMode::Linearizable)),
@@ -202,7 +206,7 @@ fn rule_6_a_panic_in_raft_puts_one_replica_aside_and_no_other() {
 
     let effects = lone.propose(3, b"go on");
     assert_eq!(persists(&effects).count(), 1, "the other group goes on");
-    // It can be opened anew.
+    // The failed replica can be reopened.
     lone.step(vec![Input::Open(Box::new(RaftState::bootstrap(other, ReplicaId(1), voters(1..=2))))]);
     assert_eq!(lone.shard.status(other).expect("open").failure, None);
 }
@@ -213,7 +217,7 @@ fn rule_7_a_leader_that_is_alone_answers_no_read() {
     let leader = cluster.leader();
     cluster.isolate(&[leader]);
     let read = cluster.read(leader);
-    // It still leads, as far as it knows.
+    // The leader has not noticed the partition yet.
     cluster.run_ms(300);
     assert_eq!(cluster.status(leader).role, Role::Leader);
     assert!(cluster.checks.is_waiting(read));
@@ -224,7 +228,8 @@ fn rule_8_no_replica_claims_a_priority() {
     let mut lone = Lone::new(3);
     let effects = lone.campaign();
     assert!(sent(&effects).all(|message| message.priority == 0));
-    // One that claims less than others is still voted for: priorities are compared by nobody yet.
+    // A candidate whose message carries priority 0 still gets the vote, because no replica sets a raft-rs
+    // priority.
     let mut lone = Lone::new(3);
     let candidate = crate::RaftMessage {
         index: 1,
@@ -243,7 +248,7 @@ fn rule_9_a_machine_that_is_stuck_does_not_keep_its_replica_from_campaigning() {
     let leader = cluster.leader();
     let stuck = 1 + leader % 3;
     cluster.stuck_machines.insert(NodeId(stuck));
-    // A configuration that is committed and not applied keeps raft from campaigning.
+    // raft-rs refuses to campaign while a configuration change is committed but not applied.
     let mut members = voters(1..=3);
     members.push(quorate_types::Member {
         replica: ReplicaId(50),
@@ -261,7 +266,7 @@ fn rule_9_a_machine_that_is_stuck_does_not_keep_its_replica_from_campaigning() {
 
 #[test]
 fn rule_9_a_campaign_looks_through_committed_entries_without_reading_them() {
-    // Everything between applied and committed is only on disk.
+    // The entries between the applied index and the commit index are on disk only, not in memory.
     let mut lone = Lone::closed(super::lone::config());
     let entries: Vec<_> = (2..=500)
         .map(|index| crate::LogEntry { index, term: 1, data: commands(index, &[b"large"]).encode() })

@@ -1,4 +1,4 @@
-//! At most one snapshot is in flight to a follower.
+//! Tests that a leader has at most one snapshot in flight to each follower.
 
 use super::{
     cluster::{GROUP, voters},
@@ -10,7 +10,7 @@ use crate::{
 };
 use quorate_types::ReplicaId;
 
-/// Replica 1 wins an election and commits an entry with replica 2 alone.
+/// Makes replica 1 win an election and commit an entry with the help of replica 2 only.
 fn lead(lone: &mut Lone) {
     lone.campaign();
     let term = lone.status().term + 1;
@@ -30,7 +30,8 @@ fn commit_and_snapshot(lone: &mut Lone) {
     lone.step(events.map(|event| Input::group(GROUP, event)).into());
 }
 
-/// The transfer that starts when replica 3, which lacks the log, answers a heartbeat.
+/// Delivers a heartbeat response from replica 3, which lacks the log, and returns the snapshot transfer that
+/// this starts.
 fn next_transfer(lone: &mut Lone) -> Option<SnapshotTransferId> {
     let effects = lone.receive(message(RaftMessageType::HeartbeatResponse, 3, lone.status().term));
     effects.into_iter().find_map(|effect| match effect {

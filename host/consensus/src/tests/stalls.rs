@@ -1,4 +1,4 @@
-//! Replicas that replication no longer reaches.
+//! Tests of how a replica reports that replication to it has stalled.
 
 use super::{
     cluster::{GROUP, voters},
@@ -7,7 +7,8 @@ use super::{
 use crate::{Effect, Input, RaftMessage, RaftMessageType, RaftState};
 use quorate_types::{MemberRole, ReplicaId};
 
-/// The stall reports of these ticks. With `leader_last`, each brings a heartbeat of a leader whose log ends there.
+/// Runs `ticks` ticks and returns the stall reports. If `leader_last` is set, each tick also delivers a
+/// heartbeat from a leader whose log ends at that index.
 fn reports(lone: &mut Lone, ticks: usize, leader_last: Option<u64>) -> Vec<bool> {
     let heartbeat = leader_last
         .map(|index| Input::Message(RaftMessage { index, ..message(RaftMessageType::Heartbeat, 2, 2) }));

@@ -1,4 +1,5 @@
-//! Many groups that are awake are ticked in turns.
+//! Tests of staggered ticks: a Raft worker with many awake groups ticks only some of them in each heartbeat
+//! interval.
 
 use super::cluster::{Cluster, voters};
 use crate::{Effect, RaftMessage, RaftMessageType, ShardConfig};
@@ -12,7 +13,8 @@ fn groups() -> impl Iterator<Item = GroupId> {
     (1..=GROUPS).map(GroupId)
 }
 
-/// Groups that one node leads and that stay awake, of which so many are ticked at a time.
+/// Creates groups that are all led by one node and do not hibernate. Each tick covers `replicas_per_tick` of
+/// them.
 fn cluster(replicas_per_tick: usize, seed: u64, change: impl FnOnce(&mut ShardConfig)) -> Cluster {
     let mut cluster = Cluster::empty(3, seed);
     cluster.config = ShardConfig {
@@ -44,7 +46,8 @@ fn count(cluster: &Cluster, kind: RaftMessageType) -> u64 {
     sent(cluster).filter(|message| message.r#type() == kind).map(|_| 1).sum()
 }
 
-/// How often followers have called their leaders, and have begun to campaign.
+/// Returns the number of `Wake` and pre-vote messages, which followers send when they stop receiving
+/// heartbeats.
 fn doubts(cluster: &Cluster) -> [u64; 2] {
     [RaftMessageType::Wake, RaftMessageType::RequestPreVote].map(|kind| count(cluster, kind))
 }
@@ -66,7 +69,7 @@ fn no_follower_misses_a_leader_that_takes_turns() {
     for (seed, election_ticks) in (0..).zip([9, 10, 12, 30].repeat(5)) {
         let mut cluster =
             cluster(1, seed, |config| config.election_timeout = config.heartbeat_interval * election_ticks);
-        // Heartbeats come now before and now behind the turn of a follower.
+        // With this delay, a heartbeat may arrive either before or after the follower's tick.
         cluster.faults.message_delay_us_max = 90_000;
         cluster.run_ms(20_000);
         assert_eq!(doubts(&cluster), [0, 0], "an election timeout of {election_ticks} ticks");
@@ -100,7 +103,7 @@ fn a_shard_that_was_kept_from_running_gives_no_replica_a_whole_election_timeout_
 
 #[test]
 fn a_dead_leader_is_replaced_as_soon_as_without_turns() {
-    // The median, since a vote is split now and then.
+    // Compare medians, because a vote is occasionally split.
     let [without, with] = [12, 1].map(|replicas_per_tick| {
         let mut took = Vec::new();
         for seed in 0..20 {

@@ -1,4 +1,4 @@
-//! Witnesses: members that vote and hold no content.
+//! Tests of witnesses: voters that store log entries without their payloads.
 
 use super::{
     checks::Answer,
@@ -17,7 +17,7 @@ fn with_witnesses(data: &[u64], witnesses: &[u64]) -> Vec<Member> {
     data.chain(witnesses.iter().map(|replica| witness(*replica))).collect()
 }
 
-/// Voters with data on nodes 1 and 2, a witness on node 3.
+/// Creates a group with data replicas on nodes 1 and 2, and a witness on node 3.
 fn cluster(seed: u64) -> Cluster {
     cluster_with(seed, |_| {})
 }
@@ -66,7 +66,7 @@ fn a_group_goes_on_without_either_of_its_data_voters_or_its_witness() {
             let mut cluster = cluster(seed);
             let leader = cluster.leader();
             cluster.run_ms(300);
-            // In the middle of things.
+            // Crash the node while commands are in flight.
             for _ in 0..10 {
                 cluster.propose(leader, b"before");
             }
@@ -156,7 +156,7 @@ fn a_witness_does_not_know_of_what_it_cannot_make_a_majority_for() {
         let others: Vec<u64> = (1..=3).filter(|node| *node != leader).collect();
         cluster.isolate(&others);
         for _ in 0..5 {
-            // Of four voters the leader and the witness are no majority.
+            // The leader and the witness are not a majority of four voters.
             cluster.propose(leader, b"on the leader alone");
         }
         cluster.run_ms(900);
@@ -199,8 +199,8 @@ fn a_change_of_members_is_made_though_a_newcomer_has_nothing_yet() {
         cluster.commit(b"before");
         cluster.run_ms(300);
         cluster.isolate(&[other(leader)]);
-        // Behind the change three of four are a majority; the newcomer gets the log once the change is in
-        // force.
+        // After the change, the quorum is three of four. The new voter receives the log only once the change
+        // takes effect.
         cluster.host(NodeId(4), RaftState::joining(GROUP, ReplicaId(4)));
         let request = cluster.change_members(leader, with_witnesses(&[1, 2, 4], &[3]));
         assert!(matches!(cluster.answer(request), Answer::Applied { .. }), "seed {seed}");
@@ -224,7 +224,7 @@ fn a_voter_that_falls_behind_is_waited_for_only_for_a_moment() {
         cluster.commit(b"at once");
         assert!(cluster.now - before < Duration::from_millis(100), "{:?}", cluster.now - before);
     }
-    // Told that it cannot be reached nobody waits at all.
+    // The leader does not wait at all for a voter that is reported unreachable.
     cluster.heal();
     cluster.run_ms(2_000);
     cluster.isolate(&[other(leader)]);
@@ -321,7 +321,7 @@ fn a_replica_is_a_witness_from_its_first_day_to_its_last() {
         };
         assert!(cause.contains("remove it"), "{cause}");
     }
-    // One that was made as something else than its group takes it for is put aside.
+    // A replica fails if it is opened as a data replica while its group lists it as a witness.
     cluster.may_fail = true;
     let start = cluster.hosted(3, GROUP).disk.start(GROUP, usize::MAX);
     cluster.input(NodeId(3), Input::Open(Box::new(RaftState { is_witness: false, ..start })));
@@ -356,17 +356,17 @@ fn a_recovery_counts_no_witness_as_having_data() {
         panic!("recovered")
     };
     assert!(cause.contains("witness"), "{cause}");
-    // The witness knows of something that the voter lacks, and does not elect it.
+    // The witness has an entry that the data replica lacks, so it refuses its vote.
     let Answer::Refused(Refusal::NotRecovered { cause }) = recover(&mut cluster, behind, &[behind, 3]) else {
         panic!("recovered")
     };
     assert!(cause.contains("omit it"), "{cause}");
-    // What is lost now was committed: it is not held against anybody any more.
+    // The recovery deliberately loses a committed entry, so reset the invariant checks.
     cluster.checks.committed.clear();
     assert!(matches!(recover(&mut cluster, behind, &[behind]), Answer::Applied { .. }));
     cluster.commit(b"alone");
 
-    // With nothing lost the witness goes on, and stays what it is.
+    // If no entry is lost, the witness survives the recovery and remains a witness.
     let mut cluster = self::cluster(11);
     let leader = cluster.leader();
     let members = with_witnesses(&[1, 2, 4], &[3]);
@@ -393,7 +393,7 @@ fn a_voter_does_not_leave_with_what_only_it_has() {
         cluster.run_ms(300);
         cluster.isolate(&[behind]);
         let index = cluster.commit(b"on one disk");
-        // With the witness there would be a majority for it, and nobody who could lead afterwards.
+        // The leader and the witness could commit this change, but then no remaining replica could lead.
         cluster.change_members(leader, with_witnesses(&[behind], &[3]));
         cluster.run_ms(3_000);
         assert_eq!(cluster.status(leader).configuration.members.len(), 3, "seed {seed}");

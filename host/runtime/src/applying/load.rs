@@ -1,15 +1,16 @@
-//! What committed entries say of the load of their tenant.
+//! Estimates the replication load that committed entries put on their tenant.
 
 use quorate_consensus::{Command, EntryBody};
 use quorate_node::quotas::Load;
 use std::time::Duration;
 
-/// About the processor time in which an entry is sent, answered and synced, by threads that work for all tenants.
+/// The approximate CPU time to send, acknowledge and sync one entry, on threads that all tenants share.
 const ENTRY_COST: Duration = Duration::from_micros(100);
-/// The same for a byte of a command, which is also flushed and compacted.
+/// The approximate CPU time per command byte, including flushing and compaction.
 const BYTE_COST: Duration = Duration::from_nanos(20);
 
-/// Notes whether a client waits for one of these entries, and what they have cost. Returns that cost.
+/// Adds the estimated cost of the entries to `load`, and records whether any of them holds a client request.
+/// Returns the cost.
 pub(super) fn note_load<'a>(load: &Load, entries: impl Iterator<Item = &'a EntryBody>) -> Duration {
     let mut cost = Duration::ZERO;
     for body in entries {
@@ -34,7 +35,8 @@ mod tests {
     use super::*;
     use quorate_node::quotas::decide_who_gives_way;
 
-    /// Whether a tenant gives way after these entries within a second, beside one with that entry.
+    /// Returns whether a tenant that commits `entries` within one second is throttled, when another tenant
+    /// commits only `other`.
     fn gives_way(entries: &[EntryBody], other: &EntryBody) -> bool {
         let (busy, modest) = (Load::default(), Load::default());
         note_load(&busy, entries.iter());

@@ -1,4 +1,4 @@
-//! What an operator is told of a replica, as lines of the node's log.
+//! Writes an applier's notices, and the failures of plugin calls, to the node's log.
 
 use crate::replicas::ReplicaShared;
 use quorate_node::applying::Notice;
@@ -57,7 +57,8 @@ pub(super) fn log_command_traps(shared: &ReplicaShared, result: &EntryResult) {
     }
 }
 
-/// Nobody waits for what comes of a timer, so what went wrong is told to the operator.
+/// Logs timers that were rejected or trapped. No client receives a timer's outcome, so the log is the only
+/// place that shows it.
 pub(super) fn log_timers(shared: &ReplicaShared, result: &EntryResult) {
     let (group, index) = (&shared.info.name, result.index);
     for call in &result.commands {

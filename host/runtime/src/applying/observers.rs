@@ -1,4 +1,4 @@
-//! The observers of a replica, as those see them who have work for them.
+//! Dispatches queries and callbacks to a replica's observer workers.
 
 use super::{ObserveWork, ObserveWorker};
 use crate::{LiveConfig, pool::Mailbox, waiters::ReadTicket};
@@ -9,8 +9,8 @@ use std::sync::{
 };
 use tokio::sync::oneshot;
 
-/// The mailboxes of a replica's observers. Of a memory machine there is one, because it follows the log; of a
-/// store machine there are several, so that queries run side by side.
+/// The mailboxes of a replica's observers. A memory machine has one observer, because each must replay the
+/// log. A store machine has several, so that queries run in parallel.
 #[derive(Clone)]
 pub(crate) struct Observers {
     config: LiveConfig,
@@ -19,7 +19,7 @@ pub(crate) struct Observers {
 }
 
 impl Observers {
-    /// Makes observers that each take up to `observer_inbox_max` queries before they refuse more.
+    /// Each observer queues up to `observer_inbox_max` queries, and refuses any more.
     pub(crate) fn new(mailboxes: Vec<Arc<Mailbox<ObserveWorker>>>, config: LiveConfig) -> Self {
         Self { config, mailboxes: mailboxes.into(), next: Arc::default() }
     }
@@ -44,14 +44,14 @@ impl Observers {
         refused
     }
 
-    /// Hands a callback to the observer that runs all callbacks, in order.
+    /// Queues a callback for the first observer, which runs all callbacks so that they stay in order.
     pub(crate) fn callback(&self, work: ObserveWork) {
         if let Some(mailbox) = self.mailboxes.first() {
             mailbox.push(work);
         }
     }
 
-    /// Closes all observers once what waits is done, and then says so.
+    /// Closes all observers after their queued work, then signals `done`.
     pub(crate) fn close(&self, done: oneshot::Sender<()>) {
         let done = Arc::new(CloseSignal(Some(done)));
         for mailbox in self.mailboxes.iter() {
@@ -59,14 +59,14 @@ impl Observers {
         }
     }
 
-    /// Has all observers let go of what can be made again.
+    /// Asks all observers to release the resources that can be recreated on demand.
     pub(crate) fn rest(&self) {
         for mailbox in self.mailboxes.iter() {
             mailbox.push(ObserveWork::Rest);
         }
     }
 
-    /// Hands a new observer to the worker of that number.
+    /// Sends a replacement observer to the worker with the given index.
     pub(crate) fn renew(&self, number: usize, work: ObserveWork) {
         if let Some(mailbox) = self.mailboxes.get(number) {
             mailbox.push(work);
@@ -74,13 +74,13 @@ impl Observers {
     }
 }
 
-/// Says that a replica is closed when the last of its workers has dropped it.
+/// Signals that a replica is closed, once the last of its observer workers drops this value.
 pub(crate) struct CloseSignal(Option<oneshot::Sender<()>>);
 
 impl Drop for CloseSignal {
     fn drop(&mut self) {
         if let Some(done) = self.0.take() {
-            // Nobody waits when the node shuts down.
+            // The receiver is gone if the node is shutting down.
             let _ = done.send(());
         }
     }

@@ -16,29 +16,31 @@ use std::{
 };
 use tokio::runtime::Handle;
 
-/// Behind a snapshot of a tenant that gives way, its next one waits so many times as long as that took, but no longer than
-/// this: the disk knows no priorities.
+/// After a throttled tenant's snapshot, its next one is delayed by this multiple of the time taken, up to
+/// `SNAPSHOT_PAUSE_MAX`. Thread priorities alone would not limit its disk I/O.
 const SNAPSHOT_PAUSE_TIMES: u32 = 15;
 const SNAPSHOT_PAUSE_MAX: Duration = Duration::from_millis(500);
 
-/// So much of a snapshot is written without a pause.
+/// The first bytes of a snapshot, up to this size, are written at full speed.
 const UNPACED_BYTES: u64 = 16 << 20;
-/// Behind a piece there is a pause of so many times as long as that took, but no longer than this.
+/// The delay after a chunk is this multiple of the time taken to write it, up to `CHUNK_PAUSE_MAX`.
 const PIECE_PAUSE_TIMES: u32 = 7;
 const PIECE_PAUSE_MAX: Duration = Duration::from_millis(50);
-/// A snapshot never pauses before it has so many bytes for each that the log has grown by since it began.
+/// A snapshot is slowed down only while it has written more than this many bytes per byte of log growth since
+/// it started.
 const BYTES_PER_LOG_BYTE_MIN: u64 = 4;
 
-/// Spreads the snapshot of a busy group over time. At full speed it would fill the disk's queue, in which each sync of the
-/// log then waits.
+/// Spreads the snapshot of a busy group over time. At full speed it would fill the disk's queue and delay
+/// every log sync.
 #[derive(Default)]
 struct Pace {
-    /// What the log had grown by at the piece before.
+    /// The log growth at the previous chunk, in bytes.
     log_bytes: u64,
 }
 
 impl Pace {
-    /// The pause behind a piece that took so long, with which the snapshot has so many bytes.
+    /// Returns the delay after a chunk that took `elapsed` to write. `bytes` is the snapshot's size so far,
+    /// and `log_bytes` the log's growth.
     fn pause(&mut self, took: Duration, bytes: u64, log_bytes: u64) -> Duration {
         let is_busy = std::mem::replace(&mut self.log_bytes, log_bytes) != log_bytes;
         let is_ahead = bytes > UNPACED_BYTES.max(log_bytes.saturating_mul(BYTES_PER_LOG_BYTE_MIN));
@@ -46,7 +48,7 @@ impl Pace {
     }
 }
 
-/// Has a snapshot written, and tells apply when it is done.
+/// Writes a snapshot in the background, and reports the outcome to the applier.
 pub(super) fn write_snapshot(workers: &Arc<Workers>, shared: &Arc<ReplicaShared>, snapshot: StoreSnapshot) {
     spawn_scan(workers, shared, move |shared, pause| {
         ApplyInput::SnapshotWritten(catching(|| write_durably(snapshot, &shared.state, pause)).map(Box::new))
@@ -66,13 +68,13 @@ pub(super) fn sync_state(runtime: &Handle, shared: &Arc<ReplicaShared>, sync: St
     }));
 }
 
-/// Turns an error or a panic into its message.
+/// Runs `work`, and converts an error or a panic into its message.
 fn catching<T, E: ToString>(work: impl FnOnce() -> Result<T, E>) -> Result<T, String> {
     let outcome = catch_unwind(AssertUnwindSafe(work)).map_err(|panic| panic_message(panic.as_ref()))?;
     outcome.map_err(|error| error.to_string())
 }
 
-/// Runs a paced scan of a whole state on the write pool, and hands its result to the applier.
+/// Runs a rate-limited scan of a whole state on the write pool, and sends its result to the applier.
 fn spawn_scan(
     workers: &Arc<Workers>,
     shared: &Arc<ReplicaShared>,
@@ -91,12 +93,12 @@ fn spawn_scan(
     });
 }
 
-/// Pauses behind the pieces of this replica's snapshot.
+/// Returns a callback that sleeps as needed after each chunk of this replica's snapshot.
 fn pausing(workers: &Workers, shared: &ReplicaShared) -> impl FnMut(u64) {
     let (mut pace, mut begun) = (Pace::default(), Instant::now());
     move |bytes| {
         let pause = pace.pause(begun.elapsed(), bytes, shared.progress().bytes_since);
-        // The logs of groups whose snapshots wait for this thread grow meanwhile.
+        // Do not sleep while other snapshots wait for this thread, because their groups' logs keep growing.
         if !pause.is_zero() && workers.write.waiting() == 0 {
             thread::sleep(pause);
         }
@@ -104,8 +106,8 @@ fn pausing(workers: &Workers, shared: &ReplicaShared) -> impl FnMut(u64) {
     }
 }
 
-/// Writes a snapshot, and makes the state beside it as durable as the snapshot: once it is taken the log is
-/// cut, and what a power failure took from the state could not be applied again.
+/// Writes a snapshot, and flushes the live state up to at least the snapshot's index. The log is compacted
+/// after a snapshot, so state changes lost in a power failure could not be applied again.
 pub(crate) fn write_durably(
     snapshot: StoreSnapshot,
     state: &GroupState,
@@ -115,7 +117,7 @@ pub(crate) fn write_durably(
     let index = info.header.point.index;
     match state.flush().map_err(|error| error.to_string())? {
         Some(durable) if durable.index >= index => Ok(info),
-        // A snapshot of another node is just being loaded in place of the state.
+        // A snapshot from another node is replacing the state.
         _ => Err(format!("the state was replaced while the snapshot at entry {index} was being written")),
     }
 }

@@ -24,7 +24,6 @@ use tokio::{sync::oneshot, time::timeout};
 /// The identity and settings that are needed to replay an exported group.
 #[derive(Clone, Debug)]
 pub struct ExportDescription {
-    /// The cluster's ID.
     pub cluster: ClusterId,
     /// The cluster's format level.
     pub level: Level,
@@ -32,13 +31,13 @@ pub struct ExportDescription {
     pub engine: String,
     /// The group's catalog record.
     pub group: GroupView,
-    /// For a range, its sharded group.
+    /// The sharded group that the exported group belongs to, if it is a range.
     pub sharded: Option<Arc<ShardedGroup>>,
     /// The plugin that the group was created with.
     pub initial_plugin: PluginDigest,
     /// The settings that the group was created with.
     pub initial_settings: Arc<GroupSettings>,
-    /// The position of the state, in the epoch at the end of the export.
+    /// The log position of the exported state, with the epoch that the group has at the end of the export.
     pub state: LogPosition,
     /// False for a memory machine without a snapshot.
     pub has_state: bool,
@@ -51,7 +50,7 @@ pub struct ExportDescription {
 /// One part of an export. The parts come in the order of the variants.
 #[derive(Clone, Debug)]
 pub enum ExportPart {
-    /// Comes once.
+    /// The export's metadata, sent once.
     Description(Box<ExportDescription>),
     /// The next bytes of the encoded snapshot header.
     Header(Bytes),
@@ -66,7 +65,7 @@ pub enum ExportPart {
 /// Returns the next bytes of a state, or `None` at its end. Blocks.
 type ReadState = Box<dyn FnMut() -> Result<Option<Bytes>, HostFault> + Send>;
 
-/// A state that later commands do not affect, and the position up to which the log completes it.
+/// A point-in-time state, and the log position up to which the export adds entries after it.
 struct Base {
     header: SnapshotHeader,
     state: Option<ReadState>,
@@ -75,11 +74,12 @@ struct Base {
 }
 
 impl Backups {
-    /// Exports this node's replica of a group. Unless `is_local` is set, the export includes every command that was
-    /// acknowledged before the call. The entries after it are held for `follower`.
+    /// Exports this node's replica of a group. Unless `is_local` is set, the export includes every command
+    /// that was acknowledged before the call. The log entries after the export are retained for `follower`.
     ///
     /// # Errors
-    /// If the group does not exist, this node has no running replica with data, or no quorum responds in time.
+    /// If the group does not exist, this node has no running replica with data, or no quorum responds in
+    /// time.
     pub async fn export(
         &self,
         name: &Allowed<GroupName>,
@@ -145,7 +145,7 @@ impl Backups {
     }
 }
 
-/// A view of a store machine's applied state.
+/// Returns a point-in-time view of a store machine's applied state.
 async fn store_base(replica: &LocalReplica, deadline: Deadline) -> Result<Base, RequestError> {
     let (reply, state) = oneshot::channel();
     replica.apply(ApplyInput::StateAsked(Caller::State(reply)));
@@ -163,7 +163,7 @@ async fn store_base(replica: &LocalReplica, deadline: Deadline) -> Result<Base, 
     })
 }
 
-/// A memory machine's newest snapshot, or the start of its log. Blocks.
+/// Returns a memory machine's newest snapshot, or the start of its log if it has none. Blocks.
 fn memory_base(shared: &ReplicaShared, record: &Group) -> Result<Base, RequestError> {
     let Progress { applied, snapshot, state_version, .. } = shared.progress().clone();
     let end = LogPosition::from(&*applied);
@@ -199,7 +199,8 @@ fn memory_base(shared: &ReplicaShared, record: &Group) -> Result<Base, RequestEr
 }
 
 impl Base {
-    /// The state's plugin, and those of the upgrades that may be among the entries.
+    /// Returns the plugin of the state, and the plugins of any upgrades that the exported entries may
+    /// contain.
     fn plugins(&self, record: &Group) -> Vec<PluginIdentity> {
         let indexes = self.header.point.index + 1..=self.end.cursor.index;
         let may_be_included = |upgrade: &&Upgrade| match &upgrade.outcome {

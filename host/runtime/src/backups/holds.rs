@@ -1,4 +1,5 @@
-//! Connects the table of log holds to the shard and the clock.
+//! Manages log holds, which delay log compaction for backups: passes them to the Raft workers, and enforces
+//! their limits.
 
 use super::lock;
 use crate::{LiveConfig, clock, inbox::ShardInbox};
@@ -28,7 +29,8 @@ impl Holds {
         Self { table: Mutex::default(), inbox, next_export: AtomicU64::new(0) }
     }
 
-    /// Ends the holds that expire or exceed `log_hold_bytes_max`, until the shard stops.
+    /// Periodically releases the holds that have expired or exceed `log_hold_bytes_max`, until the Raft
+    /// workers stop.
     pub(crate) async fn enforce_limits(self: Arc<Self>, config: LiveConfig) {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
@@ -54,16 +56,18 @@ impl Holds {
         self.change(|table| table.hold(clock::monotonic(), group, holder, after));
     }
 
-    /// Holds the whole log, so that it still continues whichever snapshot the export chooses next.
+    /// Holds the whole log, so that the entries after whichever snapshot the export chooses remain available.
     pub(super) fn for_export(self: &Arc<Self>, group: GroupId) -> ExportHold {
         let holder = Holder::Export(self.next_export.fetch_add(1, Ordering::Relaxed));
         self.hold(group, holder.clone(), 0);
         ExportHold { holds: self.clone(), group, holder }
     }
 
-    /// Returns the number of groups whose hold has changed.
+    /// Updates the hold table, and sends the resulting inputs to the Raft workers. Returns the number of
+    /// groups whose hold changed.
     fn change<I: IntoIterator<Item = Input>>(&self, change: impl FnOnce(&mut LogHolds) -> I) -> usize {
-        // The lock keeps the inputs in order. They precede any later snapshot, so the shard need not be woken.
+        // The lock keeps the inputs in order. They precede any later snapshot, so the Raft worker need not be
+        // woken.
         let mut table = lock(&self.table);
         let mut groups = 0;
         for input in change(&mut table) {
@@ -86,7 +90,8 @@ impl ExportHold {
         self.holds.hold(self.group, self.holder.clone(), after);
     }
 
-    /// Keeps the entries after the finished export for the follower that continues from it.
+    /// Transfers the hold on the entries after the finished export to the backup client that archives the log
+    /// from there.
     pub(super) fn pass_to(self, follower: Arc<str>, after: u64) {
         self.holds
             .change(|table| table.extend(clock::monotonic(), self.group, Holder::Follower(follower), after));

@@ -45,7 +45,8 @@ pub struct Backups {
 }
 
 impl Backups {
-    /// The cluster's ID and its catalog. Unless `is_local` is set, a quorum confirms that the catalog is current.
+    /// Returns the cluster's ID and its catalog. Unless `is_local` is set, a quorum confirms that the catalog
+    /// is current.
     ///
     /// # Errors
     /// If the node belongs to no cluster, or no quorum responds in time.
@@ -65,12 +66,12 @@ impl Backups {
         Ok((id, cluster.catalog_state()))
     }
 
-    /// The views of these catalog records.
+    /// Converts catalog records to `GroupView`s.
     pub fn group_views<'a>(&self, groups: impl Iterator<Item = &'a Group>) -> Vec<GroupView> {
         self.catalog.group_views(groups)
     }
 
-    /// The chunks of a plugin, which is fetched from a peer if this node lacks it.
+    /// Returns a plugin's file in chunks, after fetching it from a peer if this node lacks it.
     ///
     /// # Errors
     /// If the plugin does not belong to the tenant's backup, or no node provides it in time.
@@ -94,7 +95,8 @@ impl Backups {
             }
         }
         let bytes = self.plugins.get(digest).await.map_err(|why| RequestError::Internal { why })?;
-        // A slice in a stalled connection would keep the whole plugin in memory after its transfer has ended.
+        // Copy each chunk. A slice in a stalled connection would keep the whole plugin in memory after its
+        // transfer has ended.
         Ok(Box::new(chunks(bytes.ok_or_else(not_found)?).map(|chunk| Ok(Bytes::copy_from_slice(&chunk)))))
     }
 
@@ -120,7 +122,7 @@ fn chunks(mut bytes: Bytes) -> impl Iterator<Item = Bytes> {
     std::iter::from_fn(move || (!bytes.is_empty()).then(|| bytes.split_to(bytes.len().min(CHUNK_BYTES_MAX))))
 }
 
-/// An error after which the client can try again, or try another node.
+/// Returns an error after which the client can retry, on this node or another.
 fn not_ready(group: GroupId, why: impl Into<String>) -> RequestError {
     RequestError::GroupNotReady { group, why: why.into() }
 }

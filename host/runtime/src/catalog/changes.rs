@@ -1,4 +1,5 @@
-//! Changes of the catalog: brought to whoever leads it, tried again while nobody does, and waited for here.
+//! Submits catalog changes: forwards them to the catalog's leader, retries while there is none, and waits
+//! until they are applied locally.
 
 use super::{Catalog, answer};
 use crate::{Deadline, LeaderHint, RequestError, clock, replicas::Registry, requester::current_requester};
@@ -11,19 +12,19 @@ use quorate_transport::{CallError, CatalogAnswer};
 use quorate_types::{GroupId, Level, NodeId, Position};
 use std::time::Duration;
 
-/// The pause before another node is asked when none led the catalog.
+/// The backoff before a retry when the catalog's leader is unknown.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// How an attempt failed.
+/// The failure of one attempt to submit a change.
 enum Attempt {
-    /// The change was certainly not made; another try may go better.
+    /// The change was definitely not applied, and can be retried. Holds a hint for the current leader.
     Again(Option<NodeId>),
-    /// It failed for good.
+    /// The change must not be retried.
     Failed(RequestError),
 }
 
 impl Catalog {
-    /// Makes a change. Returns once this node has applied it as well, if it does so in time.
+    /// Submits a change, and waits until this node has applied it too, or until the deadline.
     pub(crate) async fn change(
         &self,
         change: Change,
@@ -44,13 +45,13 @@ impl Catalog {
         }
         let command = self.command(change).encode();
         let mut named = None;
-        // Connected peers include the replacements of listed nodes.
+        // Connected peers include the replacements of configured nodes.
         let connected = || self.cluster.reachable().into_iter().filter(|node| *node != self.cluster.node());
         let round = || self.cluster.listed().into_iter().chain(connected());
         let mut others = std::iter::repeat_with(round).flatten();
         loop {
             let leader = named.take().or_else(|| self.leader());
-            // A node that is to join hears of no leader before it has: it asks those it was told of.
+            // A joining node learns of no leader until it has joined, so it tries its known peers in turn.
             let leader = leader.or_else(|| if self.is_joining() { others.next() } else { None });
             let attempt = match leader {
                 Some(node) if node == self.cluster.node() => {
@@ -96,26 +97,27 @@ impl Catalog {
         CatalogReply::from_outcome(&submitted.outcome).map_err(catalog_error)
     }
 
-    /// Refuses a change that the catalog would refuse now, before anything is done for it that is not undone by that.
+    /// Fails if the catalog would currently refuse the change. Call this before preparations that a later
+    /// refusal would not undo.
     pub(crate) async fn check(&self, change: &Change, deadline: Deadline) -> Result<(), RequestError> {
         let asked = self.command(change.clone());
         if self.tried(&asked).is_ok() {
             return Ok(());
         }
-        // This node may only have yet to hear that there is room.
+        // The local catalog may be stale, for example if quota has been freed since.
         self.requests.barrier(GroupId::CATALOG, deadline).await?;
         self.tried(&asked).map(drop).map_err(catalog_error)
     }
 
-    /// What the catalog would answer now, as far as this node knows it. Nothing is changed.
+    /// Applies a command to a copy of the local catalog state, and returns the result. Changes nothing.
     pub(crate) fn tried(&self, command: &CatalogCommand) -> Result<CatalogReply, CatalogError> {
         self.cluster.catalog_state().as_ref().clone().apply(Position::default(), command)
     }
 
-    /// A change by the right of whoever this task works for.
+    /// Wraps a change in a command that carries the identity of the current task's requester.
     pub(crate) fn command(&self, change: Change) -> CatalogCommand {
         let (state, node) = (self.cluster.catalog_state(), self.cluster.node());
-        // Older nodes take whoever has no token for the user of a node.
+        // Older nodes would mistake an unauthenticated requester for a node's local user.
         let is_read = |who: Who| who != Who::Anyone || state.level() >= Level::NOTED;
         let requester = current_requester().filter(|requester| is_read(requester.who()));
         let actor = match requester.as_ref().map(Requester::who) {
@@ -129,15 +131,15 @@ impl Catalog {
         CatalogCommand { actor, change, requester }
     }
 
-    /// Whether whoever asks for a change may have it made, as the node that leads the catalog knows.
+    /// Checks the requester's permissions for a change against the catalog leader's current state.
     fn check_right(&self, command: &Bytes) -> Result<(), RequestError> {
-        // What does not read the catalog itself refuses.
+        // The catalog itself refuses a command that cannot be decoded.
         let Ok(command) = CatalogCommand::decode(command) else { return Ok(()) };
         let at = At { time_ms: clock::now().wall_ms, ..At::default() };
         Ok(self.cluster.catalog_state().allow_change(&command, &at)?)
     }
 
-    /// The node that leads the catalog, as far as this one knows.
+    /// Returns the catalog's leader, as far as this node knows.
     pub(crate) fn leader(&self) -> Option<NodeId> {
         let lead = self.registry.get(GroupId::CATALOG)?.shared.lead();
         match lead.role {
@@ -203,7 +205,7 @@ impl Catalog {
         }
     }
 
-    /// Makes a change that another node passed on, if this one leads.
+    /// Proposes a change that another node has forwarded, if this node leads the catalog.
     pub(crate) async fn change_for_peer(&self, command: Bytes, deadline: Deadline) -> CatalogAnswer {
         let refused = |error: &RequestError, outcome_unknown| CatalogAnswer::Refused {
             reason: error.reason().to_owned(),
@@ -227,16 +229,16 @@ impl Catalog {
     }
 }
 
-/// Waits until this node has applied the catalog up to `index`; no longer than the deadline.
+/// Waits until this node has applied the catalog up to `index`, or until the deadline.
 async fn wait_applied(registry: &Registry, index: u64, deadline: Deadline) {
     let Some(catalog) = registry.get(GroupId::CATALOG) else { return };
     let mut applied = catalog.shared.applied.subscribe();
     drop(catalog);
-    // Not in time, or never: whoever asks next reads from the leader's side again.
+    // A timeout or a closed replica is not an error, because later reads can catch up with the leader.
     let _ = tokio::time::timeout(deadline.remaining(), applied.wait_for(|applied| *applied >= index)).await;
 }
 
-/// The catalog's refusals in the words of the API.
+/// Converts a catalog refusal into an API error.
 fn catalog_error(error: CatalogError) -> RequestError {
     let why = error.to_string();
     match error {

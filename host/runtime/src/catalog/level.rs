@@ -1,11 +1,11 @@
-//! What all nodes have to read before it is written.
+//! Gates features on the cluster's `Level`, so that no node writes a format before all nodes can read it.
 
 use super::Catalog;
 use crate::{Deadline, RequestError};
 use quorate_types::{Level, NodeId};
 use std::time::Duration;
 
-/// The longest wait for the catalog to say that all nodes read it.
+/// The longest wait for the catalog to reach a required level.
 const LEVEL_WAIT_MAX: Duration = Duration::from_secs(10);
 
 impl Catalog {
@@ -25,7 +25,8 @@ impl Catalog {
         self.require_finalized(Level::RANGES, "sharding groups", deadline).await
     }
 
-    /// Waits until the catalog says that all nodes read this. `what` is there only from then on.
+    /// Waits until the catalog records that all nodes support `level`. `feature` names what requires it, for
+    /// the error message.
     pub(crate) async fn all_read(
         &self,
         level: Level,

@@ -1,4 +1,5 @@
-//! The catalog's own group. Every registered node follows it, so that each knows the cluster.
+//! Reports on the catalog's own Raft group. Every registered node replicates it, so that each knows the whole
+//! cluster.
 
 use super::{Catalog, GroupStatus};
 use crate::{
@@ -11,30 +12,32 @@ use quorate_placement::same_members;
 use quorate_replica::ports::GroupLimits;
 use quorate_types::{CheckpointMode, GroupId, GroupPlacement, MachineKind, NodeId};
 
-/// What stands for the plugin of the catalog, which is native.
+/// The plugin name shown for the catalog, whose state machine is native code.
 const CATALOG_PLUGIN: &str = "quorate/catalog@1";
 
 impl Catalog {
-    /// The configuration of the catalog's group, as this node has applied it.
+    /// Returns the Raft configuration of the catalog's group, as applied on this node.
     pub(crate) fn own_configuration(&self) -> Configuration {
         let catalog = self.registry.get(GroupId::CATALOG);
         catalog.map(|catalog| catalog.shared.progress().applied.configuration.clone()).unwrap_or_default()
     }
 
-    /// Whether this node's replica of the catalog has yet to be told who its members are: it is to join.
+    /// Whether this node is still joining the cluster: its catalog replica has not received a configuration
+    /// yet.
     pub(crate) fn is_joining(&self) -> bool {
         self.own_configuration().members.is_empty()
     }
 
-    /// Whether a node votes in the catalog.
+    /// Whether `node` is a voter in the catalog's group.
     pub(crate) fn has_voter_on(&self, node: NodeId) -> bool {
         self.own_configuration().has_voter_on(node)
     }
 
-    /// The catalog's own group, as other groups are shown.
+    /// Returns the catalog's own group as a `GroupView`.
     pub(crate) fn own_view(&self) -> Result<GroupView, RequestError> {
         let internal = |why: &str| RequestError::Internal { why: why.to_owned() };
-        // In this order: a change that is done meanwhile is shown as under way, and never as one back to those before.
+        // Read the Raft configuration before the catalog state. A change that completes in between then
+        // appears as in progress, never as a change back to the previous members.
         let now = self.own_configuration();
         let state = self.cluster.catalog_state();
         let info = catalog_group();

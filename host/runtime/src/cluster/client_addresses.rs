@@ -1,4 +1,4 @@
-//! Where clients reach the other nodes, of those that nodes reach elsewhere.
+//! Tracks the client addresses of nodes that use different addresses for clients and for peers.
 
 use quorate_types::NodeId;
 use std::{
@@ -6,7 +6,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-/// What the other nodes have said.
+/// The client addresses that other nodes have advertised.
 #[derive(Debug, Default)]
 pub(crate) struct ClientAddresses(Mutex<BTreeMap<NodeId, String>>);
 
@@ -15,12 +15,13 @@ impl ClientAddresses {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The client address of a node, if it differs from its peer address.
+    /// Returns the client address of a node, if it differs from its peer address.
     pub(crate) fn get(&self, node: NodeId) -> Option<String> {
         self.lock().get(&node).cloned()
     }
 
-    /// A node says where clients reach it; empty: where nodes do. It does with each call.
+    /// Records the client address that a node advertises with each call. An empty address means that clients
+    /// use its peer address.
     pub(crate) fn note(&self, node: NodeId, address: &str) {
         let mut known = self.lock();
         if known.get(&node).map_or("", String::as_str) == address {

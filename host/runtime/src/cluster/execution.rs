@@ -1,4 +1,4 @@
-//! The execution versions that the cluster may use.
+//! Determines the newest execution version that the cluster may use.
 
 use super::Cluster;
 use crate::Deadline;
@@ -9,9 +9,10 @@ use std::time::Duration;
 const BOOTSTRAP_WAIT_MAX: Duration = Duration::from_secs(3);
 
 impl Cluster {
-    /// The newest execution version that the cluster may use, as far as this node knows.
+    /// Returns the newest execution version that the cluster may use, as far as this node knows.
     pub(crate) async fn newest_execution(&self, deadline: Deadline) -> ExecutionVersion {
-        // Otherwise the version of a new cluster's first groups would depend on timing.
+        // Wait for a new cluster to raise its level. Otherwise the version of its first groups would depend
+        // on timing.
         let is_about_to_rise = || {
             let is_new = self.id().is_some() && self.catalog_state().cluster().is_none();
             is_new && self.known_nodes().iter().all(|node| self.is_connected(*node))

@@ -1,4 +1,4 @@
-//! How this node stands to its cluster, and what it says of that to others.
+//! Tracks whether this node has joined a cluster, and answers the discovery requests of other nodes.
 
 use super::Cluster;
 use crate::RequestError;
@@ -6,31 +6,32 @@ use quorate_node::acquaintance;
 use quorate_types::{ClusterId, Greeting, Met, NodeId};
 use std::collections::BTreeSet;
 
-/// How a node stands to its cluster.
+/// A node's progress in joining a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Standing {
-    /// It belongs to none, for this reason.
+    /// The node belongs to no cluster, for the given reason.
     Outside(String),
-    /// It belongs to one, and opens its replica of the catalog.
+    /// The node belongs to a cluster, and is opening its catalog replica.
     Entering,
-    /// It works with the catalog.
+    /// The node's catalog replica is open.
     Inside,
 }
 
 impl Cluster {
-    /// The id of the cluster that this node belongs to, if it has one.
+    /// Returns the ID of this node's cluster, if it has one.
     pub(crate) fn id(&self) -> Option<ClusterId> {
         self.member_of.get().map(|cluster| cluster.id)
     }
 
-    /// The nodes that the configuration lists.
+    /// Returns the initial nodes that the configuration lists.
     pub(crate) fn listed(&self) -> BTreeSet<NodeId> {
         self.config.founders.iter().map(|founder| founder.0).collect()
     }
 
-    /// The answer to another node, perhaps a stranger, that asks to which cluster this one belongs.
+    /// Builds the response to a possibly unknown peer that asks which cluster this node belongs to.
     pub(crate) fn meet(&self, greeting: &Greeting) -> Met {
-        // Before the id is looked at, which is there if the node belongs to a cluster that has one.
+        // Read the join state before the identity. The identity is set first, so a member of a cluster with
+        // an ID never answers without it.
         let is_member = !matches!(*self.standing.borrow(), Standing::Outside(_));
         let cluster = self.member_of.get().cloned();
         let (node, folder) = (greeting.node, greeting.folder);
@@ -38,7 +39,7 @@ impl Cluster {
         Met { folder: self.folder, listed: self.listed(), is_member, cluster, knows }
     }
 
-    /// Why this node belongs to no cluster, if that is so.
+    /// Returns the `NOT_FOUNDED` error, with its cause, if this node belongs to no cluster.
     pub(crate) fn outside(&self) -> Option<RequestError> {
         match &*self.standing.borrow() {
             Standing::Outside(why) => Some(RequestError::NotFounded { node: self.node(), why: why.clone() }),

@@ -4,10 +4,10 @@ use super::NodeConfig;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// The configuration that a node runs with now. Clones share it.
+/// The current configuration of a running node. Clones share it.
 ///
-/// Reloadable keys must be read from here at each use. An `Arc<NodeConfig>` that a part keeps from the start is
-/// valid only for the other keys.
+/// Reloadable keys must be read from here at each use. An `Arc<NodeConfig>` that a component retains from
+/// startup is valid only for the other keys.
 #[derive(Clone, Debug)]
 pub struct LiveConfig(watch::Sender<Arc<NodeConfig>>);
 
@@ -16,20 +16,21 @@ impl LiveConfig {
         Self(watch::Sender::new(config))
     }
 
-    /// The current values. They do not follow a later reload.
+    /// Returns the current values, which a later reload does not update.
     #[must_use]
     pub fn current(&self) -> Arc<NodeConfig> {
         self.0.borrow().clone()
     }
 
-    /// A receiver that sees the current values as a change, so that it cannot miss a concurrent reload.
+    /// Returns a receiver that sees the current values as a change, so that it cannot miss a concurrent
+    /// reload.
     pub(crate) fn subscribe(&self) -> watch::Receiver<Arc<NodeConfig>> {
         let mut receiver = self.0.subscribe();
         receiver.mark_changed();
         receiver
     }
 
-    /// Takes over the reloadable keys of `loaded`, and returns the result.
+    /// Copies the reloadable keys from `loaded`, and returns the new configuration.
     pub(crate) fn reload(&self, loaded: &NodeConfig) -> Arc<NodeConfig> {
         self.0.send_modify(|config| {
             let config = Arc::make_mut(config);
@@ -44,7 +45,7 @@ impl LiveConfig {
     }
 }
 
-/// The configuration, if it has changed since the last call. Cheap enough for a hot path.
+/// Returns the configuration if it has changed since the last call. Cheap enough for a hot path.
 pub(crate) fn changed(receiver: &mut watch::Receiver<Arc<NodeConfig>>) -> Option<Arc<NodeConfig>> {
     receiver.has_changed().unwrap_or(false).then(|| receiver.borrow_and_update().clone())
 }

@@ -1,4 +1,4 @@
-//! Replicas created, opened and removed because the controller says so.
+//! Creates, opens and removes replicas on behalf of the controller.
 
 use crate::{
     applying::{OpenError, ReplicaOpener},
@@ -24,19 +24,19 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// Replicas that are opened at a time: each may compile a plugin and load a state.
+/// The maximum number of replicas opened concurrently. Each may compile a plugin and load a state.
 const OPENINGS_MAX: usize = 2;
 
 fn host_fault(doing: &'static str, why: &dyn Display) -> NotOpened {
     NotOpened::Later(ReplicaFault::Host { doing, fault: HostFault::because(why.to_string()) })
 }
 
-/// What came of opening a replica on another thread.
+/// Flattens the result of a blocking task that opened a replica.
 fn opened(opened: Result<Result<(), OpenError>, JoinError>) -> Result<(), NotOpened> {
     Ok(opened.map_err(|error| host_fault("opening the replica", &error))??)
 }
 
-/// Creates, opens and removes replicas, and tells the controller what came of it.
+/// Creates, opens and removes replicas, and reports the results to the controller.
 pub(crate) struct Hosting {
     folder: Arc<DataFolder>,
     opener: Arc<ReplicaOpener>,
@@ -61,7 +61,7 @@ impl Hosting {
         Self { folder, opener, plugins, registry, control, inbox, stopping, openings }
     }
 
-    /// Creates replicas with one synced write. One that is refused does not affect the others.
+    /// Creates replicas with one synced write. A refused replica does not affect the others.
     pub(super) async fn create(&self, replicas: Vec<(Group, ReplicaId)>) {
         let mut batch = RaftBatch::new();
         for (group, replica) in &replicas {
@@ -100,7 +100,7 @@ impl Hosting {
             }
         };
         match &opened {
-            // The controller names that one the next time.
+            // `Lacks` is not a failure: the controller passes the missing plugin with the next attempt.
             Ok(()) | Err(NotOpened::Lacks(_)) => {}
             Err(error) => {
                 tracing::warn!(group = %name, %replica, %error, "failed to start replica");
@@ -132,18 +132,19 @@ impl Hosting {
         opened(spawn_blocking(move || opener.open(spec)).await)
     }
 
-    /// Removes a replica for ever: out of raft, off the log's disk with a tombstone, then all else it had. It
-    /// can be asked for until raft has closed it, so that whatever is committed until then is answered.
+    /// Removes a replica permanently: closes it in Raft, replaces its log with a tombstone, and then deletes
+    /// its other data. The replica stays registered until Raft has closed it, so that commands committed
+    /// until then are answered.
     pub(super) async fn remove(&self, group: GroupId, replica: ReplicaId) {
         let (done, removed) = oneshot::channel();
         self.inbox.retire(Retirement { group, replica, done });
-        // Without an answer the node shuts down, or its disk has failed: the replica is removed after the
-        // next start.
+        // No reply means that the node is shutting down or its disk has failed. The replica is then removed
+        // after the next start.
         let Ok(removed) = removed.await else { return };
         if let Some(running) = self.registry.remove(group) {
             let (done, closed) = oneshot::channel();
             running.apply(ApplyWork::Close(done));
-            // Closed also when the worker is gone.
+            // An error means that the worker is gone, so the replica is closed either way.
             let _ = closed.await;
         }
         let removed = match removed {
@@ -160,7 +161,7 @@ impl Hosting {
         self.control.tell(ControlInput::Removed { group, removed });
     }
 
-    /// Keeps what a replica had that is of no use any more.
+    /// Preserves the data of an unusable replica for diagnosis.
     pub(super) async fn keep_evidence(&self, group: GroupId, replica: ReplicaId, why: String) {
         let folder = self.folder.clone();
         match run_blocking(move || folder.keep_evidence(group, replica, &why)).await {

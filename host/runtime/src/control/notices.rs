@@ -1,4 +1,4 @@
-//! What an operator is told of the node's decisions, as lines of its log.
+//! Writes the controller's notices to the node's log.
 
 use crate::RequestError;
 use quorate_catalog::{CatalogState, catalog_group};
@@ -35,7 +35,7 @@ pub(super) fn log(catalog: &CatalogState, notice: &Notice) {
     }
 }
 
-/// What came of a change of the catalog.
+/// Logs the outcome of a catalog change that the controller requested.
 pub(super) fn log_change(catalog: &CatalogState, change: ChangeId, error: Option<&RequestError>) {
     match (change, error) {
         (ChangeId::Registration, None) => tracing::info!("registered with the cluster"),

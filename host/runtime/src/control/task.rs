@@ -1,4 +1,4 @@
-//! Shows the controller what there is to know whenever there is news.
+//! The reconciliation loop, which runs a pass of the controller whenever its inputs change.
 
 use super::{HeldPlugins, Hosting, notices};
 use crate::{
@@ -27,15 +27,15 @@ use std::{
 use tokio::{task::JoinSet, time::sleep};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-/// How long the catalog, or raft, may take at a time.
+/// The timeout for one request to the catalog or to Raft.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// After a pass, the controller rests for this multiple of its duration, which bounds its share of a core.
+/// After a pass, the loop sleeps for this multiple of the pass's duration, which bounds its CPU usage.
 const LOOK_PAUSE_FACTOR: u32 = 4;
-/// The longest such pause.
+/// The maximum sleep after a pass.
 const LOOK_PAUSE_MAX: Duration = Duration::from_millis(200);
 
-/// Runs the controller of a node. Clones are the same.
+/// Runs a node's controller. Clones share the same state.
 #[derive(Clone)]
 pub(crate) struct ControlTask {
     pub(crate) cluster: Arc<Cluster>,
@@ -54,16 +54,16 @@ pub(crate) struct ControlTask {
     pub(crate) tasks: TaskTracker,
 }
 
-/// How the catalog and raft are now, as far as that was asked for.
+/// The result of catching up with the catalog's leader and reading the Raft status of the requested groups.
 enum Refreshed {
-    /// This node has applied the catalog as it is, and this is how raft drives its replicas.
+    /// The local catalog is up to date. Holds the Raft status of the requested replicas.
     Fresh(BTreeMap<GroupId, ReplicaStatus>),
-    /// Nobody could say.
+    /// The catalog's leader or the Raft workers did not respond.
     Failed,
 }
 
 impl ControlTask {
-    /// Has the controller look whenever there is news, for as long as the node runs.
+    /// Runs reconciliation passes until the node stops.
     pub(crate) async fn run(self) {
         let mut standing = self.cluster.standing.subscribe();
         let entering = standing.wait_for(|standing| *standing == Standing::Inside);
@@ -82,7 +82,7 @@ impl ControlTask {
                 () = self.stopping.cancelled() => return,
                 () = sleep(rest) => {}
             }
-            // What happened meanwhile is told now.
+            // Any event that arrived during the sleep ends this wait immediately.
             refreshed = tokio::select! {
                 () = self.stopping.cancelled() => return,
                 Some(refreshed) = refreshes.join_next() => Some(refreshed.unwrap_or(Refreshed::Failed)),
@@ -93,10 +93,11 @@ impl ControlTask {
         }
     }
 
-    /// Shows the controller its agenda, and has done what it decides. Returns after how long to look again at
-    /// the latest.
+    /// Runs one pass: gives the controller a view of the groups that need attention, and executes its
+    /// effects. Returns the maximum delay before the next pass.
     fn look(&self, refreshed: Option<Refreshed>, refreshes: &mut JoinSet<Refreshed>) -> Duration {
-        // Whatever this node would do, it takes no part until it is started again.
+        // After a permanent storage failure, the node is unavailable until it restarts, so there is nothing
+        // to reconcile.
         if !self.health.is_sound() {
             return Duration::MAX;
         }
@@ -148,7 +149,7 @@ impl ControlTask {
         pause
     }
 
-    /// Takes over what the catalog says of nodes and of replicas that run.
+    /// Applies the catalog's node addresses and group settings to the transport and the running replicas.
     fn follow(&self, catalog: &CatalogState, replicas: &[Arc<LocalReplica>]) {
         let known = self.cluster.peers.status().into_iter().map(|peer| peer.node);
         known.filter(|node| catalog.was_removed(*node)).for_each(|node| self.cluster.peers.remove(node));
@@ -169,7 +170,7 @@ impl ControlTask {
         }
     }
 
-    /// Has the node apply the catalog as it is now.
+    /// Catches up with the catalog's leader, and then reads the Raft status of `groups`.
     async fn refresh(self, groups: BTreeSet<GroupId>) -> Refreshed {
         if self.requests.barrier(GroupId::CATALOG, Deadline::after(ANSWER_TIMEOUT)).await.is_err() {
             return Refreshed::Failed;

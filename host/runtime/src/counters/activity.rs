@@ -1,4 +1,4 @@
-//! The CPU time of each replica, and the list of recently active replicas.
+//! Tracks the CPU time of each replica, and the list of recently active replicas.
 //!
 //! The placement report reads only the listed replicas, so idle groups cost it nothing.
 
@@ -70,19 +70,20 @@ impl Activity {
         self.is_applying.store(true, Ordering::Relaxed);
     }
 
-    /// Adds the estimated cost of replicating entries, which shared threads bear.
+    /// Adds the estimated CPU time that shared threads spend replicating this replica's entries.
     pub(crate) fn add_replication(&self, cost: Duration) {
         self.command_nanos.add(nanos(cost));
     }
 
-    /// Returns the times for commands and for queries. Any later change lists the replica again.
+    /// Returns the CPU times for commands and for queries. Any later change lists the replica as active
+    /// again.
     pub(crate) fn read(&self) -> (Duration, Duration) {
         self.is_listed.swap(false, Ordering::AcqRel);
         (Duration::from_nanos(self.command_nanos.get()), Duration::from_nanos(self.query_nanos.get()))
     }
 }
 
-/// Where a pool records the CPU time of a worker's turns.
+/// The account to which a thread pool charges a worker's CPU time.
 #[derive(Clone, Debug)]
 pub(crate) enum CpuAccount {
     Apply(Arc<Activity>),

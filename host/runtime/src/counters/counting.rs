@@ -1,4 +1,4 @@
-//! Numbers that threads count up without waiting for each other.
+//! Lock-free counters and histograms.
 
 use super::Distribution;
 use std::{
@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Something that only grows.
+/// A monotonically increasing counter.
 #[derive(Debug, Default)]
 pub(crate) struct Counter(AtomicU64);
 
@@ -22,8 +22,8 @@ impl Counter {
     }
 }
 
-/// The upper bounds by which times are told apart, in microseconds: from a write to a fast disk to what nobody
-/// waits for.
+/// The upper bounds of the histogram buckets, in microseconds. They range from a fast disk write to a request
+/// timeout.
 const BOUNDS_US: [u32; 16] = [
     100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000,
     2_500_000, 5_000_000, 10_000_000,
@@ -31,10 +31,10 @@ const BOUNDS_US: [u32; 16] = [
 const MICROSECONDS: f64 = 1e6;
 const NANOSECONDS: f64 = 1e9;
 
-/// How long something took, each time.
+/// A lock-free histogram of durations.
 #[derive(Debug, Default)]
 pub(crate) struct Durations {
-    /// The last one has no upper bound.
+    /// One count per bound, plus a final bucket without an upper bound.
     buckets: [AtomicU64; BOUNDS_US.len() + 1],
     sum_ns: AtomicU64,
 }
@@ -46,7 +46,8 @@ impl Durations {
         self.sum_ns.fetch_add(u64::try_from(took.as_nanos()).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    /// Notes the time since something began, if that is measured.
+    /// Records the time elapsed since `started`. Does nothing for `None`, which means that timing is
+    /// disabled.
     pub(crate) fn end(&self, begun: Option<Instant>) {
         if let Some(begun) = begun {
             self.note(begun.elapsed());

@@ -17,23 +17,23 @@ use quorate_consensus::Role;
 use quorate_proto::errors;
 use std::time::{Instant, SystemTime};
 
-/// What the workers of a node count and measure.
+/// The node-wide counters and histograms.
 #[derive(Debug)]
 pub(crate) struct Metrics {
     /// Whether commands and queries are counted and timed.
     pub(crate) of_requests: bool,
     pub(crate) started: SystemTime,
     pub(crate) calls: [Calls; Called::ALL.len()],
-    /// How often each error of the table was the answer.
+    /// The number of error responses for each reason, in the order of `errors::ALL`.
     pub(crate) refusals: Vec<Counter>,
-    /// The time from a client's command to its answer, and from a query to its.
+    /// The time from receiving a command to answering it. `query_latency` is the same for queries.
     pub(crate) commands_took: Durations,
     pub(crate) queries_took: Durations,
-    /// The time of one synced write to the log's disk, with the entries of all groups that waited.
+    /// The duration of one synced log write, which includes the pending entries of all groups.
     pub(crate) disk: Durations,
-    /// The time from an entry's way to the disk until a majority has it.
+    /// The time from submitting an entry to the log writer until a quorum has it.
     pub(crate) majority: Durations,
-    /// The time to apply the entries of a group that were committed together.
+    /// The time to apply a batch of a group's entries that were committed together.
     pub(crate) apply: Durations,
     pub(crate) elections_begun: Counter,
     pub(crate) elections_won: Counter,
@@ -42,7 +42,7 @@ pub(crate) struct Metrics {
     pub(crate) snapshots_failed: Counter,
     pub(crate) snapshots_restored: Counter,
     pub(crate) state_syncs: Counter,
-    /// Refusals that could not be written down.
+    /// Audit records that could not be written, such as those of denied requests.
     pub(crate) refusals_lost: Counter,
 }
 
@@ -69,17 +69,17 @@ impl Metrics {
         }
     }
 
-    /// When something begins whose time is measured.
+    /// Returns the start time for a latency measurement, or `None` if request metrics are disabled.
     pub(crate) fn begin(&self) -> Option<Instant> {
         self.of_requests.then(Instant::now)
     }
 
-    /// A plugin was called.
+    /// Records the outcomes of plugin calls.
     pub(crate) fn note_calls(&self, called: Called, tally: &Tally) {
         self.calls[called as usize].note(tally);
     }
 
-    /// A replica has another role.
+    /// Counts elections started and won, given a replica's new role.
     pub(crate) fn note_role(&self, role: Role) {
         match role {
             Role::Leader => self.elections_won.add(1),
@@ -88,15 +88,15 @@ impl Metrics {
         }
     }
 
-    /// A snapshot of so many bytes was taken.
+    /// Records a completed snapshot and its size.
     pub(crate) fn note_snapshot(&self, bytes: u64) {
         self.snapshots_taken.add(1);
         self.snapshot_bytes.add(bytes);
     }
 
-    /// A request was answered with an error of this reason.
+    /// Counts an error response with this reason code.
     pub(crate) fn note_refusal(&self, reason: &str) {
-        // The table stands in the order of the alphabet.
+        // The error table is sorted by reason.
         if let Ok(place) = errors::ALL.binary_search_by_key(&reason, |kind| kind.reason) {
             self.refusals[place].add(1);
         }

@@ -1,4 +1,4 @@
-//! The execution version of a new group, and whether it retries timers by default.
+//! Selects the execution version of a new group, and whether it retries timers by default.
 
 use crate::{
     Deadline, RequestError,
@@ -18,12 +18,12 @@ pub(crate) struct ExecutionChoice {
 }
 
 impl ExecutionChoice {
-    /// The state version of a plugin, which is fetched and compiled if necessary.
+    /// Returns the state version of a plugin, after fetching and compiling it if necessary.
     pub(crate) async fn state_version(&self, code: CodeId, deadline: Deadline) -> Result<u32, RequestError> {
         Ok(self.compiled(code, deadline).await?.state_version())
     }
 
-    /// A plugin, which is fetched and compiled if necessary.
+    /// Returns a compiled plugin, after fetching and compiling it if necessary.
     pub(crate) async fn compiled(
         &self,
         code: CodeId,

@@ -1,4 +1,4 @@
-//! On which nodes a new group is placed.
+//! Selects the nodes on which a new group is placed.
 
 use super::reservations::{Reservation, Reservations};
 use crate::{Deadline, RequestError, clock, cluster::Cluster};
@@ -6,10 +6,10 @@ use quorate_placement::{Candidate, Wanted, place, place_witnesses, prevailing_en
 use quorate_types::{GroupPlacement, NodeId};
 use std::{sync::Arc, time::Duration};
 
-/// So long after this node has started it waits for others that it knows and does not hear: they may be
-/// starting, too.
+/// For this long after startup, placement waits for known nodes that are unreachable, because they may be
+/// starting too.
 const START_MAX: Duration = Duration::from_secs(10);
-/// The wait later on, when whoever is not heard is more likely gone.
+/// The wait for unreachable nodes after the startup grace period, when they are more likely to be down.
 const NODES_WAIT: Duration = Duration::from_secs(1);
 /// The longest wait for the labels of a new cluster's nodes.
 const LABELS_WAIT: Duration = Duration::from_secs(3);
@@ -17,20 +17,21 @@ const LABELS_WAIT: Duration = Duration::from_secs(3);
 /// Chooses nodes for the replicas of new groups.
 pub(crate) struct NodeChoice {
     pub(crate) cluster: Arc<Cluster>,
-    /// When this node has started.
+    /// The monotonic time at which this node started.
     pub(crate) started: Duration,
     pub(crate) reservations: Reservations,
 }
 
 impl NodeChoice {
-    /// How long to wait for nodes that are known and not heard.
+    /// Returns the deadline for waiting for known nodes that are unreachable.
     fn patience(&self, deadline: Deadline) -> Deadline {
         let runs = clock::monotonic().saturating_sub(self.started);
         deadline.at_most(START_MAX.saturating_sub(runs).max(NODES_WAIT))
     }
 
-    /// Nodes for a new group, or how many there are and why not more. Those that are known and not heard of
-    /// get some time: the cluster may only be starting.
+    /// Chooses nodes for a new group's data replicas. Waits briefly for unreachable nodes, because the
+    /// cluster may still be starting. On failure, returns the number of eligible nodes and why there are no
+    /// more.
     pub(super) async fn nodes(
         &self,
         wanted: usize,
@@ -56,7 +57,8 @@ impl NodeChoice {
         }
     }
 
-    /// Nodes for the witnesses of a new group, whose data is on these. They get as much time.
+    /// Chooses nodes for the witnesses of a new group whose data replicas are on `data`. Also waits briefly
+    /// for unreachable nodes.
     pub(super) async fn witnesses(
         &self,
         data: &[NodeId],
@@ -100,8 +102,8 @@ impl NodeChoice {
         }
     }
 
-    /// Nodes publish their labels shortly after they register. A group that is placed in between might end up in one
-    /// zone, so a labelled node that has just started expects labels on its peers too.
+    /// Nodes publish their labels shortly after they register. A group that is placed in between might end up
+    /// in one zone, so a labeled node that has just started expects labels on its peers too.
     async fn wait_for_labels(&self, deadline: Deadline) {
         if self.cluster.config.labels.is_empty() || clock::monotonic() > self.started + START_MAX {
             return;
@@ -117,7 +119,8 @@ impl NodeChoice {
         }
     }
 
-    /// The nodes that were asked for, once they are registered: founders may only be starting.
+    /// Reserves the nodes that the request names, once they are registered. Waits briefly for initial nodes
+    /// that may still be starting.
     pub(super) async fn named(
         &self,
         nodes: Vec<NodeId>,

@@ -7,7 +7,7 @@ use quorate_catalog::{Change, NewRange, NewSharded, RangeChange, ShardedGroup, l
 use quorate_types::{Bounds, GroupId};
 
 impl Groups {
-    /// Like [`create`](Self::create), which has checked the plugin.
+    /// Creates a sharded group for [`create`](Self::create), which has already checked the plugin.
     pub(super) async fn create_sharded(
         &self,
         asked: &CreateGroup,
@@ -61,7 +61,8 @@ impl Groups {
         for place in 0..=sharding.borders.len() {
             let (mut group, reservation) =
                 self.place(CreateGroup { sharding: None, ..asked.clone() }, deadline).await?;
-            // The first node leads, so named nodes take turns.
+            // The first node becomes the leader, so rotate the named nodes to spread the leaders of the
+            // ranges.
             group.nodes.rotate_left(place.checked_rem(asked.nodes.len()).unwrap_or(0));
             let start = sharding.borders[..place].last().map_or(Bytes::new(), Bytes::clone);
             let bounds = Some(Bounds { start, end: sharding.borders.get(place).cloned() });

@@ -1,4 +1,4 @@
-//! Groups that are created from an uploaded state.
+//! Creates groups from an uploaded state, for restores and forks.
 
 mod sharded;
 mod upload;
@@ -30,18 +30,18 @@ const FINISH_WAIT_MAX: Duration = Duration::from_secs(1);
 /// The nested futures of a fork need more than the default stack in unoptimized builds.
 const FORK_STACK_BYTES: usize = 16 << 20;
 
-/// An import that is to begin.
+/// A request to begin an import.
 #[derive(Clone, Debug)]
 pub struct ImportGroup {
-    /// The new group.
+    /// The settings of the new group.
     pub create: CreateGroup,
     /// The execution version; `None` for the default.
     pub execution: Option<ExecutionVersion>,
     /// The source of the state.
     pub source: Source,
-    /// Whether it may replace the group that now has the name.
+    /// Whether the import may replace an existing group with the same name.
     pub replace: bool,
-    /// Whether the group stays paused afterwards.
+    /// Whether the group stays paused after the import.
     pub paused: bool,
 }
 
@@ -72,7 +72,7 @@ impl Imports {
     /// Creates a detached group. Its only member waits for [`Imports::upload`].
     ///
     /// # Errors
-    /// If the cluster is not finalized, or the group could not be created in the ordinary way either.
+    /// If the cluster is not finalized, or an ordinary creation of the group would fail too.
     pub async fn begin(&self, import: ImportGroup, deadline: Deadline) -> Result<GroupView, RequestError> {
         let ImportGroup { create, execution, source, replace, paused } = import;
         let (group, _reservation) = self.place(create, execution, deadline).await?;
@@ -82,7 +82,7 @@ impl Imports {
         Ok(group)
     }
 
-    /// Chooses the nodes. Keep the reservation until the catalog has the group.
+    /// Chooses the nodes of the imported group. Keep the reservation until the catalog has the group.
     async fn place(
         &self,
         create: CreateGroup,
@@ -93,7 +93,7 @@ impl Imports {
         // This also waits for a new cluster to reach its level.
         let placed = self.groups.place(create, deadline).await;
         let (mut group, reservation) = placed.map_err(|error| match error {
-            // Its remedy would suggest creating an empty group under the name.
+            // The remedy of `GroupUnplaced` would suggest creating an empty group under the name.
             RequestError::GroupUnplaced { available, why, .. } => {
                 RequestError::NotEnoughNodes { wanted, available, why }
             }
@@ -104,10 +104,12 @@ impl Imports {
         Ok((group, reservation))
     }
 
-    /// Gives an imported group its name if it is ready, and otherwise reports the pending step. Repeating it is safe.
+    /// Gives an imported group its final name if it is ready, and otherwise reports the pending step.
+    /// Idempotent.
     ///
     /// # Errors
-    /// If the import is unknown or not on this node, the plugin cannot load the state, or the name has been taken.
+    /// If the import is unknown or not on this node, the plugin cannot load the state, or the name has been
+    /// taken.
     pub async fn finish(&self, name: &GroupName, deadline: Deadline) -> Result<ImportProgress, RequestError> {
         let patience = deadline.at_most(FINISH_WAIT_MAX);
         loop {
@@ -153,9 +155,9 @@ impl Imports {
             .map_err(|error| RequestError::Internal { why: format!("cannot start a thread: {error}") })
     }
 
-    /// The import with this temporary name, also once it is finished.
+    /// Looks up an import by its temporary name, even after it has finished.
     async fn find(&self, name: &GroupName, deadline: Deadline) -> Result<Group, RequestError> {
-        // The name was authorized, and the ID alone could be another tenant's.
+        // Check the name too: only the name was authorized, and the ID could belong to another tenant.
         let is_it = |group: &&Group| {
             group.name.base() == name.base() && group.origin.is_some() && !group.phase.is_deleted()
         };

@@ -15,7 +15,7 @@ use std::{
 };
 use tokio::{sync::mpsc, task::JoinHandle, time::timeout};
 
-/// The pieces of a state that may wait for the disk.
+/// The maximum number of uploaded chunks that are queued for the disk.
 const QUEUED_PIECES_MAX: usize = 4;
 /// The time allowed for each catalog operation of an upload, which as a whole has no deadline.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -41,7 +41,7 @@ impl Uploading {
 pub struct StateUpload<'a> {
     imports: &'a Imports,
     name: GroupName,
-    /// `None` marks the end of the state.
+    /// Sends chunks to the writer thread. `None` marks the end of the state.
     pieces: mpsc::Sender<Option<Bytes>>,
     writer: JoinHandle<Result<(), ImportFailure>>,
     bytes: u64,
@@ -102,7 +102,7 @@ impl Imports {
             )
             .into());
         }
-        // Compiling the plugin may have taken long.
+        // Start a new deadline, because compiling the plugin may have taken a long time.
         let deadline = Deadline::after(STEP_TIMEOUT);
         let claim =
             self.uploading.claim(group.id).ok_or_else(|| invalid(&name, &"another upload is in progress"))?;
@@ -167,7 +167,8 @@ impl Imports {
         decoded.map_err(|error| invalid(&group.name, &error))
     }
 
-    /// Waits until the controller has created the replica. It then also removes the files of an aborted import.
+    /// Waits until the controller has created the replica. From then on, the controller also removes the
+    /// files of an aborted import.
     async fn created_replica(&self, group: GroupId, deadline: Deadline) -> Result<ReplicaId, RequestError> {
         loop {
             let held = self.control.lock().hosting().held().get(&group).copied().flatten();
@@ -214,7 +215,7 @@ impl Imports {
 }
 
 impl StateUpload<'_> {
-    /// Appends the next bytes of the state. Waits while the disk is behind.
+    /// Appends the next bytes of the state. Waits while the writer's queue is full.
     ///
     /// # Errors
     /// If the state is invalid, exceeds the tenant's quota or cannot be written, or the import was aborted.

@@ -1,4 +1,5 @@
-//! The inbox of the node's shards. It routes each input to the queue of its group's shard, in order.
+//! The inbox of the node's Raft workers. Routes each input to the queue of its group's worker, preserving
+//! order.
 
 mod awaited;
 mod queue;
@@ -18,41 +19,44 @@ use std::{
 };
 use tokio::sync::oneshot::{self, error::RecvError};
 
-/// The most bytes of entries in queued messages. They are divided among the shards.
+/// The maximum total size of the entries in queued messages, divided among the Raft workers.
 const MESSAGES_BYTES_MAX: usize = 64 << 20;
-/// Each shard has at least room for the entries that one group may have in flight.
+/// The minimum message capacity of each Raft worker, which fits the entries that one group may have in
+/// flight.
 const SHARD_MESSAGES_BYTES_MIN: usize = 16 << 20;
 
-/// A replica that leaves this node permanently. It is closed, and removed after its pending writes.
+/// A request to remove a replica from this node permanently. The replica is closed, and deleted after its
+/// pending writes.
 pub(crate) struct Retirement {
     pub(crate) group: GroupId,
     pub(crate) replica: ReplicaId,
     pub(crate) done: oneshot::Sender<Result<(), StorageError>>,
 }
 
-/// Reads a shard, given the total time that its steps have taken.
+/// A function that reads a Raft worker's state. It also receives the total time that the worker's steps have
+/// taken.
 type Inspection = Box<dyn FnOnce(&Shard, Duration) + Send>;
 
-/// Work that a shard's thread does after a step.
+/// A task that a Raft thread runs after a step.
 pub(crate) enum ShardCall {
     Inspect(Inspection),
     /// Removes a replica that has been closed.
     Retire(Retirement),
 }
 
-/// The load of all shards.
+/// Load statistics of all Raft workers.
 pub(crate) struct Survey {
     pub(crate) work: ShardWork,
-    /// The replicas that are behind, by group.
+    /// The lagging replicas, sorted by group.
     pub(crate) lags: Vec<ReplicaLag>,
-    /// The total time of each shard's steps.
+    /// The total time that each Raft worker has spent in steps.
     pub(crate) busy: Vec<Duration>,
 }
 
 /// Why the inbox refuses a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum InboxError {
-    /// The queue of the group's shard is full.
+    /// The queue of the group's Raft worker is full.
     Full,
     /// The node is shutting down.
     Stopped,
@@ -61,7 +65,7 @@ pub(crate) enum InboxError {
 pub(crate) struct ShardInbox {
     partition: Partition,
     queues: Vec<ShardQueue>,
-    /// The limit of each queue. With a common limit, one slow shard would cause refusals on all.
+    /// The limit for each queue. With a shared limit, one slow Raft worker would cause refusals on all.
     requests_max: AtomicUsize,
     waits: Arc<Durations>,
 }
@@ -77,12 +81,12 @@ impl ShardInbox {
         Self { partition, queues, requests_max: requests_max.into(), waits }
     }
 
-    /// The queue of the shard with this index.
+    /// Returns the queue of the Raft worker with this index.
     pub(crate) fn queue(&self, shard: usize) -> &ShardQueue {
         &self.queues[shard]
     }
 
-    /// Changes how many requests may wait for each shard. Queued requests stay.
+    /// Changes how many requests each Raft worker may have queued. Requests that are already queued stay.
     pub(crate) fn set_requests_max(&self, max: usize) {
         self.requests_max.store(max, Ordering::Relaxed);
     }
@@ -107,27 +111,31 @@ impl ShardInbox {
         self.split(messages.into()).map(|(queue, messages, wakeup)| queue.messages(messages, wakeup)).sum()
     }
 
-    /// Queues the results of a log write. The caller must hold no lock that a shard needs.
+    /// Queues the results of a log write. The caller must hold no lock that a Raft worker needs, because the
+    /// step may run inline.
     pub(crate) fn written(&self, inputs: Vec<Input>) {
         self.split(inputs).for_each(|(queue, inputs, wakeup)| queue.feedback(inputs, wakeup));
     }
 
-    /// Queues results that a shard asked for, and the node's own decisions.
+    /// Queues the results of a Raft worker's effects, or the node's own requests. These inputs are not
+    /// subject to the queue limits.
     pub(crate) fn feedback(&self, inputs: impl IntoIterator<Item = Input>) {
         for (queue, inputs, _) in self.split(inputs.into_iter().collect()) {
             queue.feedback(inputs, Wakeup::Thread);
         }
     }
 
-    /// Queues feedback that is not urgent, without waking the shard.
+    /// Queues feedback that is not urgent, without waking the Raft worker.
     pub(crate) fn aside(&self, input: Input) {
         self.partition.route(input, |shard, input| self.queues[shard].feedback([input], Wakeup::None));
     }
 
-    /// The queues that `inputs` concern, each with its inputs.
+    /// Splits `inputs` by Raft worker, and returns each affected queue with its inputs and the way to wake
+    /// it.
     fn split(&self, inputs: Vec<Input>) -> impl Iterator<Item = (&ShardQueue, Vec<Input>, Wakeup)> {
         let parts = self.partition.split(inputs);
-        // A sender that stepped several shards would run them one after another.
+        // Run inline only for a single Raft worker. A sender would step several of them sequentially, not in
+        // parallel.
         let is_for_one = parts.iter().filter(|part| !part.is_empty()).count() == 1;
         let wakeup = if is_for_one { Wakeup::Inline } else { Wakeup::Thread };
         let parts = self.queues.iter().zip(parts).filter(|(_, part)| !part.is_empty());
@@ -141,13 +149,13 @@ impl ShardInbox {
         queue.call(ShardCall::Retire(retirement));
     }
 
-    /// The status of all replicas, in no particular order.
+    /// Returns the status of all replicas, in no particular order.
     pub(crate) async fn statuses(&self) -> Result<Vec<ReplicaStatus>, RecvError> {
         let statuses = self.inspect(|shard, _| shard.statuses().collect::<Vec<_>>()).await?;
         Ok(statuses.into_iter().flatten().collect())
     }
 
-    /// The status of the open replicas of these groups, in no particular order.
+    /// Returns the status of the open replicas of these groups, in no particular order.
     pub(crate) async fn statuses_of(&self, groups: Arc<[GroupId]>) -> Result<Vec<ReplicaStatus>, RecvError> {
         let statuses = self.inspect(move |shard, _| {
             groups.iter().filter_map(|group| shard.status(*group)).collect::<Vec<_>>()
@@ -155,12 +163,12 @@ impl ShardInbox {
         Ok(statuses.await?.into_iter().flatten().collect())
     }
 
-    /// The bytes that log holds keep in each group.
+    /// Returns the bytes that log holds retain in each group.
     pub(crate) async fn held_logs(&self) -> Result<Vec<(GroupId, u64)>, RecvError> {
         Ok(self.inspect(|shard, _| shard.held_logs()).await?.concat())
     }
 
-    /// The load of all shards.
+    /// Collects load statistics from all Raft workers.
     pub(crate) async fn survey(&self) -> Result<Survey, RecvError> {
         let shards =
             self.inspect(|shard, busy| (shard.work(), busy, shard.lags().collect::<Vec<_>>())).await?;
@@ -171,7 +179,7 @@ impl ShardInbox {
         Ok(Survey { work, lags, busy })
     }
 
-    /// Reads every shard after its next step. Fails if the inbox is stopped.
+    /// Calls `read` on every Raft worker after its next step. Fails if the inbox is stopped.
     async fn inspect<T: Send + 'static>(
         &self,
         read: impl Fn(&Shard, Duration) -> T + Clone + Send + 'static,
@@ -190,32 +198,32 @@ impl ShardInbox {
         Ok(results)
     }
 
-    /// The weight of a tenant.
+    /// Returns a tenant's weight for fair queuing.
     pub(crate) fn weight(&self, tenant: &str) -> u32 {
         self.queues[Partition::PRIMARY].weight(tenant)
     }
 
-    /// Gives tenants these weights, and all others the default.
+    /// Sets the weights of the given tenants, and resets all others to the default.
     pub(crate) fn set_weights(&self, weights: &BTreeMap<String, u32>) {
         self.queues.iter().for_each(|queue| queue.set_weights(weights.clone()));
     }
 
-    /// The number of queued requests and messages.
+    /// Returns the number of queued requests and messages.
     pub(crate) fn count(&self) -> usize {
         self.queues.iter().map(ShardQueue::count).sum()
     }
 
-    /// How long the first request of each step waited.
+    /// Returns the histogram of how long the first request of each step was queued.
     pub(crate) fn waits(&self) -> &Durations {
         &self.waits
     }
 
-    /// Whether the node is shutting down, or a shard has panicked.
+    /// Whether the node is shutting down, or a Raft worker has panicked.
     pub(crate) fn is_stopped(&self) -> bool {
         self.queues[Partition::PRIMARY].is_stopped()
     }
 
-    /// Refuses further input. Each shard's thread ends when its queue is empty.
+    /// Refuses further input. Each Raft thread exits once its queue is empty.
     pub(crate) fn stop(&self) {
         self.queues.iter().for_each(ShardQueue::stop);
     }

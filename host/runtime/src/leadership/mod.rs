@@ -1,5 +1,4 @@
-//! The leadership of groups: handed to another node because somebody asks for it, or because this one ends,
-//! and preferred here or there.
+//! Manages group leadership: transfers on request or at shutdown, and leader priorities.
 
 mod hand_over;
 mod priorities;
@@ -22,11 +21,11 @@ use quorate_types::{GroupId, GroupName, LeaderTransfer, Member, MemberRole, Node
 use std::sync::{Arc, atomic::AtomicBool};
 use tokio::{sync::oneshot, time::timeout};
 
-/// How many election timeouts a hand-over may take: raft gives up after one, and what waits in the shard's
-/// inbox comes first.
+/// The time limit for a transfer, in election timeouts. Raft abandons a transfer after one, and the request
+/// may first wait in the Raft inbox.
 const ELECTIONS_MAX: u32 = 2;
 
-/// Answers what is asked of the leaders of groups.
+/// Handles API requests for leadership transfers and leader priorities.
 #[derive(Clone)]
 pub struct Leadership {
     pub(crate) config: Arc<NodeConfig>,
@@ -42,11 +41,11 @@ pub struct Leadership {
 }
 
 impl Leadership {
-    /// Hands the leadership of a group to another node, and answers once that leads. Only at the leader of
-    /// the group.
+    /// Transfers a group's leadership to another node, and returns once that node leads. Must be called on
+    /// the group's leader.
     ///
     /// # Errors
-    /// When this node does not lead the group, or goes on leading it.
+    /// If this node does not lead the group, or the transfer fails.
     pub async fn transfer(
         &self,
         name: &GroupName,
@@ -69,7 +68,7 @@ impl Leadership {
         if replica.shared.lead().term != transfer.term {
             return Err(still_leads(name, "the transfer was planned in an earlier term"));
         }
-        // One more election timeout, to hear from the target.
+        // Allow one more election timeout for the target to respond.
         let deadline = Deadline::after(self.config.election_timeout * (ELECTIONS_MAX + 1));
         self.transfer_from(&replica, name, Some(transfer.to), deadline).await
     }
@@ -100,7 +99,7 @@ impl Leadership {
         let moved = self.moved(group, replica, lead.term);
         match (answer, moved) {
             (Ok(Ok(Ok(leader))), Some(moved)) => Ok(LeadershipMoved { to: leader.node, ..moved }),
-            // Nobody was asked for by name, and somebody else was faster.
+            // The request named no target, so any new leader counts as success.
             (_, Some(moved)) if to.is_none() => Ok(moved),
             (Ok(Ok(Err(Unanswered::Refused(Refusal::NotTransferred { cause })))), None) => {
                 Err(still_leads(name, cause))
@@ -124,8 +123,9 @@ impl Leadership {
         }
     }
 
-    /// Who is to take over. A leader that was just elected, or whose group has just woken, has yet to hear its members
-    /// with the next heartbeats: whom this node hears of is waited for.
+    /// Chooses the transfer target. A leader that was just elected, or whose group has just woken, learns its
+    /// followers' progress only from the next heartbeats, so this waits briefly for followers on reachable
+    /// nodes.
     async fn successor(
         &self,
         group: GroupId,
@@ -146,7 +146,8 @@ impl Leadership {
             let members = member_facts(&status, &reachable, 0);
             let is_right = |facts: &&MemberFacts| !self.cluster.clocks.borrow().is_wrong(facts.member.node);
             let right: Vec<MemberFacts> = members.iter().filter(is_right).copied().collect();
-            // One whose wall clock is wrong leads where nobody else can, or for a while when it is named.
+            // A node with a skewed wall clock is chosen only if no other can lead, or if the request names
+            // it. In the latter case it leads only temporarily.
             let successor = successor(name, status.replica, &right, to)
                 .or_else(|_| successor(name, status.replica, &members, to));
             if successor.is_ok() || !will_be_heard || patience.remaining() <= self.config.heartbeat_interval {
@@ -157,16 +158,16 @@ impl Leadership {
         }
     }
 
-    /// While a group sleeps its leader does not learn how far its members are: a read, which nobody waits
-    /// for, wakes it.
+    /// Wakes the group with a read whose result is ignored. A hibernating leader does not learn its
+    /// followers' progress.
     fn keep_awake(&self, group: GroupId) {
         let (request, mode) = (self.waiters.number(), ReadMode::Linearizable);
         self.inbox.feedback([Input::request(group, request, Request::Read(mode))]);
     }
 
-    /// Who leads in a later term, once that is known here.
+    /// Returns the new leader, once this node knows that another node leads in a term after `term`.
     fn moved(&self, group: GroupId, replica: &LocalReplica, term: u64) -> Option<LeadershipMoved> {
-        // The replica may have been opened anew meanwhile.
+        // The replica may have been reopened in the meantime.
         let lead = self.registry.get(group).map_or_else(|| replica.shared.lead(), |now| now.shared.lead());
         let leader = lead.leader.filter(|leader| lead.term > term && leader.node != self.cluster.node())?;
         Some(LeadershipMoved { from: self.cluster.node(), to: leader.node, term: lead.term })
@@ -177,7 +178,7 @@ fn still_leads(name: &GroupName, why: impl Into<String>) -> RequestError {
     RequestError::TransferFailed { name: name.clone(), why: why.into() }
 }
 
-/// Who is to lead: the voter on the wanted node, or whoever can lead best.
+/// Returns the voter on node `to`, or the best candidate if no node is named.
 fn successor(
     name: &GroupName,
     leader: ReplicaId,
@@ -224,7 +225,8 @@ fn successor(
 mod tests {
     use super::*;
 
-    /// Replica n on node n; the first leads. `(role, matched, lives, may lead)` of each.
+    /// Returns the node of the chosen successor, or the error's reason. Replica n is on node n, and replica 1
+    /// leads. Each member is `(role, matched, is_live, may_lead)`.
     fn chosen(members: &[(MemberRole, u64, bool, bool)], to: Option<u64>) -> Result<u64, String> {
         let facts = (1..).zip(members).map(|(number, (role, matched, is_live, may_lead))| MemberFacts {
             member: Member { replica: ReplicaId(number), node: NodeId(number), role: *role },

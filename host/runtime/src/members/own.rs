@@ -1,5 +1,5 @@
-//! The voters of the catalog's own group: which nodes vote the catalog says, and the node that leads it
-//! brings that about.
+//! Changes the voters of the catalog's own group. The catalog records the desired voters, and its leader
+//! executes the change.
 
 use super::Members;
 use crate::{Deadline, RequestError, view::GroupView};
@@ -12,15 +12,16 @@ fn invalid<T>(why: impl Into<String>) -> Result<T, RequestError> {
 }
 
 impl Members {
-    /// Asks for other voters of the catalog's own group.
+    /// Requests a change of the catalog's voters.
     pub(super) async fn change_own_members(
         &self,
         edit: MembersEdit,
         deadline: Deadline,
     ) -> Result<GroupView, RequestError> {
-        // What this node has applied may be old.
+        // The local catalog may be stale.
         self.requests.barrier(GroupId::CATALOG, deadline).await?;
-        // In this order, or a change that is done meanwhile would have this one refused as outdated.
+        // Read the Raft configuration before the catalog state. Otherwise a change that completes in between
+        // would cause this one to be refused as outdated.
         let now = self.catalog.own_configuration();
         let state = self.cluster.catalog_state();
         let before: BTreeSet<NodeId> = state
@@ -32,7 +33,8 @@ impl Members {
         let after = own_voters(&before, edit)?;
         let voters = after.iter().copied().collect();
         let change = Change::ChangeOwnVoters { voters, changes: state.own_members().changes };
-        // What the catalog refuses anyhow, such as a node that there is not, it says better.
+        // Skip the quorum check if the catalog would refuse the change anyway, such as for an unknown node,
+        // because its error is more specific.
         if self.catalog.tried(&self.catalog.command(change.clone())).is_ok() {
             self.check_majority("the catalog", &after, deadline).await?;
         }
@@ -46,7 +48,7 @@ impl Members {
     }
 }
 
-/// Who is to vote, with what is to be different.
+/// Returns the catalog's voters after applying `edit` to `before`.
 fn own_voters(before: &BTreeSet<NodeId>, edit: MembersEdit) -> Result<BTreeSet<NodeId>, RequestError> {
     let only_voters = |all: Vec<(NodeId, MemberRole)>| {
         let others = all.iter().find(|(_, role)| *role != MemberRole::Voter);
@@ -59,7 +61,7 @@ fn own_voters(before: &BTreeSet<NodeId>, edit: MembersEdit) -> Result<BTreeSet<N
         Ok(all.into_iter().map(|(node, _)| node).collect::<Vec<_>>())
     };
     let after: BTreeSet<NodeId> = match edit {
-        // Who only follows does so without being named.
+        // The list contains only voters, because all other nodes replicate the catalog automatically.
         MembersEdit::All(all) => only_voters(all)?.into_iter().collect(),
         MembersEdit::Some { add, remove, promote } => {
             if let Some(stranger) = remove.iter().find(|node| !before.contains(node)) {

@@ -1,7 +1,7 @@
-//! What a node has counted and measured, for those who watch it.
+//! Collects a node's metrics for a scrape.
 //!
-//! Workers count with relaxed atomics, all commands of an entry at a time. Whoever scrapes reads what they
-//! have and asks the shard one question, whose answer does not grow with the number of groups that sleep.
+//! Workers update relaxed atomics, once per entry rather than per command. A scrape reads them and sends one
+//! request to each Raft worker. The size of the response does not grow with the number of hibernating groups.
 
 mod groups;
 mod placement;

@@ -9,7 +9,8 @@ fn backlog_bytes(tables: &Tables) -> u64 {
     tables.events.as_ref().map_or(0, EventStream::pending_bytes)
 }
 
-/// Totals cover all `replicas`. Of the first `groups_max` groups, those that retain anything have their own series.
+/// Returns the retention metrics. Totals cover all `replicas`. Among the first `groups_max` groups, each that
+/// retains any data also gets its own series.
 pub(super) fn families(replicas: &[Arc<LocalReplica>], groups_max: usize) -> Vec<Family> {
     let groups = replicas.iter().map(|replica| &replica.shared).filter(|shared| !shared.group.is_catalog());
     let groups: Vec<_> = groups.map(|shared| (shared, shared.point())).collect();

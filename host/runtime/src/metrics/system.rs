@@ -1,4 +1,4 @@
-//! The metrics of the process, its disk, its clock and its connections to other nodes.
+//! Builds the metrics of the process, its disk, its clock and its connections to other nodes.
 
 use super::{Family, Labels, NodeMetrics};
 use crate::counters::label;
@@ -14,23 +14,23 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
-/// What Linux says of this process in `/proc/self/stat`, behind its name: the places of the times that it has
-/// used in user mode and in the kernel.
+/// The positions of the user and kernel CPU times in `/proc/self/stat`, counted from the field after the
+/// process name.
 const USER_TIME: usize = 11;
 const KERNEL_TIME: usize = 12;
 
 const MILLISECONDS: f64 = 1e3;
 
-/// The processor time of this process, where the system tells it.
+/// Returns the CPU time of this process, or `None` if `/proc` does not provide it.
 fn cpu_seconds() -> Option<f64> {
     let stat = fs::read_to_string("/proc/self/stat").ok()?;
-    // The name may hold anything, and ends with the last parenthesis.
+    // The process name may contain any character, and ends at the last parenthesis.
     let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
     let ticks = |place: usize| fields.get(place)?.parse::<u64>().ok();
     Some((ticks(USER_TIME)? + ticks(KERNEL_TIME)?) as f64 / clock_ticks_per_second() as f64)
 }
 
-/// The memory of this process, where the system tells it.
+/// Returns the resident memory of this process, or `None` if `/proc` does not provide it.
 fn resident_bytes() -> Option<u64> {
     let pages = fs::read_to_string("/proc/self/statm").ok()?;
     let resident: u64 = pages.split(' ').nth(1)?.parse().ok()?;
@@ -38,11 +38,11 @@ fn resident_bytes() -> Option<u64> {
 }
 
 fn open_files() -> Option<u64> {
-    // One of them is the folder that is read.
+    // Subtract the descriptor that reads the directory itself.
     u64::try_from(fs::read_dir("/proc/self/fd").ok()?.count()).ok()?.checked_sub(1)
 }
 
-/// A series that is there if its value is.
+/// Returns one unlabeled series, or no series if `value` is `None`.
 fn known<V>(value: Option<V>) -> impl Iterator<Item = (Labels, V)> {
     value.into_iter().map(|value| (Labels::new(), value))
 }
@@ -121,7 +121,7 @@ impl NodeMetrics {
         families
     }
 
-    /// The node's disk, its clock, and whether it takes part.
+    /// Returns the metrics of the node's disk, clock and availability.
     fn node(&self) -> Vec<Family> {
         // The call can hang on a stalled network file system, and the scrape must still report the stall.
         let is_stalled = *self.health.stalled().borrow();

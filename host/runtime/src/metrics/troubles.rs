@@ -1,4 +1,5 @@
-//! The numbers of groups in trouble. They come from the same reports as the cluster's problems, so the two agree.
+//! Builds the gauges that count groups with problems. They use the same reports as the cluster's problem
+//! list, so the two agree.
 
 use super::Family;
 use crate::{

@@ -1,3 +1,5 @@
+//! Tests of the Raft inbox: queue limits, fairness among tenants, and wakeups.
+
 use super::*;
 use crate::{
     inbox::{Retirement, ShardInbox},
@@ -71,7 +73,7 @@ fn what_is_handed_in_aside_is_taken_with_the_next_news() {
 
 #[test]
 fn a_thread_that_is_about_to_sleep_is_woken() {
-    /// One that nobody wakes sleeps for so long.
+    /// The thread sleeps this long if it misses a wakeup.
     const PATIENCE: Duration = Duration::from_secs(60);
     const ROUNDS: u64 = 5_000;
     let inbox = inbox(usize::MAX);
@@ -91,7 +93,8 @@ fn a_thread_that_is_about_to_sleep_is_woken() {
                 }
             }
         });
-        // The next comes when the last was taken: just when the thread goes to sleep.
+        // Send each request as soon as the previous one is drained, so that it races with the thread going to
+        // sleep.
         for number in 0..ROUNDS {
             inbox.request(TENANT, read(number)).expect("there is room");
             seen.recv().expect("it is taken");
