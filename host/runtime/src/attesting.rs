@@ -1,5 +1,4 @@
-//! Brings what replicas of this node have noted of their states to those who lead their groups, many at a
-//! time.
+//! Sends the state digests (attestations) of local replicas to their groups' leaders, in batches.
 
 use quorate_transport::PeersHandle;
 use quorate_types::{Attestation, NodeId};
@@ -7,17 +6,18 @@ use std::{collections::BTreeMap, time::Duration};
 use tokio::sync::mpsc;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-/// How many may wait to be sent; further ones are lost, and the next time they are asked shows the same.
+/// The capacity of the attestation queue. Excess attestations are dropped, and the next digest comparison
+/// detects the same divergence.
 pub(crate) const ATTESTATIONS_WAITING_MAX: usize = 4_096;
-/// So long they are collected before they are sent.
+/// How long attestations are batched before they are sent.
 const COLLECT: Duration = Duration::from_millis(50);
-/// How long a node may take to take them.
+/// The timeout for sending one batch to a peer.
 const SEND_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Where workers put what is for another node.
+/// The channel on which apply workers queue attestations, each with its destination node.
 pub(crate) type Attesting = mpsc::Sender<(NodeId, Attestation)>;
 
-/// Sends what replicas have noted, for as long as the node runs.
+/// Sends queued attestations until the node stops.
 pub(crate) async fn attest(
     peers: PeersHandle,
     tasks: TaskTracker,

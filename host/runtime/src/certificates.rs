@@ -1,4 +1,5 @@
-//! What this node shows over TLS, and whom it believes: taken over anew whenever its files change.
+//! Reloads this node's TLS certificates and trusted CAs when their files change, and raises alarms about
+//! them.
 
 use quorate_tls::{Certificates, Lifetime, Role};
 use std::{
@@ -8,10 +9,10 @@ use std::{
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
-/// How often the files are read.
+/// The interval at which the TLS files are checked for changes.
 const READ_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Takes over what the files say, for as long as the node runs.
+/// Periodically reloads the TLS files until the node stops. A repeated error is logged only once.
 pub(crate) async fn keep_fresh(certificates: Arc<Certificates>, stopping: CancellationToken) {
     let read = async {
         let mut told = None;
@@ -38,7 +39,7 @@ pub(crate) async fn keep_fresh(certificates: Arc<Certificates>, stopping: Cancel
     stopping.run_until_cancelled(read).await;
 }
 
-/// Alarms for a rejected reload and for overdue renewals, at most one per file.
+/// Returns alarms for a rejected reload and for overdue renewals, at most one per file.
 pub(crate) fn alarms(certificates: &Certificates, now: SystemTime) -> impl Iterator<Item = String> {
     let rejected = certificates
         .reload_error()

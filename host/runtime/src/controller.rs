@@ -12,10 +12,11 @@ use std::{
 };
 use tokio::sync::Notify;
 
-/// The controller of a node, for whoever has something to tell it or to ask.
+/// A thread-safe handle for sending inputs to the node's controller and querying it.
 pub(crate) struct Control {
     controller: Mutex<Controller>,
-    /// Has its own lock, so that apply workers never wait for a pass of the controller.
+    /// The groups whose local leader has made progress that the controller must examine. Has its own lock, so
+    /// that apply workers never wait for a pass of the controller.
     advanced: Mutex<BTreeSet<GroupId>>,
     news: Notify,
 }
@@ -27,7 +28,7 @@ impl Control {
         Self { controller: Mutex::new(controller), advanced: Mutex::default(), news: Notify::new() }
     }
 
-    /// Waits until [`look`](Self::look) is called.
+    /// Waits until [`wake`](Self::wake) is called.
     pub(crate) async fn notified(&self) {
         self.news.notified().await;
     }
@@ -36,7 +37,7 @@ impl Control {
         self.controller.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Tells the controller something, and has it look at what follows.
+    /// Passes an input to the controller, and schedules a pass.
     pub(crate) fn tell(&self, input: ControlInput) {
         self.lock().take(clock::now().monotonic, input);
         self.look();
@@ -48,7 +49,7 @@ impl Control {
         self.look();
     }
 
-    /// The groups that the next pass must examine.
+    /// Returns the groups that the next pass must examine.
     pub(crate) fn agenda(&self, now: Duration, catalog: &CatalogState) -> BTreeSet<GroupId> {
         let advanced = mem::take(&mut *self.advanced.lock().unwrap_or_else(PoisonError::into_inner));
         let mut controller = self.lock();
@@ -56,17 +57,17 @@ impl Control {
         controller.agenda(now, catalog)
     }
 
-    /// Has the controller look soon.
+    /// Schedules a reconciliation pass.
     pub(crate) fn look(&self) {
         self.news.notify_one();
     }
 
-    /// How the replica of a group on this node is that does not run.
+    /// Returns the state of a local replica that is not running.
     pub(crate) fn replica_state(&self, group: GroupId) -> ReplicaState {
         self.lock().hosting().state(group)
     }
 
-    /// The same in words.
+    /// Returns why a local replica is not running, for an error message.
     pub(crate) fn why_not_running(&self, group: GroupId) -> String {
         match self.replica_state(group) {
             ReplicaState::Starting { why } | ReplicaState::Failed { why } => why,

@@ -1,9 +1,11 @@
+//! Tracks the time that a request has left.
+
 use std::time::{Duration, Instant};
 
-/// The pause between looks at what a request waits for.
+/// The interval at which a request polls for a condition.
 const LOOK_PAUSE: Duration = Duration::from_millis(50);
 
-/// Until when a request may take.
+/// The time limit of a request.
 #[derive(Clone, Copy, Debug)]
 pub struct Deadline {
     started: Instant,
@@ -11,37 +13,37 @@ pub struct Deadline {
 }
 
 impl Deadline {
-    /// A deadline so far from now.
+    /// Creates a deadline that expires after `timeout`.
     #[must_use]
     pub fn after(allowed: Duration) -> Self {
         Self { started: Instant::now(), allowed }
     }
 
-    /// When the request started.
+    /// Returns when the request started.
     pub(crate) fn started(&self) -> Instant {
         self.started
     }
 
-    /// How much of it is left.
+    /// Returns the time left, or zero if the deadline has passed.
     #[must_use]
     pub fn remaining(&self) -> Duration {
         self.allowed.saturating_sub(self.started.elapsed())
     }
 
-    /// How long the request has taken so far.
+    /// Returns the time elapsed since the request started.
     #[must_use]
     pub fn waited(&self) -> Duration {
         self.started.elapsed()
     }
 
-    /// The same, or so far from now when that is sooner.
+    /// Returns a new deadline that expires with this one or after `from_now`, whichever is earlier.
     #[must_use]
     pub fn at_most(&self, from_now: Duration) -> Self {
         Self::after(self.remaining().min(from_now))
     }
 
-    /// Waits a moment before what the request needs is looked at once more. Does not wait, and says no, when there is
-    /// no time for another look.
+    /// Sleeps for one poll interval and returns `true`. Returns `false` immediately if too little time is
+    /// left for another poll.
     pub(crate) async fn allows_another_look(&self) -> bool {
         let has_time = self.remaining() > LOOK_PAUSE;
         if has_time {

@@ -1,5 +1,5 @@
-//! Whether this node may promise anything. Once its disk could not be written, it is not known what is on it;
-//! and a node that has lost its data folder does not know what it promised before.
+//! Tracks whether this node's storage can be trusted for Raft. After a failed write, the disk's content is
+//! unknown. After losing its data directory, a node no longer knows its earlier votes and acknowledgments.
 
 use crate::RequestError;
 use quorate_storage::StorageError;
@@ -8,26 +8,27 @@ use std::sync::OnceLock;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// The health of the data folder, for the life of the process.
+/// The health of the data directory. A failure lasts for the life of the process.
 #[derive(Debug, Default)]
 pub(crate) struct StorageHealth {
     failure: OnceLock<StorageFailure>,
-    /// Whether the disk finishes nothing now, which may pass.
+    /// Whether disk writes are currently stalled. Unlike a failure, a stall can end.
     stalled: watch::Sender<bool>,
-    /// Cancelled when there is a failure.
+    /// Canceled on the first failure.
     failed: CancellationToken,
 }
 
-/// Why a node may promise nothing.
+/// The reason why a node's storage is unusable.
 #[derive(Clone, Debug)]
 pub(crate) enum StorageFailure {
-    /// The disk has no room.
+    /// The disk is full.
     Full(String),
-    /// The disk could not be written for another reason.
+    /// A disk write failed for a reason other than lack of space.
     Failed(String),
-    /// The disk finishes nothing. This alone may pass.
+    /// Disk writes do not complete. This is the only condition that can end without a restart.
     Stalled,
-    /// The others know the node with another data folder, or as removed.
+    /// The cluster has refused this node, for example because it was removed or has a different data
+    /// directory on record.
     Disowned(RequestError),
 }
 
@@ -38,7 +39,7 @@ impl From<&StorageError> for StorageFailure {
 }
 
 impl StorageFailure {
-    /// The failure as it is told to whoever asks this node, or about it.
+    /// Converts the failure of `node` into the error that clients receive.
     pub(crate) fn of(self, node: NodeId) -> RequestError {
         match self {
             Self::Full(why) => RequestError::StorageFull { node, why },
@@ -50,14 +51,14 @@ impl StorageFailure {
 }
 
 impl StorageHealth {
-    /// Notes a failure. False when there was one before, which is the one that is kept.
+    /// Records a permanent failure. Only the first is kept: returns `false` if there already was one.
     pub(crate) fn fail(&self, failure: StorageFailure) -> bool {
         let is_first = self.failure.set(failure).is_ok();
         self.failed.cancel();
         is_first
     }
 
-    /// The disk has stalled, or goes on.
+    /// Records that the disk has stalled or resumed.
     pub(crate) fn set_stalled(&self, is_stalled: bool) {
         if is_stalled {
             tracing::error!("disk stalled; this node is unavailable until writes complete again");
@@ -67,28 +68,28 @@ impl StorageHealth {
         self.stalled.send_replace(is_stalled);
     }
 
-    /// Tells when the disk stalls, and when it goes on.
+    /// Returns a receiver that tracks whether the disk is stalled.
     pub(crate) fn stalled(&self) -> watch::Receiver<bool> {
         self.stalled.subscribe()
     }
 
-    /// Whether nothing has failed for good.
+    /// Whether no permanent failure has occurred. A stall does not count.
     pub(crate) fn is_sound(&self) -> bool {
         self.failure.get().is_none()
     }
 
-    /// What keeps the node from taking part now.
+    /// Returns the failure or stall that currently makes the node unavailable.
     pub(crate) fn failure(&self) -> Option<StorageFailure> {
         let stalled = || self.stalled.borrow().then_some(StorageFailure::Stalled);
         self.failure.get().cloned().or_else(stalled)
     }
 
-    /// Waits until something has failed for good.
+    /// Waits until a permanent failure occurs.
     pub(crate) async fn failed(&self) {
         self.failed.cancelled().await;
     }
 
-    /// Refuses a request when the node takes no part.
+    /// Returns an error if the node is unavailable because of a failure or a stall.
     pub(crate) fn check(&self, node: NodeId) -> Result<(), RequestError> {
         self.failure().map_or(Ok(()), |failure| Err(failure.of(node)))
     }

@@ -1,4 +1,4 @@
-//! A node of a simulated cluster: a shard, its disk and its machines.
+//! Models one node of the simulated cluster: its Raft workers, disk and state machines.
 
 use crate::{
     Command, CommittedEntry, Configuration, EntryBody, HardState, LogEntry, LogIndex, LogPoint, Persist,
@@ -8,7 +8,7 @@ use bytes::Bytes;
 use quorate_types::{GroupId, NodeId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// The state of a machine: all commands that it has applied.
+/// A test state machine that records every command it applies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Machine {
     pub(super) applied: LogPoint,
@@ -41,7 +41,7 @@ impl Machine {
     }
 }
 
-/// What a replica has on disk, as if every write were synced when it is done.
+/// A replica's durable state. Every completed write counts as synced.
 #[derive(Clone, Debug)]
 pub(super) struct Disk {
     pub(super) replica: ReplicaId,
@@ -50,7 +50,7 @@ pub(super) struct Disk {
     pub(super) truncated: LogPoint,
     pub(super) configuration: Configuration,
     pub(super) entries: BTreeMap<u64, LogEntry>,
-    /// What is left of the machine after a crash.
+    /// The persisted copy of the state machine, which survives a crash.
     pub(super) machine: Machine,
     pub(super) snapshots: BTreeMap<u64, Machine>,
 }
@@ -120,7 +120,8 @@ impl Disk {
         entries
     }
 
-    /// What the node finds, with at most so many of the entries.
+    /// Returns the state that a restarting node reads from this disk, with at most the last `entries_max`
+    /// entries loaded.
     pub(super) fn start(&self, group: GroupId, entries_max: usize) -> RaftState {
         let skipped = self.entries.len().saturating_sub(entries_max);
         RaftState {
@@ -138,7 +139,7 @@ impl Disk {
     }
 }
 
-/// Work of the log writer and of apply, each done in order.
+/// A task queued for the simulated log writer, which runs its tasks in order.
 #[derive(Clone, Debug)]
 pub(super) enum Write {
     Persist(Persist),
@@ -156,7 +157,7 @@ pub(super) struct Hosted {
     pub(super) machine: Machine,
     pub(super) writes: VecDeque<Write>,
     pub(super) work: VecDeque<Work>,
-    /// What has been told to apply, of which some may still wait in `work`.
+    /// The last index delivered for apply. Entries up to this index may still be queued in `apply_queue`.
     pub(super) told: u64,
 }
 
@@ -170,11 +171,11 @@ impl Hosted {
 
 pub(super) struct Node {
     pub(super) id: NodeId,
-    /// Empty while it is down.
+    /// Empty while the node is down.
     pub(super) shards: Vec<Shard>,
-    /// Rises with every crash: what was under way before is gone.
+    /// Incremented by every crash, so that events scheduled before the crash are discarded.
     pub(super) life: u64,
     pub(super) groups: BTreeMap<GroupId, Hosted>,
-    /// What its clients wait for.
+    /// The client requests that this node has not answered yet.
     pub(super) requests: BTreeSet<RequestId>,
 }

@@ -1,4 +1,4 @@
-//! The number of entries in flight follows the distance to the quorum.
+//! Tests that the number of entries in flight adapts to the round-trip time to the quorum.
 
 use super::cluster::{Cluster, GROUP, voters};
 use std::time::Duration;

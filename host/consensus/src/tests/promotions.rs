@@ -1,4 +1,4 @@
-//! Learners that become voters.
+//! Tests of promoting learners to voters.
 
 use super::{
     checks::Answer,
@@ -13,7 +13,7 @@ fn learner(replica: u64) -> Member {
     Member { role: MemberRole::Learner, ..voter(replica) }
 }
 
-/// A group on nodes 1 to 3 of five, with replicas that are to join on the others.
+/// Creates a five-node cluster with a group on nodes 1 to 3, and joining replicas on nodes 4 and 5.
 fn cluster(seed: u64) -> Cluster {
     let mut cluster = Cluster::with(5, seed, |config| config.promotion_lag_entries_max = MARGIN);
     for node in 1..=5 {
@@ -38,7 +38,7 @@ fn changed(cluster: &mut Cluster, members: Vec<Member>) -> Answer {
     cluster.answer(request)
 }
 
-/// The numbers of learners and voters of all configurations so far.
+/// Returns the number of learners and voters in each committed configuration, excluding joint ones.
 fn steps(cluster: &Cluster) -> Vec<(usize, usize)> {
     let bodies = cluster.checks.committed[&GROUP].values().filter_map(|(_, body)| match body {
         EntryBody::Configuration(configuration) if !configuration.is_joint() => {
@@ -79,7 +79,8 @@ fn who_was_not_reached_for_a_moment_and_lacks_nothing_may_vote_and_lead() {
     assert!(matches!(changed(&mut cluster, with(&[learner(4)])), Answer::Applied { .. }));
     let index = cluster.commit(b"to all");
     cluster.applied([1, 2, 3, 4], index);
-    // Connections break and come back while nothing is written: there is nothing by which raft could see it.
+    // Connections drop and recover while the group is idle, so no append response shows raft-rs that they
+    // have recovered.
     let leader = NodeId(cluster.leader());
     for node in (1..=4).map(NodeId).filter(|node| *node != leader) {
         cluster.input(leader, Input::Unreachable { node });
@@ -111,7 +112,7 @@ fn a_change_waits_for_learners_to_catch_up_when_asked_to() {
     let request = cluster.change_members_by(leader, with(&[voter(4)]), true);
     cluster.run_ms(2_000);
     assert!(cluster.checks.is_waiting(request));
-    // Another change waits its turn, and commands do not.
+    // A second membership change is refused in the meantime, but commands still commit.
     let refused = cluster.change_members(leader, voters(1..=2));
     assert!(matches!(cluster.answer(refused), Answer::Refused(Refusal::Unavailable { .. })));
     cluster.commit(b"meanwhile");

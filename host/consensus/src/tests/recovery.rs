@@ -1,4 +1,4 @@
-//! Groups that have lost a majority of their voters for good.
+//! Tests of recovering a group that has permanently lost a majority of its voters.
 
 use super::{
     checks::Answer,
@@ -25,8 +25,8 @@ fn refused(cluster: &mut Cluster, node: u64, survivors: &[u64], expected: &str) 
     assert!(cause.contains(expected), "{cause}");
 }
 
-/// Five voters of which only 1 and 2 are left, and nobody remembers the others. Everything committed is on
-/// all.
+/// Creates a group of five voters, crashes all but 1 and 2, and waits until the crashed ones count as
+/// unreachable. Every committed entry is on all five.
 fn with_two_of_five(seed: u64) -> Cluster {
     let mut cluster = Cluster::new(5, seed);
     let index = cluster.commit(b"before");
@@ -55,7 +55,7 @@ fn the_survivors_of_a_lost_majority_go_on() {
             assert_eq!((configuration.members, configuration.epoch), (voters(1..=2), 1));
             assert_eq!(cluster.machine(node).commands.len(), 2, "what the survivors had is not lost");
         }
-        // It is an ordinary group again.
+        // The recovered group supports membership changes and restarts like any other.
         cluster.host(NodeId(5), RaftState::joining(GROUP, ReplicaId(50)));
         let newcomer = Member { replica: ReplicaId(50), ..voter(5) };
         let leader = cluster.leader();
@@ -136,7 +136,7 @@ fn a_group_that_can_help_itself_is_not_recovered() {
     cluster.run_ms(500);
     refused(&mut cluster, leader, &[leader], "a leader");
     refused(&mut cluster, 1 + leader % 3, &[1 + leader % 3], "a leader");
-    // Two of three are left: they elect one of them, and may just not have done so yet.
+    // Two of three voters remain. They can elect a leader, even if they have not done so yet.
     cluster.crash(NodeId(leader));
     let other = 1 + leader % 3;
     cluster.until("it campaigns", |cluster| cluster.status(other).leader.is_none());
@@ -150,7 +150,7 @@ fn a_group_that_can_help_itself_is_not_recovered() {
 fn replicas_that_have_stopped_are_lost_though_their_nodes_live() {
     let mut cluster = Cluster::empty(3, 12);
     cluster.create(GROUP, &voters(1..=3));
-    // Because of a group that hibernates the nodes send each other coalesced heartbeats.
+    // A second, hibernating group makes the nodes exchange coalesced heartbeats.
     let hibernated = GroupId(7);
     cluster.create(hibernated, &voters(1..=3));
     let index = cluster.commit(b"before");
@@ -165,7 +165,7 @@ fn replicas_that_have_stopped_are_lost_though_their_nodes_live() {
         (stop.to_replica, stop.to_node) = (node, node);
         cluster.input(NodeId(node), Input::Message(stop));
     }
-    // If it hibernates, this wakes it.
+    // Wake the group in case it is hibernating.
     cluster.propose(1, b"nobody takes it");
     cluster.run_ms(6_000);
     assert!((2..=3).all(|node| cluster.status(node).failure.is_some() && hibernates(&cluster, node)));
@@ -271,7 +271,7 @@ fn a_recovery_that_comes_to_nothing_puts_nobody_aside() {
     let mut cluster = with_two_of_five(13);
     cluster.crash(NodeId(1));
     let request = recover(&mut cluster, 2, &[1, 2]);
-    // One of those that were given up comes back while the survivors are still waited for.
+    // A replica that was presumed lost restarts while the recovery still waits for the survivors.
     cluster.start(NodeId(3));
     let answer = cluster.answer(request);
     assert!(matches!(answer, Answer::Refused(Refusal::NotRecovered { .. })), "{answer:?}");
@@ -287,7 +287,7 @@ fn a_newcomer_that_holds_nothing_yet_is_not_put_aside() {
     assert!(matches!(cluster.answer(request), Answer::Applied { .. }));
     cluster.host(NodeId(5), RaftState::joining(GROUP, ReplicaId(50)));
     cluster.start(NodeId(5));
-    // From a member that has not heard of it.
+    // The sender is a member that does not know about the new replica yet.
     let mut message = RaftMessage {
         group: GROUP.0,
         from_replica: 1,
@@ -308,8 +308,8 @@ fn a_newcomer_that_holds_nothing_yet_is_not_put_aside() {
     cluster.applied([1, 2, 5], index);
 }
 
-/// Five voters of which 1 and 2 were left. Replica 2 has put their configuration into its log, and no other has that
-/// when 1 is lost as well.
+/// Creates a group of five voters whose recovery was interrupted: of the survivors 1 and 2, replica 2 has
+/// appended the new configuration, and replica 1 crashes before receiving it.
 fn broken_off(seed: u64) -> Cluster {
     let mut cluster = with_two_of_five(seed);
     recover(&mut cluster, 2, &[1, 2]);

@@ -1,4 +1,4 @@
-//! Nodes with several shards.
+//! Tests of nodes that run several Raft workers.
 
 use super::{
     checks::Answer,
@@ -11,7 +11,7 @@ use std::time::Duration;
 /// The leader of all groups.
 const LEADER: NodeId = NodeId(1);
 
-/// Enough groups for each of four shards to have some.
+/// Returns enough groups that each of four Raft workers has some.
 fn groups() -> impl Iterator<Item = GroupId> {
     (1..=8).map(GroupId)
 }
@@ -28,7 +28,7 @@ fn has_moved(cluster: &Cluster, group: GroupId) -> bool {
     cluster.leader_of(group).is_some_and(|leader| leader != LEADER)
 }
 
-/// Three nodes with these numbers of shards, whose groups hibernate.
+/// Creates three nodes with the given numbers of Raft workers, and lets their groups hibernate.
 fn hibernating(shards: [usize; 3], seed: u64) -> Cluster {
     let mut cluster = Cluster::empty(3, seed);
     cluster.config.hibernate_after = Some(Duration::from_secs(2));

@@ -1,4 +1,4 @@
-//! Snapshots, and logs that are cut behind them.
+//! Tests of snapshots and log compaction.
 
 use super::{
     cluster::{Cluster, GROUP, voters},
@@ -15,7 +15,8 @@ fn cuts(effects: &[Effect]) -> Vec<LogPoint> {
     cuts.collect()
 }
 
-/// A sole voter that has applied 100 commands, in a term of 2.
+/// Creates a single voter that has applied 100 commands in term 2, and retains `margin` entries before a
+/// snapshot.
 fn busy(margin: u64) -> Lone {
     let mut config = super::lone::config();
     config.log_margin_entries = margin;
@@ -128,7 +129,7 @@ fn a_snapshot_is_asked_for_when_there_is_none_and_not_too_often() {
     lone.lead();
     lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 2 })]);
     let term = lone.status().term;
-    // A follower that has nothing, not even where the group began.
+    // Simulate a follower with an empty log, which lacks even the bootstrap entry.
     let rejected = |index| RaftMessage {
         index,
         reject: true,
@@ -172,7 +173,7 @@ fn a_replica_that_joins_gets_a_snapshot_that_knows_it() {
     for _ in 0..20 {
         cluster.commit(b"before");
     }
-    // There is one from before it was a member: it would refuse that.
+    // The existing snapshot predates the new replica's membership, so the replica would refuse it.
     cluster.snapshot(NodeId(leader), GROUP);
     cluster.host(NodeId(4), RaftState::joining(GROUP, ReplicaId(4)));
     cluster.change_members(leader, voters(1..=4));
@@ -306,7 +307,7 @@ fn a_snapshot_that_waits_is_not_told_of_as_unused_before_that_is_known() {
     let entries = super::lone::append(2, 2, LogPoint { index: 12, term: 2 }, &bodies, 16);
     lone.step_and_persist(vec![Input::Message(entries)]);
     assert_eq!(told(&lone.receive(bring(2, 20))), []);
-    // Another leads before what was handed over is applied.
+    // The leader changes before the delivered entries are applied.
     let heartbeat = message(RaftMessageType::Heartbeat, 3, 3);
     lone.step_and_persist(vec![Input::Message(heartbeat)]);
     assert_eq!(told(&lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 16 })])), [unused(20)]);
@@ -345,7 +346,7 @@ fn a_leader_after_a_snapshot_stamps_no_earlier_than_the_snapshot() {
     lone.propose(1, b"x");
     let effects = lone.acknowledge();
     let applied = super::lone::applied(&effects);
-    // Persisted meanwhile or not, it is the last entry that was made.
+    // The command is in the last entry, whether or not that entry has been persisted yet.
     let entry = lone.status().last.index;
     let stamps: Vec<_> = applied.iter().filter(|(index, _)| *index == entry).collect();
     assert!(lone.now.wall_ms < 77_000);

@@ -1,4 +1,4 @@
-//! Handing the leadership over.
+//! Tests of leadership transfer.
 
 use super::{
     checks::Answer,
@@ -23,7 +23,7 @@ fn the_leadership_is_handed_to_the_voter_that_is_named() {
     assert_eq!(cluster.answer(request), Answer::Transferred { to: ReplicaId(to) });
     assert_eq!(cluster.leader_among(&[leader]), to);
     assert!(cluster.now - before < Duration::from_millis(100));
-    // To itself: it is so already.
+    // A transfer to the current leader succeeds without doing anything.
     let request = cluster.transfer(NodeId(to), Some(ReplicaId(to)));
     assert_eq!(cluster.answer(request), Answer::Transferred { to: ReplicaId(to) });
 }
@@ -66,7 +66,7 @@ fn commands_wait_while_the_leadership_is_handed_over_and_go_on_when_it_is_not() 
     let last = lone.status().last;
     assert!(refusals(&lone.propose(2, b"waits")).is_empty());
     assert_eq!(lone.status().last, last, "nothing is appended");
-    // The successor says nothing; the others live.
+    // The transfer target does not respond, but the other follower does.
     let mut refused = Vec::new();
     for _ in 0..10 {
         assert!(refused.is_empty());

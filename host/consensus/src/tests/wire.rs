@@ -1,4 +1,4 @@
-//! Messages between raft's words and ours.
+//! Tests of the conversion between raft-rs messages and the wire format.
 
 use super::{
     cluster::{GROUP, voters},
@@ -12,7 +12,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use quorate_types::NodeId;
 
-/// A message of every type, with everything in it that the type may have.
+/// Returns one message of each type, with every field set that the type can carry.
 fn messages() -> Vec<RaftMessage> {
     let mut messages = Vec::new();
     for number in 1..=13 {
@@ -109,7 +109,8 @@ fn messages_that_make_no_sense_are_ignored() {
     for (message, error) in cases {
         assert_eq!(from_wire(message.clone()), Err(error));
         let mut effects = lone.receive(message);
-        // What came before the message has to go, whatever it was.
+        // The snapshot data arrives before its message, so it is reported for removal even if the message is
+        // malformed.
         effects.retain(|effect| !matches!(effect, Effect::SnapshotUnused { .. }));
         assert!(effects.is_empty(), "{effects:?}");
     }
@@ -119,7 +120,7 @@ fn messages_that_make_no_sense_are_ignored() {
 
 #[test]
 fn no_message_does_more_than_end_the_replica_it_is_for() {
-    // Whatever a peer sends, the shard goes on: see what each type does with numbers that cannot be.
+    // The Raft worker must survive any message from a peer, so try every type with impossible values.
     for mut message in messages() {
         for extreme in [0, 1, u64::MAX] {
             message.commit = extreme;

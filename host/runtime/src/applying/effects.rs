@@ -1,4 +1,4 @@
-//! What an applier decides, carried out: on other threads if it may take long.
+//! Executes the effects of a replica's applier. Slow effects run on other threads.
 
 use super::{
     ApplyHandles, ApplyWorker, ObserveWork, notices,
@@ -47,7 +47,7 @@ impl ApplyWorker {
                     ticket.fail(ReadFailure::Error(RequestError::Overloaded { queue }));
                 }
             }
-            // Only reads want to see a state.
+            // Only reads ask for a state to query.
             ApplyEffect::Query { .. } => {}
             ApplyEffect::Reached(who) => who.reached(),
             ApplyEffect::Refused { who, why } => who.refuse(shared.group, why),
@@ -82,7 +82,8 @@ impl ApplyWorker {
             ApplyEffect::FlushWrites => self.flush_writes(),
             ApplyEffect::WakeAfter { wake, after } => self.wake_after(wake, after),
             ApplyEffect::Attest { to, attestation } => {
-                // What is too much is lost: the next comparison shows the same.
+                // Drop the attestation if the channel is full. The next digest comparison detects the same
+                // divergence.
                 let _ = handles.attesting.try_send((to, attestation));
             }
             ApplyEffect::GiveUp { replica, fault } => {
@@ -117,7 +118,7 @@ impl ApplyWorker {
         self.shared.note_snapshot_failure(why);
     }
 
-    /// Shows what can be seen of the replica from outside of its workers.
+    /// Publishes the replica's progress to the state that it shares with other threads.
     fn publish(&self) {
         let mut progress = self.shared.progress();
         progress.state = match (self.applier.failure(), self.applier.blocked_on()) {
@@ -175,14 +176,15 @@ impl ApplyWorker {
         {
             self.shared.key_sample().note(commands, Command::route);
         }
-        // Of a group one replica counts, so that the sum over all nodes is right.
+        // Only the group's leader updates the counters, so that the sum over all nodes counts each command
+        // once.
         let is_counted = self.handles.metrics.of_requests && !self.shared.group.is_catalog();
         if is_counted && self.shared.leads() {
             let tally = Tally::of(&applied.result.commands);
             let called = if is_timers { Called::Timer } else { Called::Command };
             self.handles.metrics.note_calls(called, &tally);
             self.shared.counted.note(&tally);
-            // Repeats and signs of life as well: they all went through the log.
+            // Includes duplicates and session keep-alives, because they also go through the log.
             let commands = u64::try_from(applied.result.commands.len()).unwrap_or(u64::MAX);
             self.shared.meter.note(commands, tally.fuel());
             if is_timers {
@@ -212,9 +214,9 @@ impl ApplyWorker {
         }
     }
 
-    /// Has this worker handed some work after so long.
+    /// Queues `work` for this worker after the given delay.
     fn work_after(&self, after: Duration, work: ApplyWork) -> AbortHandle {
-        // A sleep keeps no replica that is closed.
+        // A pending timer must not keep a closed replica alive.
         let shared = Arc::downgrade(&self.shared);
         let sleep = self.handles.runtime.spawn(async move {
             tokio::time::sleep(after).await;
@@ -248,7 +250,7 @@ fn prepare_checkpoint(runtime: &Handle, shared: &Arc<ReplicaShared>, work: Backg
     }));
 }
 
-/// Keeps what the replica had, and has it replaced.
+/// Preserves a failed replica's state for diagnosis, then asks the controller to replace the replica.
 fn give_up(handles: &ApplyHandles, shared: Arc<ReplicaShared>, replica: Box<Replica>, why: String) {
     let number = Some(shared.replica);
     let broken = BrokenReplica { group: shared.group, replica: number, why, has_evidence: true };

@@ -1,4 +1,4 @@
-//! Owns one replica's applier, and carries out what that decides.
+//! The apply worker, which owns one replica's applier and executes its effects.
 
 mod effects;
 mod load;
@@ -55,7 +55,7 @@ pub(crate) struct ApplyHandles {
     pub(crate) runtime: Handle,
 }
 
-/// The worker.
+/// Drives one replica's `Applier` on the apply pool.
 struct ApplyWorker {
     handles: Arc<ApplyHandles>,
     shared: Arc<ReplicaShared>,
@@ -64,17 +64,19 @@ struct ApplyWorker {
     local_snapshots: LocalSnapshotPolicy,
     observers: Observers,
     applier: Applier<Caller>,
-    /// What is to be carried out; kept, so that no entry has to allocate it.
+    /// A reusable buffer for the applier's effects, which avoids an allocation per entry.
     effects: Vec<ApplyEffect<Caller>>,
-    /// When it began with what was committed last; only kept while requests are followed.
+    /// When the latest committed entries arrived, as the start of their apply spans. Updated only while
+    /// requests are traced.
     began: SystemTime,
-    /// What sleeps until the applier is to be woken.
+    /// The pending timer task for each reason to wake the applier.
     sleeps: BTreeMap<Wake, AbortHandle>,
-    /// Whether the applier may have more to do of what it was handed.
+    /// Whether the applier may have unfinished work from earlier inputs.
     is_under_way: bool,
-    /// When entries were handed to it that it has yet to apply.
+    /// When the entries that are being applied arrived, for the apply latency metric.
     begun: Option<Instant>,
-    /// A plugin that it may have waited for: held until it has gone on.
+    /// Keeps a newly compiled plugin in memory until the applier, which may be waiting for it, has finished
+    /// its pending work.
     ready: Option<Arc<dyn Plugin>>,
 }
 
@@ -105,7 +107,7 @@ impl ApplyWorker {
         }
     }
 
-    /// Passes a reloaded configuration, and the finalization of an upgrade, on to the applier.
+    /// Passes a reloaded configuration, and the finalization of an upgrade, to the applier.
     fn follow_settings(&mut self) {
         let mut policy = LocalSnapshotPolicy { level: self.handles.folder.level(), ..self.local_snapshots };
         if let Some(config) = config::changed(&mut self.config) {
@@ -117,7 +119,8 @@ impl ApplyWorker {
         }
     }
 
-    /// Takes it in. What that makes due is done part by part: others may have a turn between two entries.
+    /// Passes an input to the applier. The resulting work runs in steps, so that other replicas can run
+    /// between two entries.
     fn take(&mut self, input: ApplyInput<Caller>) {
         self.follow_settings();
         let now = clock::now();
@@ -132,7 +135,7 @@ impl ApplyWorker {
                 self.began = SystemTime::now();
             }
         }
-        // A read makes nothing due.
+        // A read creates no further work.
         self.is_under_way |= !matches!(input, ApplyInput::Read { .. });
         self.applier.take(now, input, &mut self.effects);
         self.carry_out_all();
@@ -140,7 +143,7 @@ impl ApplyWorker {
 
     fn flush_writes(&mut self) {
         if let Err(error) = self.shared.state.end_gathering() {
-            // The next entry meets the same, and stops the replica.
+            // The next entry hits the same error, which stops the replica.
             tracing::debug!(group = %self.shared.info.name, %error, "failed to flush buffered state changes");
         }
     }
@@ -190,7 +193,7 @@ impl Worker for ApplyWorker {
     }
 
     fn panicked(&mut self, message: String) {
-        // What was decided before the panic still counts.
+        // Effects that were emitted before the panic are still valid.
         self.carry_out_all();
         self.take(ApplyInput::Panicked(message));
     }

@@ -1,4 +1,4 @@
-//! Runs queries and callbacks of one replica, away from the thread that applies.
+//! Runs one replica's queries and lifecycle callbacks on the observer pool, separately from the apply thread.
 
 use super::CloseSignal;
 use crate::{
@@ -21,34 +21,34 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Of queries that were asked together no further one is begun after so long: those before it have their answers, and
-/// others their turns.
+/// The time slice for a batch of queries. After it, no further query of the batch starts, so that the
+/// finished ones are answered and other work can run.
 const ANSWERING_TIME_MAX: Duration = Duration::from_millis(1);
 
-/// What an observer is asked to do.
+/// A task for an observer worker.
 pub(crate) enum ObserveWork {
-    /// Answer queries as of a moment.
+    /// Run queries against the state at `point`.
     Query { point: ReadPoint, ticket: ReadTicket },
-    /// Tell the plugin of its replica's life.
+    /// Notify the plugin of a lifecycle event of its replica.
     Callback { point: ReadPoint, event: LifecycleEvent },
-    /// Tell the plugin, as of this moment, what it could not be told as of its own.
+    /// Run the callbacks whose original state was no longer available, against this newer state.
     Moment(ReadPoint),
-    /// Go on with this observer in place of one that met a fault.
+    /// Replace an observer that had a host fault.
     Renew(Observer),
-    /// Let go of what can be made again.
+    /// Release the resources that can be recreated on demand.
     Rest,
-    /// Let go of everything.
+    /// Drop the observer permanently.
     Close(Arc<CloseSignal>),
 }
 
-/// Owns one observer.
+/// Owns one of a replica's observers, and runs its tasks.
 pub(crate) struct ObserveWorker {
     number: usize,
     shared: Arc<ReplicaShared>,
     inbox: Arc<ShardInbox>,
     waiters: Arc<Waiters>,
     metrics: Arc<Metrics>,
-    /// None once it is closed.
+    /// `None` after the worker is closed.
     driver: Option<ObserverDriver>,
 }
 
@@ -65,7 +65,7 @@ impl ObserveWorker {
     }
 
     fn query(&mut self, point: &ReadPoint, ticket: ReadTicket) {
-        // When nobody waits any more the time is better spent on somebody who does.
+        // Skip the queries if the caller has stopped waiting.
         if ticket.reply.is_closed() {
             return;
         }
@@ -105,7 +105,7 @@ impl ObserveWorker {
         };
         match failure {
             Some(failure) if calls.is_empty() => ticket.fail(failure),
-            // Those without an answer are asked again.
+            // The caller resubmits the queries that have no result yet.
             _ => self.answer(point.applied().index, calls, ticket),
         }
     }
@@ -125,7 +125,7 @@ impl ObserveWorker {
             Queried { applied, outcome: call.outcome, fuel: call.fuel }
         });
         let queried = queried.collect();
-        // Whoever asked may have gone.
+        // The caller may have stopped waiting.
         let _ = ticket.reply.send(Ok(queried));
     }
 
@@ -155,7 +155,8 @@ impl ObserveWorker {
         }
     }
 
-    /// Proposals of a replica that no longer leads are dropped, here or by raft.
+    /// Proposes a command from a callback. If the replica no longer leads, the command is dropped, either
+    /// here or by Raft.
     fn propose(&self, command: bytes::Bytes) {
         if !self.shared.leads() {
             return;
@@ -214,7 +215,8 @@ impl Worker for ObserveWorker {
                 drop(signal);
             }
         }
-        // An instance that the tenant has no memory for goes again, and is made anew for the next call.
+        // If the tenant exceeds its memory quota, release a newly created instance. The next call creates
+        // another.
         if !kept_instance
             && self.shared.meter.exceeds_memory()
             && let Some(driver) = &mut self.driver
@@ -224,7 +226,7 @@ impl Worker for ObserveWorker {
     }
 
     fn end_turn(&mut self) {
-        // It takes the room of an instance that others may wait for.
+        // A retained instance occupies a pool slot that other replicas may be waiting for.
         if let Some(driver) = &mut self.driver {
             driver.end_sharing();
         }

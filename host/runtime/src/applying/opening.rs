@@ -1,4 +1,4 @@
-//! Brings the replicas on this node's disk to work.
+//! Opens the replicas that are stored on this node's disk, and starts their workers.
 
 use super::{ApplyHandles, ApplyWorker, ObserveWorker, Observers};
 use crate::{
@@ -29,7 +29,7 @@ pub(crate) enum OpenError {
     /// The disk cannot be read.
     #[error("{0}")]
     Storage(#[from] StorageError),
-    /// The machine cannot be brought to where it was.
+    /// The state machine cannot be restored to its previous state.
     #[error("{0}")]
     Replica(#[from] NotOpened),
 }
@@ -45,7 +45,7 @@ impl From<OpenError> for NotOpened {
     }
 }
 
-/// For a replica without which the node takes no part.
+/// Used for a replica that the node cannot operate without, such as the catalog's.
 impl From<OpenError> for StorageFailure {
     fn from(error: OpenError) -> Self {
         match error {
@@ -80,7 +80,7 @@ impl ReplicaDisk for ReplicaStores {
     }
 }
 
-/// Opens the replica of a group that is in this folder.
+/// Opens a group's replica from the data directory.
 pub(crate) fn open_stored(
     folder: &DataFolder,
     spec: ReplicaSpec,
@@ -101,7 +101,7 @@ pub(crate) fn open_stored(
     Ok((number, stores, opened))
 }
 
-/// Opens replicas that are on this node's disk, and has them take part in their groups. All of it blocks.
+/// Opens stored replicas and registers them with Raft. All methods block.
 pub(crate) struct ReplicaOpener {
     pub(crate) config: Arc<NodeConfig>,
     pub(crate) folder: Arc<DataFolder>,
@@ -112,7 +112,7 @@ pub(crate) struct ReplicaOpener {
 }
 
 impl ReplicaOpener {
-    /// Opens a replica that has a machine.
+    /// Opens a data replica, which runs a state machine.
     pub(crate) fn open(&self, spec: ReplicaSpec) -> Result<(), OpenError> {
         let info = spec.info.clone();
         let (kind, checkpoint_mode) = (spec.plugin.kind(), spec.checkpoint_mode);
@@ -173,7 +173,7 @@ impl ReplicaOpener {
         );
         let apply: Arc<dyn ApplyQueue> =
             self.handles.workers.apply.mailbox(shared.info.name.tenant(), shared.meter.load(), worker);
-        // The mailbox is set once, here.
+        // This is the only place that sets the mailbox, so it cannot fail.
         let _ = shared.apply.set(Arc::downgrade(&apply));
         shared.set_checkpoint_mode(checkpoint_mode);
         // Overdue timers must not fire before the control task has checked whether the group is paused.
@@ -186,7 +186,7 @@ impl ReplicaOpener {
 
     fn observers(&self, shared: &Arc<ReplicaShared>, replica: &Replica) -> Observers {
         let count = match shared.kind {
-            // An observer of the catalog would publish what it replays.
+            // An observer of the catalog would publish the old states that it replays.
             _ if shared.group == GroupId::CATALOG => 0,
             MachineKind::Memory => 1,
             MachineKind::Store => self.config.observer_threads.max(1),
@@ -209,7 +209,7 @@ impl ReplicaOpener {
         Observers::new(mailboxes, self.live_config.clone())
     }
 
-    /// Opens a witness.
+    /// Opens a witness, which needs no state machine or workers.
     pub(crate) fn open_witness(&self, group: &Group) -> Result<(), OpenError> {
         let stored = self.folder.raft().load_replica(group.id)?;
         tracing::debug!(group = %group.name, replica = %stored.replica, last = stored.last.index, "witness opened");
@@ -219,9 +219,9 @@ impl ReplicaOpener {
         Ok(())
     }
 
-    /// Opens this node's replica of the catalog of this cluster. A new node that has founded the cluster
-    /// founds the catalog too, and else joins it: it follows the catalog as soon as its leader has heard of
-    /// it.
+    /// Opens this node's replica of the catalog, creating it if necessary. An initial node of the cluster
+    /// bootstraps the catalog's group. Any other node joins it, and starts replicating once the leader learns
+    /// of the node.
     pub(crate) fn open_catalog(
         &self,
         catalog: CatalogHandle,

@@ -1,4 +1,5 @@
-//! Answers the cursors of a client that archives logs. An idle group costs no disk read, and is not woken.
+//! Serves log entries to a backup client that archives logs, starting from its cursors. An idle group costs
+//! no disk read, and is not woken.
 
 use super::{Backups, Cursor, EntryBatch, Gap, Holds, LogPosition, Parts, log::LogReader};
 use crate::{requests::Router, view::ReplicaState};
@@ -9,21 +10,20 @@ use quorate_storage::RaftStore;
 use quorate_types::{GroupId, TenantName};
 use std::{ops::RangeInclusive, sync::Arc, vec};
 
-/// A replica whose state is further behind its own log is not current, in milliseconds of log time.
+/// The maximum apply lag at which a replica still counts as current, in milliseconds of log time.
 const APPLY_LAG_MS_MAX: u64 = 2_000;
 
-/// A follower's progress in one group.
+/// A backup client's progress in one group's log.
 #[derive(Clone, Copy, Debug)]
 pub struct FollowCursor {
-    /// The group.
     pub group: GroupId,
-    /// The last entry that the follower has stored; none to request only the applied position.
+    /// The last entry that the client has archived, or `None` to request only the applied position.
     pub stored: Option<Cursor>,
     /// Whether to return the entries after `stored`.
     pub wants_entries: bool,
 }
 
-/// A part of the answer for one cursor: any number of `Entries`, and then one of the others.
+/// A part of the response for one cursor: any number of `Entries`, followed by either `Applied` or `Gap`.
 #[derive(Clone, Debug)]
 pub enum FollowPart {
     /// The next entries.
@@ -37,13 +37,13 @@ pub enum FollowPart {
         /// Whether the replica leads, and has applied an entry of its term.
         is_leader: bool,
     },
-    /// The replica cannot continue.
+    /// The replica cannot provide the entries after the cursor.
     Gap(Gap),
 }
 
 impl Backups {
-    /// Answers the cursors in order, and holds the log after each for `follower`. If `tenant` is set, the groups of
-    /// other tenants appear not to exist.
+    /// Returns the response for each cursor in order, and places a log hold after each cursor for `follower`.
+    /// If `tenant` is set, the groups of other tenants appear not to exist.
     #[must_use]
     pub fn follow(
         &self,
@@ -76,7 +76,7 @@ struct Poll {
     unfinished: Option<Answer>,
 }
 
-/// The rest of the answer for one cursor.
+/// The unsent part of the response for one cursor.
 struct Answer {
     log: LogReader,
     indexes: Option<RangeInclusive<u64>>,

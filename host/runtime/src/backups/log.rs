@@ -1,4 +1,4 @@
-//! Reads a replica's log from the disk, without involving the shard or the apply worker.
+//! Reads a replica's log from disk, without involving the Raft worker or the apply worker.
 
 use super::{Cursor, Gap, PluginIdentity};
 use crate::requests::Router;
@@ -14,10 +14,9 @@ const BATCH_BYTES_MAX: usize = 1024 * 1024;
 /// The maximum number of entries in a batch.
 const BATCH_ENTRIES_MAX: u64 = 4_096;
 
-/// An applied entry.
+/// The position of an applied entry, with the log time and digest at that point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogPosition {
-    /// The entry.
     pub cursor: Cursor,
     /// The latest timestamp up to the entry, in milliseconds since the Unix epoch.
     pub time_ms: u64,
@@ -34,13 +33,13 @@ impl From<&AppliedPoint> for LogPosition {
 /// Consecutive committed entries.
 #[derive(Clone, Debug)]
 pub struct EntryBatch {
-    /// At least one entry.
+    /// Never empty.
     pub entries: Vec<LogEntry>,
     /// The plugins that the entries activate.
     pub plugins: Vec<PluginIdentity>,
 }
 
-/// The log of one replica. All reads block.
+/// Reads the log of one replica. All reads block.
 #[derive(Clone)]
 pub(super) struct LogReader {
     pub(super) router: Arc<Router>,
@@ -65,7 +64,8 @@ impl LogReader {
         self.checked(self.store.entries(self.group, index, index, 0))?.pop().ok_or(Gap::NoReplica)
     }
 
-    /// Reads the first entries of `indexes`, and removes them from it. Returns `None` if it is empty.
+    /// Reads a batch of entries from the start of `indexes`, and advances the range past them. Returns `None`
+    /// if the range is empty.
     pub(super) fn next_batch(&self, indexes: &mut RangeInclusive<u64>) -> Result<Option<EntryBatch>, Gap> {
         let (first, end) = indexes.clone().into_inner();
         if first > end {

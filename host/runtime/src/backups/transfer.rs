@@ -1,4 +1,4 @@
-//! Runs streams on the background threads, within the node's concurrency and rate limits.
+//! Runs backup streams on the background threads, within the node's concurrency and rate limits.
 
 use super::{Parts, TransferKind, lock};
 use crate::{LiveConfig, RequestError};
@@ -61,7 +61,7 @@ pub struct TransferPermit {
 }
 
 impl TransferPermit {
-    /// Starts the transfer. `bytes_of` gives the size that a part is charged with.
+    /// Starts the transfer. `bytes_of` returns the size that a part counts against the rate limit.
     #[must_use]
     pub fn start<T>(self, parts: Parts<T>, bytes_of: fn(&T) -> usize) -> Transfer<T> {
         Transfer { parts, bytes_of, permit: self }
@@ -91,10 +91,10 @@ impl<T: Send + 'static> Transfer<T> {
         let throttle = match self.permit.kind {
             TransferKind::Export | TransferKind::Plugin => Some(&pool.bulk_throttle),
             TransferKind::Follow => Some(&pool.log_throttle),
-            // These are small, and a client considers the node down if they wait behind a backlog.
+            // These responses are small, and a client considers the node down if they wait behind a backlog.
             TransferKind::Positions | TransferKind::Catalog => None,
         };
-        // The permit moves along, so that a read still counts after its caller has cancelled.
+        // The permit moves into the task, so that the read still counts as in progress if its caller cancels.
         let (batch, rest) = pool.run(move || Ok((self.read()?, self))).await?;
         if let Some(throttle) = throttle {
             throttle.set_rate(pool.config.current().export_bytes_per_second_max);

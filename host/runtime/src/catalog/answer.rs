@@ -1,16 +1,17 @@
-//! What the node that leads the catalog says to the one that passed a change on: where the change stands in
-//! the log, so that it can be waited for there, and what came of it.
+//! Encodes the catalog leader's response to a forwarded change: the outcome, and the log index that the
+//! forwarding node must wait for.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use quorate_replica::ports::Outcome;
 
-/// What stands before the answer's own bytes: an index and a tag.
+/// The size of the header before the outcome's body: the log index and a tag.
 const HEAD_BYTES: usize = size_of::<u64>() + size_of::<u8>();
 
 const REPLY: u8 = 1;
 const REJECTION: u8 = 2;
 
-/// The bytes that cross the wire. A trap cannot happen: the catalog is native.
+/// Encodes a response. Returns `None` for outcomes other than a reply or rejection, which the native catalog
+/// never produces.
 pub(crate) fn encode(index: u64, outcome: &Outcome) -> Option<Bytes> {
     let (tag, body) = match outcome {
         Outcome::Reply(body) => (REPLY, body),
@@ -29,7 +30,7 @@ pub(crate) fn encode(index: u64, outcome: &Outcome) -> Option<Bytes> {
     Some(bytes.freeze())
 }
 
-/// Reads them.
+/// Decodes a response into its log index and outcome. Returns `None` if it is malformed.
 pub(crate) fn decode(mut bytes: Bytes) -> Option<(u64, Outcome)> {
     if bytes.len() < HEAD_BYTES {
         return None;

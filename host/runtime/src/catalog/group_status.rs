@@ -1,4 +1,4 @@
-//! The status of a group that the catalog does not record, as this node observes it.
+//! Reports the parts of a group's status that the catalog does not record, as this node observes them.
 
 use super::Catalog;
 use crate::{
@@ -19,14 +19,15 @@ impl<'a> GroupStatus<'a> {
         Self { cluster: &catalog.cluster, registry: &catalog.registry }
     }
 
-    /// The reason why a group's snapshots fail, from the local replica or else from the leader.
+    /// Returns why a group's snapshots fail, according to the local replica or else the leader.
     pub(super) fn snapshot_failure(&self, group: GroupId) -> Option<SnapshotFailureView> {
         let local = self.registry.get(group);
         let local = local.and_then(|replica| replica.shared.progress().snapshot_failure.clone());
         local.or_else(|| self.cluster.heard.snapshot_failure(group))
     }
 
-    /// The group's leader. A hibernating leader does not notice a lost quorum, so it counts only with a reachable majority.
+    /// Returns the group's leader. A hibernating leader does not notice a lost quorum, so it is reported only
+    /// if a majority is reachable.
     pub(super) fn leader_of(
         &self,
         group: GroupId,

@@ -1,4 +1,5 @@
-//! The catalog, for the rest of the node: what is in it, changed by whoever leads it, and its own group.
+//! The node's interface to the catalog: lookups, changes through its leader, and the status of its Raft
+//! group.
 
 mod answer;
 mod changes;
@@ -20,7 +21,7 @@ use quorate_types::{GroupId, GroupName, NodeId};
 use std::{collections::BTreeSet, sync::Arc};
 use tokio_util::sync::CancellationToken;
 
-/// Reads the catalog and changes it.
+/// Reads the local copy of the catalog, and submits changes to its leader.
 pub(crate) struct Catalog {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) requests: Arc<Requests>,
@@ -31,7 +32,7 @@ pub(crate) struct Catalog {
 crate::thread_safety::threads_share!(Catalog { cluster, requests, registry, stopping });
 
 impl Catalog {
-    /// The group of a name. Asks the cluster when this node's catalog has none, which may only lag.
+    /// Looks up a group by name. If the local catalog lacks it, catches up with the leader and looks again.
     pub(crate) async fn find_group(
         &self,
         name: &GroupName,
@@ -52,7 +53,7 @@ impl Catalog {
             .ok_or_else(|| RequestError::GroupNotFound { name: name.to_string() })
     }
 
-    /// The number of the group of this name, which may be the catalog's own.
+    /// Returns the ID of the group with this name, which may be the catalog's own group.
     pub(crate) async fn find_any(
         &self,
         name: &GroupName,
@@ -81,7 +82,7 @@ impl Catalog {
         Ok(look(&state))
     }
 
-    /// Changes a group, and shows it as it is then.
+    /// Submits a change to a group, and returns the updated group.
     pub(crate) async fn change_group(
         &self,
         change: Change,
@@ -93,14 +94,14 @@ impl Catalog {
         }
     }
 
-    /// A group, with who leads it as far as this node knows.
+    /// Returns the view of a group, including its leader as far as this node knows.
     pub(crate) fn group_view(&self, group: &Group) -> GroupView {
         self.view_among(group, &self.cluster.reachable())
     }
 
-    /// The same of many groups.
+    /// Returns the views of several groups.
     pub(crate) fn group_views<'a>(&self, groups: impl Iterator<Item = &'a Group>) -> Vec<GroupView> {
-        // Asked once: it takes the locks of all lanes to other nodes.
+        // Computed once, because it takes the locks of all lanes to other nodes.
         let reachable = self.cluster.reachable();
         groups.map(|group| self.view_among(group, &reachable)).collect()
     }

@@ -1,15 +1,16 @@
-//! What operators should look at on nodes.
+//! Builds the alarms about nodes: wrong clocks, and processes that run on a copied data directory.
 
 use super::{Cluster, clock_alarm::alarm};
 use crate::clock;
 use quorate_types::{Member, NodeId};
 use std::time::Duration;
 
-/// So long it is told that a copy of a data folder was refused: it speaks no more once it knows.
+/// How long the alarm lasts after a process with a copied data directory was refused. The process stops
+/// connecting once it learns of the refusal.
 const COPY_TOLD: Duration = Duration::from_secs(600);
 
 impl Cluster {
-    /// What an operator should look at on this node.
+    /// Returns the alarms about `node`.
     pub(crate) fn alarms_of(&self, node: NodeId) -> Vec<String> {
         let copy = self.runs_twice(node).then(|| {
             "a second process runs on a copy of its data directory and is being refused: find its address \
@@ -24,7 +25,7 @@ impl Cluster {
         self.runs().has_copy(node, clock::monotonic().saturating_sub(COPY_TOLD))
     }
 
-    /// The alarms of all nodes that hold one of these members.
+    /// Returns the alarms of all nodes that host one of these members.
     pub(crate) fn alarms_of_members(&self, members: &[Member]) -> Vec<(NodeId, String)> {
         let alarms = members
             .iter()

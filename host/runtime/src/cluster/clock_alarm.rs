@@ -1,9 +1,9 @@
-//! What operators are told of wall clocks that are wrong.
+//! Formats alarms and log messages about skewed wall clocks.
 
 use quorate_consensus::ClockReport;
 use quorate_types::NodeId;
 
-/// What is wrong with the clock of this node, if anything is.
+/// Returns the alarm about `node`'s clock, or `None` if the clock is in sync.
 pub(super) fn alarm(report: &ClockReport, node: NodeId) -> Option<String> {
     let ahead_ms = *report.off_ms.get(&node)?;
     let (seconds, rest) = (ahead_ms.unsigned_abs() / 1_000, ahead_ms.unsigned_abs() % 1_000);
@@ -21,7 +21,7 @@ pub(super) fn alarm(report: &ClockReport, node: NodeId) -> Option<String> {
     })
 }
 
-/// Tells the log what has changed.
+/// Logs a changed clock report: one warning per skewed clock, or that all are in sync.
 pub(crate) fn log_clocks(report: &ClockReport) {
     for node in report.off_ms.keys() {
         if let Some(alarm) = alarm(report, *node) {

@@ -1,4 +1,4 @@
-//! The nodes of the cluster, as this one knows them.
+//! Tracks this node's view of the cluster's nodes.
 
 mod alarms;
 mod client_addresses;
@@ -29,34 +29,35 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// Whether a group has too few voters on these nodes to go on.
+/// Whether a group has lost its quorum, because at least half of its voters are unreachable.
 pub(crate) fn is_majority_gone(members: &[Member], reachable: &BTreeSet<NodeId>) -> bool {
     let voters = members.iter().filter(|member| member.role.votes());
     let gone = voters.clone().filter(|member| !reachable.contains(&member.node)).count();
     gone > 0 && 2 * gone >= voters.count()
 }
 
-/// The cluster as this node knows it: which nodes there are, where they are reached, and which are heard of.
+/// This node's view of the cluster: its nodes, their addresses, and which of them are reachable.
 pub(crate) struct Cluster {
     pub(crate) config: Arc<NodeConfig>,
     pub(crate) catalog: CatalogHandle,
-    /// The streams to the other nodes.
+    /// The connections to the other nodes.
     pub(crate) peers: PeersHandle,
-    /// The wall clocks of the nodes.
+    /// The latest comparison of the nodes' wall clocks.
     pub(crate) clocks: Arc<watch::Sender<ClockReport>>,
-    /// What is wrong with the other nodes, as they say.
+    /// The problems that other nodes have reported about themselves.
     pub(crate) heard: HeardTroubles,
-    /// Where clients reach the other nodes, as they say.
+    /// The client addresses that other nodes have advertised.
     pub(crate) client_addresses: ClientAddresses,
-    /// Which runs of the other nodes are heard.
+    /// The accepted incarnation of each peer, used to detect processes that run on a copied data directory.
     pub(crate) runs: Mutex<Runs>,
-    /// What this node and the placement driver have told each other.
+    /// The state of this node's exchange of reports with the placement driver.
     pub(crate) reporter: Mutex<Reporter>,
-    /// The data folder that this node lives in.
+    /// The ID of this node's data directory.
     pub(crate) folder: FolderId,
-    /// The cluster that the node belongs to, once it does and that has an id: what it says to others.
+    /// The identity of the cluster, which the node presents to its peers. Set once the node belongs to a
+    /// cluster that has an ID.
     pub(crate) member_of: Arc<OnceLock<ClusterIdentity>>,
-    /// Whether it belongs to a cluster.
+    /// Whether this node has joined a cluster.
     pub(crate) standing: watch::Sender<Standing>,
 }
 
@@ -75,17 +76,17 @@ crate::thread_safety::threads_share!(Cluster {
 });
 
 impl Cluster {
-    /// This node.
+    /// Returns this node's ID.
     pub(crate) fn node(&self) -> NodeId {
         self.config.node
     }
 
-    /// The catalog as this node has applied it.
+    /// Returns the catalog state as applied on this node.
     pub(crate) fn catalog_state(&self) -> Arc<CatalogState> {
         self.catalog.state()
     }
 
-    /// Where a node is reached: as the catalog says, or as the founders were configured.
+    /// Returns a node's address from the catalog, or else from the configured initial nodes.
     pub(crate) fn address(&self, node: NodeId) -> Option<String> {
         if let Some(node) = self.catalog_state().node(node) {
             return Some(node.address.clone());
@@ -94,43 +95,44 @@ impl Cluster {
         founder.map(|(_, address)| address.clone())
     }
 
-    /// What to tell somebody who looks for this leader.
+    /// Returns the hint that redirects a client to `leader`, if its address is known.
     pub(crate) fn leader_hint(&self, leader: Option<Member>) -> Option<LeaderHint> {
         let node = leader?.node;
         self.address(node).map(|address| LeaderHint { node, address })
     }
 
-    /// Whether this node has heard of another one lately.
+    /// Whether this node has a live connection to `node`, or is that node.
     pub(crate) fn is_connected(&self, node: NodeId) -> bool {
         node == self.node() || self.peers.status().iter().any(|peer| peer.node == node && peer.connected())
     }
 
-    /// When this node lost its connection to another. `None` if they are connected, or never were in this run.
+    /// Returns when this node lost its connection to `node`. `None` if they are connected, or have not been
+    /// since this process started.
     pub(crate) fn last_contact(&self, node: NodeId) -> Option<SystemTime> {
         self.peers.status().iter().find(|peer| peer.node == node && !peer.connected())?.disconnected_at
     }
 
-    /// Whether this node has heard of another one lately, and not that it takes no part.
+    /// Whether `node` is connected and has not reported a failure.
     pub(crate) fn is_reachable(&self, node: NodeId) -> bool {
         self.is_connected(node) && self.heard.failure_of(node).is_none()
     }
 
-    /// The nodes that this one has heard of lately and that take part, itself among them.
+    /// Returns the connected nodes that have not reported a failure, including this node.
     pub(crate) fn reachable(&self) -> BTreeSet<NodeId> {
         let peers = self.peers.status();
         let connected = peers.iter().filter(|peer| peer.connected()).map(|peer| peer.node);
         connected.filter(|node| self.heard.failure_of(*node).is_none()).chain([self.node()]).collect()
     }
 
-    /// What the nodes read that this one is connected to, and it itself.
+    /// Returns the highest `Level` that each connected node can read, including this node.
     pub(crate) fn reads(&self) -> BTreeMap<NodeId, Level> {
         let peers = self.peers.status();
         let connected = peers.iter().filter(|peer| peer.connected()).map(|peer| (peer.node, peer.reads));
         connected.chain([(self.node(), Level::READ)]).collect()
     }
 
-    /// Every node the cluster is known to have: those of the catalog, and those that are listed and may yet
-    /// come.
+    /// Returns all known nodes: those in the catalog, and configured initial nodes that may still register.
+    /// Excludes removed nodes.
     pub(crate) fn known_nodes(&self) -> Vec<NodeId> {
         let state = self.catalog_state();
         let mut nodes: Vec<NodeId> = state.nodes().map(|node| node.id).collect();
@@ -141,7 +143,7 @@ impl Cluster {
         nodes
     }
 
-    /// What this node thinks of another one that greets so.
+    /// Decides whether to accept a peer that sent this handshake.
     pub(crate) fn admits(&self, greeting: &Greeting) -> Admission {
         match quorate_node::admission(&self.catalog_state(), self.member_of.get(), greeting) {
             Admission::Welcome => {
@@ -159,19 +161,20 @@ impl Cluster {
         self.reporter.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The registered nodes, as candidates for a new group.
+    /// Returns the registered nodes as placement candidates for a new group.
     pub(crate) fn candidates(&self, state: &CatalogState) -> Vec<Candidate> {
         let full = self.reporter().full_nodes(clock::monotonic()).to_vec();
         creation_facts(state, &self.reachable(), &full)
     }
 
-    /// Why another node takes no part, when this one has found it out or was told.
+    /// Returns why another node is unavailable, as found during the handshake or reported by that node.
     pub(crate) fn failure_of(&self, node: NodeId) -> Option<RequestError> {
         let peers = self.peers.status();
         let apart = peers.iter().find(|peer| peer.node == node).and_then(|peer| peer.kept_apart.as_ref());
         let by = self.node();
         let found = apart.and_then(|admission| match admission {
-            // Of a node that runs twice one process goes on.
+            // If two processes run as the same node, one of them keeps serving, so the node is still
+            // available.
             Admission::Welcome | Admission::Unknown | Admission::OtherRun | Admission::RunsTwice => None,
             Admission::OtherFolder => Some(RequestError::FolderLost { node, by }),
             Admission::OtherCluster => Some(RequestError::OtherCluster { node, by }),

@@ -1,4 +1,4 @@
-//! The failures that other nodes have reported.
+//! Tracks the disk and snapshot failures that other nodes have reported.
 
 use crate::{RequestError, clock, health::StorageFailure, view::SnapshotFailureView};
 use quorate_transport::{NodeFailure, Troubles};
@@ -9,10 +9,10 @@ use std::{
     time::Duration,
 };
 
-/// What was not told again for so long is over.
+/// A report expires unless the node repeats it within this time.
 const HEARD_MAX: Duration = Duration::from_secs(20);
 
-/// What other nodes have told.
+/// The latest problem report of each peer.
 #[derive(Debug, Default)]
 pub(crate) struct HeardTroubles(Mutex<BTreeMap<NodeId, Heard>>);
 
@@ -31,7 +31,7 @@ impl HeardTroubles {
         self.lock().insert(from, Heard { at: clock::monotonic(), troubles });
     }
 
-    /// Why another node takes no part, if it said so.
+    /// Returns why another node is unavailable, if it has reported a failure.
     pub(crate) fn failure_of(&self, node: NodeId) -> Option<RequestError> {
         let heard = self.lock();
         let failure = heard.get(&node).filter(|heard| heard.lasts())?.troubles.failure.clone()?;
@@ -43,7 +43,7 @@ impl HeardTroubles {
         Some(failure.of(node))
     }
 
-    /// Why the leader of a group cannot take snapshots, if it said so.
+    /// Returns why a group's leader cannot take snapshots, if it has reported a failure.
     pub(crate) fn snapshot_failure(&self, group: GroupId) -> Option<SnapshotFailureView> {
         let heard = self.lock();
         let mut heard = heard.iter().filter(|(_, heard)| heard.lasts());

@@ -1,4 +1,4 @@
-//! Keys of the configuration file, and the types that their values become.
+//! Describes the keys of the configuration file, and converts their values to and from field types.
 
 use super::NodeConfig;
 use quorate_node::applying::LocalSnapshots;
@@ -6,29 +6,29 @@ use std::{fmt, ops::RangeInclusive, time::Duration};
 
 /// A key of the configuration file that has a default.
 pub struct Key {
-    /// The table in which it stands.
+    /// The TOML table that contains the key.
     pub section: &'static str,
-    /// Its name there.
+    /// The key's name within its section.
     pub name: &'static str,
-    /// What it is for, in a sentence.
+    /// A one-line description for users.
     pub comment: &'static str,
-    /// What it is when it is not said, as it would be written.
+    /// The default value, in the file's syntax.
     pub default: &'static str,
-    /// Whether it may be `"auto"`.
+    /// Whether the key accepts `"auto"`.
     pub accepts_auto: bool,
-    /// Whether a running node can change it.
+    /// Whether the key can be changed without a restart.
     pub is_reloadable: bool,
-    /// The numbers that it may be; empty: every one that its comment allows.
+    /// The allowed numeric ranges. If empty, no range is checked here, and `comment` states any constraints.
     pub(super) allowed: &'static [RangeInclusive<u64>],
     pub(super) get: fn(&NodeConfig) -> Value,
     pub(super) set: fn(&mut NodeConfig, Value) -> Result<(), &'static str>,
 }
 
 impl Key {
-    /// Takes over what the file says.
+    /// Validates a value from the file, and stores it in `config`.
     ///
     /// # Errors
-    /// What the value must be instead.
+    /// If the value has the wrong type or is out of range. The message states what is allowed.
     pub fn set(&self, config: &mut NodeConfig, value: Value) -> Result<(), String> {
         let fits = match value {
             Value::Number(number) => {
@@ -46,7 +46,7 @@ impl Key {
         (self.set)(config, value).map_err(|what| format!("{} is {value}, and must be {what}", self.name))
     }
 
-    /// The values that the key accepts besides those written like its default, for an error message.
+    /// Returns the keywords that the key accepts besides values of its default's type, for an error message.
     #[must_use]
     pub fn alternatives(&self) -> Option<&'static str> {
         if self.accepts_auto {
@@ -55,7 +55,7 @@ impl Key {
         self.default.starts_with('"').then_some(r#""always" or "never""#)
     }
 
-    /// Its value as it would be written.
+    /// Returns the key's value in `config`, as it would appear in the file.
     #[must_use]
     pub fn get(&self, config: &NodeConfig) -> Value {
         if config.auto.contains(self.name) { Value::Auto } else { (self.get)(config) }
@@ -73,7 +73,7 @@ impl Key {
         debug_assert!(set.is_ok(), "{} is not numeric", self.name);
     }
 
-    /// The numbers that it may be, such as `1000 to 60000 or 0`; empty when its comment says it.
+    /// Formats the allowed numeric ranges, such as `1000 to 60000 or 0`. Empty if the key has none.
     #[must_use]
     pub fn range(&self) -> String {
         let one = |range: &RangeInclusive<u64>| match (range.start(), range.end()) {
@@ -87,20 +87,20 @@ impl Key {
 /// A value of the configuration file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Value {
-    /// A whole number.
+    /// A non-negative integer.
     Number(u64),
-    /// `true` or `false`.
     Switch(bool),
-    /// `"auto"`: the node decides. A number is derived from the machine when the node starts.
+    /// `"auto"`: the node chooses the value. For a numeric key, it derives the value from the machine's
+    /// resources at startup.
     Auto,
-    /// `"always"`.
+    /// The keyword `"always"`.
     Always,
-    /// `"never"`.
+    /// The keyword `"never"`.
     Never,
 }
 
 impl Value {
-    /// The value that a string in the file stands for, if any.
+    /// Parses a keyword such as `auto`. Returns `None` for any other string.
     #[must_use]
     pub fn of_word(word: &str) -> Option<Self> {
         match word {
@@ -181,14 +181,14 @@ impl TryFrom<Value> for LocalSnapshots {
     }
 }
 
-/// What a value of the file becomes in [`NodeConfig`].
+/// A field type of [`NodeConfig`] that converts to and from its representation in the file.
 pub(super) trait Setting {
-    /// As it is written.
+    /// The type of the value in the file, such as milliseconds for a `Duration`.
     type Written;
 
     fn of(written: Self::Written) -> Self;
 
-    /// The inverse of [`of`](Self::of).
+    /// The inverse of [`from_raw`](Self::from_raw).
     fn written(&self) -> Self::Written;
 }
 

@@ -1,4 +1,4 @@
-//! What the controller decides, done by tasks that tell it what came of that.
+//! Executes the controller's effects in tasks, which report the results back to it.
 
 use super::{
     notices,
@@ -39,7 +39,7 @@ impl ControlTask {
             ControlEffect::Remove { group, replica } => {
                 tasks.spawn(async move { hosting.remove(group, replica).await });
             }
-            // These may take long, and are given up when the node stops.
+            // These tasks may take a long time, so they are canceled when the node stops.
             ControlEffect::Fetch { plugin, from } => {
                 let fetching = async move { plugins.fetch(plugin, from).await };
                 tasks.spawn(self.stopping.clone().run_until_cancelled_owned(fetching));
@@ -58,12 +58,12 @@ impl ControlTask {
             ControlEffect::KeepEvidence { group, replica, why } => {
                 tasks.spawn(async move { hosting.keep_evidence(group, replica, why).await });
             }
-            // The loop that looks does these itself.
+            // `ControlTask::reconcile` handles these effects itself.
             ControlEffect::Refresh { .. } | ControlEffect::Create { .. } | ControlEffect::Notice(_) => {}
         }
     }
 
-    /// Asks raft for something whose answer nobody waits for.
+    /// Sends a request to Raft without waiting for its result.
     fn request(&self, group: GroupId, request: Request) {
         self.inbox.feedback([Input::request(group, self.waiters.number(), request)]);
     }
@@ -97,7 +97,8 @@ impl ControlTask {
         self.control.tell(ControlInput::ClusterKept { is_kept: kept.is_ok() });
     }
 
-    /// Has raft make a step. Whoever asks what the change waits for is told why the step was refused.
+    /// Proposes one step of a membership change. If Raft refuses it, the reason is recorded for status
+    /// requests.
     async fn propose_members(
         &self,
         group: GroupId,
@@ -114,7 +115,7 @@ impl ControlTask {
             Ok(Ok(Err(Unanswered::Unknown { why }))) => Some(why.to_owned()),
             _ => None,
         };
-        // Nothing follows from it: the next look at the members tells what came of the step.
+        // No need to wake the controller: its next pass sees the step's outcome in the group's membership.
         let answered = ControlInput::MembersAnswered { group, number, refused };
         self.control.lock().take(clock::now().monotonic, answered);
     }

@@ -1,4 +1,4 @@
-//! The node's controller at work: shown what the node knows, and what it decides carried out.
+//! Runs the node's controller, which reconciles the node with the catalog, and executes its effects.
 
 mod effects;
 mod hosting;

@@ -1,4 +1,4 @@
-//! Plugins fetched, compiled, handed to replicas and removed because the controller says so.
+//! Fetches, compiles, provides and removes plugins on behalf of the controller.
 
 use crate::{
     blocking::run_blocking,
@@ -16,13 +16,13 @@ use std::{
     time::Instant,
 };
 
-/// Fetches and compiles plugins, holds them for replicas, and tells the controller what came of it.
+/// Fetches and compiles plugins, retains them for replicas, and reports the results to the controller.
 pub(crate) struct HeldPlugins {
     bytes: Arc<PluginBytes>,
     cache: Arc<PluginCache>,
     registry: Arc<Registry>,
     control: Arc<Control>,
-    /// Plugins that are held although no replica runs them yet.
+    /// Compiled plugins that are kept in memory although no replica runs them yet.
     compiled: Mutex<BTreeMap<CodeId, Arc<dyn Plugin>>>,
 }
 
@@ -45,7 +45,7 @@ impl HeldPlugins {
         self.control.tell(ControlInput::Fetched { plugin, is_here });
     }
 
-    /// Compiles a plugin, and holds it: else it would be compiled again when it is needed.
+    /// Compiles a plugin and retains it, so that it need not be compiled again when a replica needs it.
     pub(super) async fn compile(&self, plugin: CodeId) {
         let compiled = match self.cache.get(plugin).await {
             Ok(held) => {
@@ -63,10 +63,11 @@ impl HeldPlugins {
         self.control.tell(ControlInput::Compiled { plugin, compiled });
     }
 
-    /// Removes plugins from the disk to which the catalog did not refer at this time, but for those that are used all
-    /// the same.
+    /// Deletes from disk the plugins that the catalog did not reference at `decided_at`, except those that
+    /// are still in use.
     pub(super) async fn remove(&self, mut unneeded: BTreeSet<PluginDigest>, at: Instant) {
-        // Groups may run what the catalog does not know, after it was recovered without its latest changes.
+        // A group may run a plugin that the catalog does not know, if the catalog lost its latest changes in
+        // a recovery.
         unneeded.retain(|plugin| !self.cache.is_in_use(*plugin));
         let (stored, cache) = (self.bytes.stored.clone(), self.cache.clone());
         let removed = run_blocking(move || {
@@ -92,7 +93,7 @@ impl HeldPlugins {
         self.compiled().remove(&plugin);
     }
 
-    /// Hands a replica the plugin that it waits for.
+    /// Sends a replica the compiled plugin that it is waiting for.
     pub(super) fn provide(&self, group: GroupId, code: CodeId) {
         let plugin = self.compiled().get(&code).cloned();
         if let (Some(replica), Some(plugin)) = (self.registry.get(group), plugin) {

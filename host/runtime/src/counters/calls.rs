@@ -1,9 +1,9 @@
-//! What plugins are called for, and what comes of it.
+//! Counts plugin calls by kind and outcome.
 
 use super::{Durations, Family, counting::Counter, family::label};
 use quorate_replica::ports::{Call, Outcome, Trap, TrapKind};
 
-/// What a plugin is called for.
+/// The kind of a plugin call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Called {
     Command,
@@ -25,7 +25,7 @@ impl Called {
     }
 }
 
-/// The ways a plugin breaks, in the order of their codes, which begin with 1.
+/// The metric label of each `TrapKind`, in the order of the trap codes, which start at 1.
 const CAUSES: [&str; 8] = [
     "out_of_fuel",
     "out_of_memory",
@@ -41,7 +41,7 @@ fn place(kind: TrapKind) -> usize {
     usize::from(kind.code()) - 1
 }
 
-/// What came of some calls, before it is added to what others count, too.
+/// The outcome counts of a batch of calls, accumulated locally before they are added to the shared counters.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Tally {
     replies: u64,
@@ -51,8 +51,8 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    /// Counts these calls, without those that were not made: repeats, and what a frozen group or a session
-    /// refused.
+    /// Counts the calls that reached the plugin. Skips duplicates, and calls refused by a frozen group, a
+    /// session or a range.
     pub(crate) fn of<'a>(calls: impl IntoIterator<Item = &'a Call>) -> Self {
         let mut tally = Self::default();
         for call in calls.into_iter().filter(|call| call.repeats.is_none()) {
@@ -60,7 +60,7 @@ impl Tally {
                 Outcome::Reply(_) => tally.replies += 1,
                 Outcome::Rejection(_) => tally.rejections += 1,
                 Outcome::Trapped(trap) => tally.traps[place(trap.kind)] += 1,
-                // It has run, and burnt what it did.
+                // The plugin ran, so its fuel still counts.
                 Outcome::Full | Outcome::Retention(_) => {}
                 Outcome::Frozen | Outcome::Session(_) | Outcome::Range(_) => continue,
             }
@@ -79,7 +79,7 @@ impl Tally {
         tally
     }
 
-    /// The fuel that they burnt.
+    /// Returns the total fuel that the calls consumed.
     pub(crate) fn fuel(&self) -> u64 {
         self.fuel
     }
@@ -89,7 +89,7 @@ impl Tally {
     }
 }
 
-/// What came of all calls of one kind.
+/// The outcome counters for all calls of one kind.
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
     replies: Counter,
@@ -114,7 +114,7 @@ impl Calls {
     }
 }
 
-/// The metrics of calls, in the order of [`Called::ALL`].
+/// Returns the metrics of plugin calls. `calls` is in the order of [`CallKind::ALL`].
 pub(crate) fn families(calls: &[Calls; Called::ALL.len()]) -> Vec<Family> {
     let [commands, timers, queries, callbacks] = calls;
     let each = || Called::ALL.into_iter().zip(calls);
@@ -136,7 +136,7 @@ pub(crate) fn families(calls: &[Calls; Called::ALL.len()]) -> Vec<Family> {
     ]
 }
 
-/// What a group's plugin was called for while the replica on this node led.
+/// Per-group counters for the plugin calls made while the local replica was the leader.
 #[derive(Debug, Default)]
 pub(crate) struct GroupCounters {
     pub(crate) commands: Counter,

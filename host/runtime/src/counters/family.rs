@@ -1,4 +1,4 @@
-//! Metrics as whoever serves them gets them.
+//! The data model in which metrics are passed to the exporter.
 
 /// The labels of one series.
 pub type Labels = Vec<(&'static str, String)>;
@@ -6,53 +6,51 @@ pub type Labels = Vec<(&'static str, String)>;
 /// A metric with all its series.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Family {
-    /// Its name, with its unit, and `_total` if it only grows.
+    /// The metric's name, including its unit, and the suffix `_total` for a counter.
     pub name: &'static str,
-    /// What it says, in a sentence.
+    /// The one-sentence help text.
     pub help: &'static str,
-    /// How its values are meant.
     pub kind: Kind,
-    /// Its series.
+    /// One sample per series.
     pub samples: Vec<Sample>,
 }
 
-/// How the values of a metric are meant.
+/// The Prometheus type of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// They only grow, until the process ends.
+    /// A value that only increases during the life of the process.
     Counter,
-    /// They go up and down.
+    /// A value that can increase and decrease.
     Gauge,
-    /// They say how many events there were of which size.
+    /// Counts of observations in buckets.
     Histogram,
 }
 
 /// The value of one series.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sample {
-    /// What tells it from the others of its metric.
+    /// The labels that distinguish this series from the metric's other series.
     pub labels: Labels,
-    /// What it is.
     pub value: Value,
 }
 
-/// A value.
+/// The value of a sample.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
-    /// A number of things.
+    /// An integer value.
     Count(u64),
-    /// Any other number.
+    /// A floating-point value.
     Number(f64),
-    /// Sizes.
+    /// A histogram's buckets and sum.
     Distribution(Distribution),
 }
 
-/// How many events there were of which size.
+/// A snapshot of a histogram.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Distribution {
-    /// The upper bound of each bucket, and how many are in it and not in one before.
+    /// The upper bound and the count of each bucket. The counts are not cumulative.
     pub buckets: Vec<(f64, u64)>,
-    /// All sizes together.
+    /// The sum of all observed values.
     pub sum: f64,
 }
 
@@ -85,13 +83,13 @@ impl Family {
         Self { name, help, kind, samples: samples.into_iter().map(sample).collect() }
     }
 
-    /// One that only grows, with a single series.
+    /// Creates a counter with a single, unlabeled series.
     #[must_use]
     pub fn counter(name: &'static str, help: &'static str, value: impl Into<Value>) -> Self {
         Self::counters(name, help, [(Labels::new(), value)])
     }
 
-    /// One that only grows.
+    /// Creates a counter with one series per label set.
     pub fn counters<V: Into<Value>>(
         name: &'static str,
         help: &'static str,
@@ -100,13 +98,13 @@ impl Family {
         Self::new(Kind::Counter, name, help, samples)
     }
 
-    /// One that goes up and down, with a single series.
+    /// Creates a gauge with a single, unlabeled series.
     #[must_use]
     pub fn gauge(name: &'static str, help: &'static str, value: impl Into<Value>) -> Self {
         Self::gauges(name, help, [(Labels::new(), value)])
     }
 
-    /// One that goes up and down.
+    /// Creates a gauge with one series per label set.
     pub fn gauges<V: Into<Value>>(
         name: &'static str,
         help: &'static str,
@@ -115,7 +113,7 @@ impl Family {
         Self::new(Kind::Gauge, name, help, samples)
     }
 
-    /// One that tells sizes.
+    /// Creates a histogram with one series per label set.
     pub(crate) fn histograms(
         name: &'static str,
         help: &'static str,
@@ -126,7 +124,7 @@ impl Family {
     }
 }
 
-/// The labels of a series that one label tells from the others.
+/// Creates a label set with a single label.
 pub(crate) fn label(name: &'static str, value: impl Into<String>) -> Labels {
     vec![(name, value.into())]
 }

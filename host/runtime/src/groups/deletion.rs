@@ -1,4 +1,4 @@
-//! Deleting and undeleting groups.
+//! Deletes and undeletes groups.
 
 use super::Groups;
 use crate::{Deadline, RequestError, view::GroupView};
@@ -44,7 +44,8 @@ impl Groups {
         Ok(group)
     }
 
-    /// The retention period of deleted groups in milliseconds, after setting it to `new_ms`, if given.
+    /// Returns the retention period of deleted groups in milliseconds, after setting it to `new_ms`, if
+    /// given.
     ///
     /// # Errors
     /// If the period is too long, the cluster is not finalized, or the catalog has no leader.

@@ -1,4 +1,4 @@
-//! Groups: created where there is room, found by name, shown, deleted.
+//! Creates, describes, lists and deletes groups.
 
 mod deletion;
 mod execution_choice;
@@ -35,14 +35,14 @@ use std::{
     time::Duration,
 };
 
-/// Replicas of a group whose creator does not say how many.
+/// The number of replicas of a new group if the request does not specify it.
 pub(crate) const REPLICAS_DEFAULT: usize = 3;
 /// The longest wait for the catalog when groups are listed.
 pub(crate) const CATALOG_WAIT_MAX: Duration = Duration::from_secs(5);
 /// How long a creation waits for its local replica before it polls, which also detects a failed or stopping node.
 const OPENING_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// Answers what is asked of groups.
+/// Handles API requests that manage groups.
 pub struct Groups {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) catalog: Arc<Catalog>,
@@ -52,22 +52,22 @@ pub struct Groups {
     pub(crate) choice: NodeChoice,
     pub(crate) execution: ExecutionChoice,
     pub(crate) quotas: Arc<TenantQuotas>,
-    /// Whether the node has applied all of the catalog that there was when it started.
+    /// Whether the local catalog has caught up with the leader since this node started.
     pub(crate) has_caught_up: AtomicBool,
 }
 
 impl Groups {
-    /// Creates a group, and answers once it has a leader that takes commands.
+    /// Creates a group, and returns once it has a leader that accepts commands.
     ///
     /// # Errors
-    /// When the name is taken, the plugin is not published, or the nodes do not suffice.
+    /// If the name is taken, the plugin is not published, or there are not enough nodes.
     pub async fn create(&self, asked: CreateGroup, deadline: Deadline) -> Result<GroupView, RequestError> {
         self.published(&asked.plugin, deadline).await?;
         if let Some(sharding) = &asked.sharding {
             return self.create_sharded(&asked, sharding, deadline).await;
         }
         if self.cluster.catalog_state().group_named(&asked.name).is_some() {
-            // What this node has applied may be old, and that group be deleted by now.
+            // The local catalog may be stale, and the existing group may have been deleted.
             self.requests.barrier(GroupId::CATALOG, deadline).await?;
         }
         if let Some(group) = self.cluster.catalog_state().group_named(&asked.name).cloned() {
@@ -77,7 +77,7 @@ impl Groups {
         let changed = self.catalog.change(Change::CreateGroup(group), deadline).await;
         drop(reservation);
         let changed = match changed {
-            // By another node, of which this one had not heard.
+            // Another node created the group before the local catalog showed it.
             Err(RequestError::NameTaken { name }) => {
                 let group = self.catalog.find_record(&name, deadline).await?;
                 return self.created_before(&asked, &group, deadline).await;
@@ -177,8 +177,8 @@ impl Groups {
         Ok((group, reservation))
     }
 
-    /// What a request to create a group comes to that exists: the same as the first time, if it is the same
-    /// request. Who asks again had no answer, or one that the group was not ready.
+    /// Handles a request to create a group that already exists. If the group matches the request, this
+    /// succeeds like the original call, because a client retries after a lost response or `GROUP_NOT_READY`.
     async fn created_before(
         &self,
         asked: &CreateGroup,
@@ -192,7 +192,8 @@ impl Groups {
         Ok(self.catalog.group_view(group))
     }
 
-    /// Waits until the group answers, where this node can see that: where it holds a replica.
+    /// Waits until the group has a leader. Returns immediately if this node has no replica, because it then
+    /// cannot observe the group.
     async fn wait_for_leader(&self, group: &Group, deadline: Deadline) -> Result<(), RequestError> {
         if group.replica_on(self.cluster.node()).is_none() {
             return Ok(());
@@ -219,10 +220,10 @@ impl Groups {
         }
     }
 
-    /// Says how the checkpoints of a group with a memory machine are taken from now on.
+    /// Sets the checkpoint mode of a group that runs a memory machine.
     ///
     /// # Errors
-    /// When the group has none, or it is not known whether it was done.
+    /// If the group does not run a memory machine, or the outcome is unknown.
     pub async fn set_checkpoints(
         &self,
         name: &GroupName,
@@ -238,10 +239,10 @@ impl Groups {
         self.catalog.change_group(change, deadline).await
     }
 
-    /// One group, with the replica this node holds of it.
+    /// Returns a group's view, including the status of its local replica.
     ///
     /// # Errors
-    /// When there is no such group, or nobody can tell.
+    /// If the group does not exist, or the catalog cannot be reached to confirm that.
     pub async fn describe(&self, name: &GroupName, deadline: Deadline) -> Result<GroupView, RequestError> {
         if *name == catalog_group().name {
             let view = self.catalog.own_view()?;
@@ -257,11 +258,11 @@ impl Groups {
         Ok(GroupView { local, ..self.catalog.group_view(&group) })
     }
 
-    /// Has a group do something at one place of its log, and answers once it has. Only at the leader of the
-    /// group.
+    /// Proposes a control entry to a group, and returns once it is applied. Must be called on the group's
+    /// leader.
     ///
     /// # Errors
-    /// When this node does not lead the group, or it is not known whether it was done.
+    /// If this node does not lead the group, or the outcome is unknown.
     pub async fn order(
         &self,
         name: &GroupName,
@@ -276,16 +277,16 @@ impl Groups {
         }
     }
 
-    /// The name of a group, as this node's catalog has it.
+    /// Returns a group's name from the local catalog.
     pub fn name_of(&self, group: GroupId) -> Option<GroupName> {
         self.cluster.catalog_state().group(group).map(|group| group.name.clone())
     }
 
-    /// The groups of `tenant`, or of all tenants. A node that has just started first hears what the catalog holds, if there is a majority
-    /// to tell.
+    /// Returns the groups of `tenant`, or of all tenants. A node that has just started first catches up with
+    /// the catalog, if it has a quorum.
     ///
     /// # Errors
-    /// When the node belongs to no cluster.
+    /// If the node belongs to no cluster.
     pub async fn list_all(
         &self,
         tenant: Option<&str>,
@@ -299,11 +300,11 @@ impl Groups {
         Ok(self.catalog.group_views(groups))
     }
 
-    /// Has a node that has just started hear what the catalog holds, if there is a majority to tell. Lists
-    /// would lack something before.
+    /// Catches up with the catalog once after startup, if it has a quorum. Until then, listings could be
+    /// incomplete.
     ///
     /// # Errors
-    /// When the node belongs to no cluster.
+    /// If the node belongs to no cluster.
     pub async fn hear_catalog(&self, deadline: Deadline) -> Result<(), RequestError> {
         if !self.has_caught_up.load(Ordering::Relaxed) {
             match self.requests.barrier(GroupId::CATALOG, deadline.at_most(CATALOG_WAIT_MAX)).await {
@@ -321,13 +322,13 @@ impl Groups {
         Ok(())
     }
 
-    /// Every group, as this node's catalog has them.
+    /// Returns all groups in the local catalog.
     pub fn list(&self) -> Vec<GroupView> {
         self.catalog.group_views(records(&self.cluster.catalog_state()).into_iter())
     }
 }
 
-/// All groups, ranges and sharded groups, by ID.
+/// Returns all groups, ranges and sharded groups, sorted by ID.
 fn records(state: &CatalogState) -> Vec<&Group> {
     let mut all: Vec<_> =
         state.sharded_groups().map(|sharded| &sharded.record).chain(state.groups()).collect();
@@ -335,10 +336,10 @@ fn records(state: &CatalogState) -> Vec<&Group> {
     all
 }
 
-/// Whether a group is what this request would have created.
+/// Whether this creation request would have produced `group`.
 fn is_as_asked(group: &Group, asked: &CreateGroup) -> bool {
     let fits = |are_witnesses: bool, count: Option<usize>, named: &[NodeId]| {
-        // An imported group has only one founder.
+        // An imported group has only one initial member, so compare its current members instead.
         let first = if group.origin.is_some() { &group.members } else { &group.founders };
         let members = first.iter().filter(|member| member.role.is_witness() == are_witnesses);
         let nodes: BTreeSet<NodeId> = members.map(|member| member.node).collect();

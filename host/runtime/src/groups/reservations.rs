@@ -1,6 +1,6 @@
-//! The nodes of groups that this node is creating, and that the catalog does not count yet.
+//! Reserves nodes for groups that this node is creating, until the catalog records them.
 //!
-//! Without them, concurrent creations would all choose the same emptiest nodes.
+//! Without reservations, concurrent creations would all choose the same least loaded nodes.
 
 use crate::cluster::Cluster;
 use quorate_placement::Candidate;
@@ -15,11 +15,11 @@ pub(crate) struct Reservations(Mutex<BTreeMap<u64, Reserved>>);
 
 struct Reserved {
     name: GroupName,
-    /// The first node is to lead.
+    /// The reserved nodes. The first is the intended leader.
     nodes: Vec<NodeId>,
 }
 
-/// Counts a new group's nodes until it is dropped, or the catalog has the group.
+/// Counts a new group toward the load of its nodes, until this value is dropped or the catalog has the group.
 pub(crate) struct Reservation<'a> {
     all: &'a Reservations,
     key: u64,
@@ -46,7 +46,7 @@ impl Reservation<'_> {
         choose: impl FnOnce(&[Candidate]) -> Result<Vec<NodeId>, E>,
     ) -> Result<Vec<NodeId>, E> {
         let mut all = self.all.lock();
-        // Read under the lock, so that a released reservation is already in this state.
+        // Read under the lock, so that the group of any released reservation is already in this state.
         let state = cluster.catalog_state();
         let mut candidates = cluster.candidates(&state);
         for reserved in all.values().filter(|reserved| state.group_named(&reserved.name).is_none()) {

@@ -8,7 +8,7 @@ use quorate_types::{Bounds, Level, Partitioning};
 /// One range of an import.
 #[derive(Clone, Debug)]
 pub struct ImportRange {
-    /// Its name, `replace` and `paused` are those of the whole group.
+    /// The range's import request. Its name, `replace` and `paused` apply to the whole sharded group.
     pub import: ImportGroup,
     /// `None` for a range that is restored only for its retained events.
     pub bounds: Option<Bounds>,
@@ -17,8 +17,9 @@ pub struct ImportRange {
 }
 
 impl Imports {
-    /// Creates a detached sharded group, and returns it with its ranges, in the given order. `state_bytes` is the size
-    /// of all ranges. Each upload is checked too, but against a usage that may lack the ranges before it.
+    /// Creates a detached sharded group, and returns it with its ranges, in the given order. `state_bytes` is
+    /// the total size of all ranges, for the quota check. Each upload is checked too, but against a usage
+    /// that may not include the earlier ranges yet.
     ///
     /// # Errors
     /// Like [`Imports::begin`], and if the bounds do not cover every key exactly once.

@@ -1,4 +1,5 @@
-//! What one thread sleeps on until others bring something, or take the work from it.
+//! A mutex with one consumer thread that sleeps until producers add work. A producer can also run the work
+//! inline instead of waking the consumer.
 
 use crate::thread_priority::takes_short_turns;
 use std::{
@@ -7,13 +8,14 @@ use std::{
     time::Duration,
 };
 
-/// How often one who brought something looks for more before the thread goes on.
+/// The maximum number of steps that a producer runs inline before it wakes the consumer thread for the rest.
 const LOOKS_MAX: usize = 2;
 
-/// Does the work of the thread, if it need not do that itself.
+/// Runs one step of the consumer's work on the calling thread. Returns `false` if the consumer thread must
+/// run it instead.
 type Drive = Box<dyn Fn() -> bool + Send + Sync>;
 
-/// Something under a lock that a thread waits for news of.
+/// Mutex-protected data whose changes one consumer thread waits for.
 #[derive(Default)]
 pub(super) struct Awaited<T> {
     locked: Mutex<Locked<T>>,
@@ -21,15 +23,15 @@ pub(super) struct Awaited<T> {
     drive: OnceLock<Drive>,
 }
 
-/// What is under the lock.
+/// The protected data, together with the wakeup flags.
 #[derive(Default)]
 pub(super) struct Locked<T> {
     content: T,
-    /// Whether something came that the thread is to be woken for.
+    /// Whether new work has arrived that the consumer must be woken for.
     pub(super) has_news: bool,
-    /// Whether the thread sleeps, and nobody has woken it yet.
+    /// Whether the consumer thread is asleep and has not been notified yet.
     pub(super) sleeps: bool,
-    /// Whether somebody does the thread's work meanwhile.
+    /// Whether a producer is currently running the consumer's work inline.
     is_driven: bool,
 }
 
@@ -48,18 +50,18 @@ impl<T> DerefMut for Locked<T> {
 }
 
 impl<T> Awaited<T> {
-    /// Has the work done by who brings it while the thread sleeps.
+    /// Sets the function with which a producer runs the work inline while the consumer thread sleeps.
     pub(super) fn drive_by(&self, drive: impl Fn() -> bool + Send + Sync + 'static) {
-        // There is one thread, which says it once.
+        // The single consumer calls this only once.
         let _ = self.drive.set(Box::new(drive));
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Locked<T>> {
-        // Nothing that can panic runs under the lock, so the content is whole even if its holder's thread died.
+        // Nothing can panic under the lock, so the content is consistent even if the mutex is poisoned.
         self.locked.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Wakes the thread. To wake one that does not sleep would cost a call of the system all the same.
+    /// Wakes the consumer thread. Skips the notification if it is already awake, which saves a system call.
     pub(super) fn wake(&self, mut locked: MutexGuard<'_, Locked<T>>) {
         locked.has_news = true;
         let sleeps = std::mem::take(&mut locked.sleeps);
@@ -69,11 +71,12 @@ impl<T> Awaited<T> {
         }
     }
 
-    /// Does the work on this thread if the other one sleeps, or wakes that. The work is short, but a thread that takes
-    /// long turns could lose its core in the midst of it.
+    /// If the consumer is asleep, runs its work on the calling thread or wakes it. Only threads with short
+    /// scheduler time slices run the work inline: although it is brief, other threads could be preempted in
+    /// the middle of it.
     pub(super) fn wake_or_drive<'a>(&'a self, mut locked: MutexGuard<'a, Locked<T>>) {
         locked.has_news = true;
-        // Whoever is awake looks again.
+        // The thread that is already running checks for new work before it stops.
         if !locked.sleeps || locked.is_driven {
             return;
         }
@@ -95,7 +98,7 @@ impl<T> Awaited<T> {
         }
     }
 
-    /// The thread waits for news, at most so long.
+    /// Blocks the consumer thread until new work arrives or the timeout expires.
     pub(super) fn wait(&self, wait: Duration) {
         let (mut locked, _) = self
             .changed

@@ -1,7 +1,7 @@
-//! The queue of one shard. It never blocks a sender.
+//! The input queue of one Raft worker. It never blocks a sender.
 //!
-//! Requests and peer messages are bounded. Feedback, such as a completed write, is always accepted, because there is
-//! never more of it than the shard asked for.
+//! Requests and peer messages are bounded. Feedback, such as a completed write, is always accepted, because
+//! there is never more of it than the worker asked for.
 
 use super::{
     InboxError, ShardCall,
@@ -17,15 +17,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The most Raft messages in a queue. Raft resends those that are dropped.
+/// The maximum number of Raft messages in a queue. Raft resends any that are dropped.
 const MESSAGES_MAX: usize = 16 * 1024;
 
-/// How a sleeping shard learns of new input.
+/// How a sleeping Raft worker is notified of new input.
 #[derive(Clone, Copy)]
 pub(super) enum Wakeup {
-    /// The sender may run the step. It must hold no lock that the shard needs.
+    /// The sender may run the step itself. It must hold no lock that the Raft worker needs.
     Inline,
-    /// The shard's thread is woken.
+    /// The Raft thread is woken.
     Thread,
     /// The input waits for the next step.
     None,
@@ -36,10 +36,10 @@ struct Waiting {
     inputs: Vec<Input>,
     calls: Vec<ShardCall>,
     requests: usize,
-    /// The requests of each tenant since the queue was half full.
+    /// The number of requests that each tenant has added since the queue became half full.
     shares: SharedRoom,
     keep_alives: usize,
-    /// When the first of the requests arrived.
+    /// When the oldest queued request arrived.
     requested: Option<Instant>,
     messages: usize,
     messages_bytes: usize,
@@ -51,7 +51,7 @@ type Guard<'a> = MutexGuard<'a, Locked<Waiting>>;
 pub(crate) struct ShardQueue {
     waiting: Awaited<Waiting>,
     messages_bytes_max: usize,
-    /// Records how long the first request of each step waited.
+    /// Records how long the first request of each step was queued.
     waits: Option<Arc<Durations>>,
 }
 
@@ -67,7 +67,7 @@ impl ShardQueue {
             return Err(InboxError::Full);
         }
         waiting.requests += count;
-        // Tenants are tracked only when capacity is short.
+        // Per-tenant accounting starts only when the queue is more than half full.
         if waiting.requests > half {
             waiting.shares.take(tenant, count);
         }
@@ -106,7 +106,7 @@ impl ShardQueue {
         }
     }
 
-    /// Returns the number of dropped messages.
+    /// Queues peer messages, and returns the number dropped.
     pub(super) fn messages(&self, messages: Vec<Input>, wakeup: Wakeup) -> usize {
         let Ok(mut waiting) = self.open() else { return messages.len() };
         let mut dropped = 0;
@@ -130,7 +130,7 @@ impl ShardQueue {
         self.wake(waiting, wakeup);
     }
 
-    /// The shard handles `call` after all inputs that were queued before it.
+    /// Queues `call`. The Raft worker handles it after all inputs that were queued before it.
     pub(super) fn call(&self, call: ShardCall) {
         let Ok(mut waiting) = self.open() else { return };
         waiting.calls.push(call);
@@ -160,7 +160,7 @@ impl ShardQueue {
         self.waiting.wake(waiting);
     }
 
-    /// Sets the function with which a sender steps the sleeping shard.
+    /// Sets the function with which a sender runs a step inline while the Raft thread sleeps.
     pub(crate) fn when_asleep(&self, drive: impl Fn() -> bool + Send + Sync + 'static) {
         self.waiting.drive_by(drive);
     }
@@ -170,7 +170,7 @@ impl ShardQueue {
         self.waiting.wake(self.waiting.lock());
     }
 
-    /// Blocks the shard's thread until it is woken, or for `timeout`.
+    /// Blocks the Raft thread until it is woken or `timeout` expires.
     pub(crate) fn wait(&self, timeout: Duration) {
         self.waiting.wait(timeout);
     }
@@ -204,7 +204,7 @@ fn requests_in(input: &Input) -> usize {
     }
 }
 
-/// The bytes that make a message large.
+/// Returns the total size of the entries in a message, which dominates its size.
 fn entry_bytes(input: &Input) -> usize {
     match input {
         Input::Message(message) => message.entries.iter().map(|entry| entry.data.len()).sum(),

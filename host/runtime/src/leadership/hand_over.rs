@@ -1,4 +1,4 @@
-//! Before a node ends it hands what it leads to others, so that no group needs an election.
+//! Transfers a node's leaderships before it shuts down, so that no group has to wait for an election timeout.
 
 use super::Leadership;
 use crate::replicas::LocalReplica;
@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-/// The pause between looks at which groups are still led.
+/// The interval at which the node checks whether it still leads any group.
 const HAND_OVER_LOOK: Duration = Duration::from_millis(5);
 
 impl Leadership {
@@ -18,8 +18,8 @@ impl Leadership {
         self.is_yielding.store(false, Ordering::Relaxed);
     }
 
-    /// Hands the groups that this node leads to others, so that they need no election. Waits for it, but not
-    /// for long.
+    /// Transfers the leadership of all groups that this node leads to other nodes. Waits up to two election
+    /// timeouts for the transfers to finish.
     pub async fn hand_over(&self) {
         self.is_yielding.store(true, Ordering::Relaxed);
         let led = || {

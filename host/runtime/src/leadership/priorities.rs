@@ -1,4 +1,4 @@
-//! How much a group prefers each of its members as its leader.
+//! Sets the leader priorities of a group's members.
 
 use super::Leadership;
 use crate::{Deadline, RequestError};
@@ -8,12 +8,12 @@ use quorate_types::{GroupName, NodeId};
 use std::collections::BTreeMap;
 
 impl Leadership {
-    /// Says how much a group prefers the replica on a node as its leader, and answers once that is
-    /// replicated. Only at the leader of the group.
+    /// Sets the leader priority of the group's replica on `node`, and returns once the change is replicated.
+    /// Must be called on the group's leader.
     ///
     /// # Errors
-    /// When this node does not lead the group, the other holds no replica of it, or no voter would be left to
-    /// lead.
+    /// If this node does not lead the group, `node` has no replica of it, or no voter would remain eligible
+    /// to lead.
     pub async fn set_priority(
         &self,
         name: &GroupName,

@@ -1,5 +1,4 @@
-//! The members of groups: other ones asked of the catalog, and groups that go on without those they have
-//! lost.
+//! Handles membership changes, and the recovery of groups that have lost their quorum.
 
 mod own;
 mod recovery;
@@ -17,10 +16,11 @@ use quorate_catalog::{CatalogReply, Change, MembersEdit, catalog_group};
 use quorate_types::{GroupName, NodeId};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-/// How long voters that cannot be reached are waited for: this node, or theirs, may have just started.
+/// How long a membership change waits for unreachable voters, because their node or this one may have just
+/// started.
 const VOTERS_WAIT: Duration = Duration::from_secs(3);
 
-/// Answers what is asked of the members of groups.
+/// Handles API requests for membership changes and recovery.
 pub struct Members {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) catalog: Arc<Catalog>,
@@ -31,11 +31,11 @@ pub struct Members {
 }
 
 impl Members {
-    /// Asks for other members of a group, and answers once the catalog has taken it down. The group's leader
-    /// brings it about.
+    /// Requests a membership change, and returns once the catalog has recorded it. The group's leader then
+    /// executes it.
     ///
     /// # Errors
-    /// When no group can have such members, or too few of the nodes can be reached.
+    /// If the resulting membership is invalid, or a majority of its voters is unreachable.
     pub async fn change(
         &self,
         name: &GroupName,
@@ -53,7 +53,8 @@ impl Members {
         self.catalog.change_group(change, deadline).await
     }
 
-    /// The nodes that are to vote in a group after this change. None: the catalog will refuse it, and say why.
+    /// Returns the group's voter nodes after this change, or `None` if the catalog will refuse it with its
+    /// own error.
     fn voters_after(&self, change: &Change) -> Option<BTreeSet<NodeId>> {
         let command = self.catalog.command(change.clone());
         let Ok(CatalogReply::Group(group)) = self.catalog.tried(&command) else { return None };
@@ -61,7 +62,8 @@ impl Members {
         Some(voters.map(|member| member.node).collect())
     }
 
-    /// Refuses voters of which most cannot be reached: nothing could be done any more with what has them.
+    /// Fails unless a majority of `voters` is reachable, because the group would otherwise have no quorum
+    /// after the change.
     async fn check_majority(
         &self,
         voted_in: &str,

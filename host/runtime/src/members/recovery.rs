@@ -1,5 +1,4 @@
-//! Has a group that has lost a majority of its voters for good go on with those that are left, because an
-//! operator says so.
+//! Handles an operator's request to recover a group that has permanently lost a majority of its voters.
 
 use super::Members;
 use crate::{Deadline, RequestError, view::GroupRecovered};
@@ -14,11 +13,11 @@ use tokio::time::timeout;
 const CATALOG_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Members {
-    /// Goes on with those that are left of a group that has lost a majority of its voters for good, at the
-    /// price of what only the lost ones had. Only at the survivor that has most of the log.
+    /// Forces a group that has lost its quorum to continue with `survivors`. Entries that only the lost
+    /// replicas had are discarded. Must be called on the survivor with the most up-to-date log.
     ///
     /// # Errors
-    /// When the group can help itself, or not all survivors elect this one.
+    /// If the group still has a quorum, or not all survivors vote for this replica.
     pub async fn recover(
         &self,
         name: &GroupName,
@@ -39,7 +38,7 @@ impl Members {
                 self.cluster.node()
             ));
         }
-        // Only a replica that works knows what it has.
+        // Only a running replica knows its own state.
         self.router.replica(group)?;
         let statuses = self.requests.statuses_of([group]).await?;
         let Some(status) = statuses.get(&group) else { return refused("the replica was closed".to_owned()) };
@@ -67,16 +66,16 @@ impl Members {
         Ok(GroupRecovered { epoch: configuration.epoch, members: configuration.members })
     }
 
-    /// A survivor that missed the sharding of its group may also have an outdated catalog, so that is refreshed if it
-    /// has a quorum.
+    /// Whether the group is a range. A survivor that missed the sharding of its group may also have an
+    /// outdated catalog, so the catalog is refreshed if it has a quorum.
     async fn is_range(&self, group: GroupId, deadline: Deadline) -> bool {
         let range = |state: &CatalogState| state.group(group)?.range.as_ref().map(drop);
         let deadline = deadline.at_most(CATALOG_TIMEOUT.min(deadline.remaining() / 4));
         !group.is_catalog() && matches!(self.catalog.find(deadline, range).await, Ok(Some(())))
     }
 
-    /// Waits until the catalog knows of a recovery, of which whoever leads the group tells it. If that takes
-    /// long it learns of it later.
+    /// Waits until the group's leader has recorded the recovery in the catalog. After a timeout, the catalog
+    /// is still updated later.
     async fn wait_recovered(&self, group: GroupId, epoch: u64, deadline: Deadline) {
         let Some(catalog) = self.registry.get(GroupId::CATALOG) else { return };
         let mut applied = catalog.shared.applied.subscribe();

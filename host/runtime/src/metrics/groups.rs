@@ -1,4 +1,4 @@
-//! The metrics of replicas: of all together, and of a bounded number of groups one by one.
+//! Builds the metrics of replicas: node-wide totals, and per-group series for a bounded number of groups.
 
 use super::{Family, Labels, NodeMetrics, retention, troubles};
 use crate::{
@@ -16,7 +16,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-/// How many replicas of a node are how.
+/// The number of local replicas in each state.
 #[derive(Debug, Default)]
 struct Counts {
     running: u64,
@@ -25,7 +25,7 @@ struct Counts {
     leading: u64,
     frozen: u64,
     without_snapshot: u64,
-    /// Those that lead and have lost their majority. While their groups sleep they do not notice.
+    /// Leaders that have lost their quorum. A hibernating leader does not notice this itself.
     without_majority: u64,
 }
 
@@ -98,7 +98,7 @@ impl NodeMetrics {
         families
     }
 
-    /// The series of single groups, the catalog aside.
+    /// Returns the per-group series, excluding the catalog.
     fn one_by_one(&self, replicas: &[Arc<LocalReplica>], survey: Option<&Survey>) -> Vec<Family> {
         let lags: BTreeMap<GroupId, ReplicaLag> =
             survey.iter().flat_map(|survey| &survey.lags).map(|lag| (lag.group, *lag)).collect();
@@ -150,14 +150,14 @@ impl NodeMetrics {
     }
 }
 
-/// The labels of a group's own series.
+/// Returns the labels of a per-group series.
 pub(super) fn labels(replica: &ReplicaShared) -> Labels {
     let name = &replica.info.name;
     let name = if replica.point().range.is_some() { &name.range(replica.group) } else { name };
     vec![("tenant", name.tenant().to_owned()), ("group", name.to_string())]
 }
 
-/// What only the shard knows.
+/// Returns the metrics that only the Raft workers can provide.
 fn shard(Survey { work, lags, .. }: &Survey, without_majority: u64) -> Vec<Family> {
     let most = |lag: fn(&ReplicaLag) -> u64| lags.iter().map(lag).max().unwrap_or_default();
     let without_leader: u64 = lags.iter().map(|lag| u64::from(!lag.has_leader)).sum();
@@ -181,8 +181,8 @@ fn shard(Survey { work, lags, .. }: &Survey, without_majority: u64) -> Vec<Famil
     ]
 }
 
-/// The lags of the groups in service. A follower that has acknowledged nothing lags only by its group's own entries, and
-/// not by the indexes that a restore skipped.
+/// Returns the lags of all groups that are not detached. The indexes that a restore skipped are subtracted,
+/// so that a follower that has acknowledged nothing lags only by the group's real entries.
 fn reported_lags(catalog: &CatalogState, lags: &[ReplicaLag]) -> Vec<ReplicaLag> {
     let corrected = |lag: &ReplicaLag| {
         let skipped =

@@ -1,4 +1,5 @@
-//! The metrics of the placement driver. Only the node that runs it has the cluster-wide gauges.
+//! Builds the metrics of the placement driver. Only the node that runs the driver exports the cluster-wide
+//! gauges.
 
 use super::{Family, Labels, NodeMetrics};
 use crate::{clock, counters::label, placement::PlacementStats};

@@ -1,4 +1,4 @@
-//! All metrics of a node, as they are at a moment.
+//! Assembles all metrics of a node for one scrape.
 
 use super::Family;
 use crate::{
@@ -23,10 +23,10 @@ use quorate_transport::{Background, spawn_blocking_on};
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
 
-/// How long the shard may take to answer. Without it, what only the shard knows is left out.
+/// How long a scrape waits for the Raft workers. After the timeout, their metrics are omitted.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Shows what a node has counted and measured.
+/// Collects a node's metrics from its components.
 pub struct NodeMetrics {
     pub(crate) engine: Engine,
     pub(crate) cluster: Arc<Cluster>,
@@ -85,7 +85,7 @@ impl NodeMetrics {
         written.await.ok()
     }
 
-    /// Counts a request that was answered with an error of this reason.
+    /// Counts an error response with this reason code.
     pub fn note_refusal(&self, reason: &str) {
         self.metrics.note_refusal(reason);
     }
@@ -104,7 +104,7 @@ impl NodeMetrics {
         families
     }
 
-    /// What became of requests, and where they spend their time.
+    /// Returns the metrics of request outcomes, latencies and queues, and of elections and snapshots.
     fn requests(&self) -> Vec<Family> {
         let Self { metrics, inbox, waiters, traces, .. } = self;
         let refusals = errors::ALL.iter().zip(&metrics.refusals).filter(|(kind, _)| kind.code.is_some());

@@ -1,11 +1,12 @@
-//! The metrics of tenants. Only the node that leads the catalog has those of quotas: the others tell it what is used there.
+//! Builds the metrics of tenants. Only the catalog's leader exports quota metrics, because the other nodes
+//! report their usage to it.
 
 use super::{Family, Labels, NodeMetrics};
 use crate::quotas::TenantQuotas;
 use quorate_catalog::Tenant;
 use quorate_types::TenantShare;
 
-/// The quotas of a tenant by their names in errors, each with what it uses, and may use if that is limited.
+/// Returns each quota of a tenant as its name in error messages, its usage, and its limit if one is set.
 fn quotas(
     tenant: &Tenant,
     (groups, plugin_bytes): (u64, u64),
@@ -25,7 +26,7 @@ fn quotas(
 }
 
 impl NodeMetrics {
-    /// Every node has this, of itself.
+    /// Returns the gauge of the tenants that are throttled on this node. Every node exports it.
     pub(super) fn giving_way(&self) -> Family {
         let tenants = self.meters.all().into_iter().filter(|(_, meter)| meter.load().gives_way());
         Family::gauges(
