@@ -77,7 +77,7 @@ mod tests {
         // The kernel rounds the uptime to hundredths of a second.
         const ROUNDED: Duration = Duration::from_millis(10);
         let before = monotonic();
-        let uptime = std::fs::read_to_string("/proc/uptime").expect("the system tells its uptime");
+        let uptime = std::fs::read_to_string("/proc/uptime").expect("/proc/uptime is readable");
         let seconds = uptime.split(' ').next().and_then(|seconds| seconds.parse().ok()).expect("a number");
         let uptime = Duration::from_secs_f64(seconds);
         let after = monotonic();

@@ -111,18 +111,18 @@ mod tests {
         };
         assert!(health.fail((&io(io::ErrorKind::StorageFull)).into()));
         assert!(!health.fail((&io(io::ErrorKind::PermissionDenied)).into()));
-        assert_eq!(health.check(NodeId(1)).expect_err("it failed").reason(), "STORAGE_FULL");
+        assert_eq!(health.check(NodeId(1)).expect_err("the disk has failed").reason(), "STORAGE_FULL");
         let other = StorageHealth::default();
         other.fail((&io(io::ErrorKind::PermissionDenied)).into());
-        assert_eq!(other.check(NodeId(1)).expect_err("it failed").reason(), "STORAGE_FAILED");
+        assert_eq!(other.check(NodeId(1)).expect_err("the disk has failed").reason(), "STORAGE_FAILED");
     }
 
     #[test]
     fn a_stalled_disk_refuses_requests_until_it_goes_on() {
         let health = StorageHealth::default();
         health.set_stalled(true);
-        assert_eq!(health.check(NodeId(1)).expect_err("it waits").reason(), "STORAGE_STALLED");
-        assert!(health.is_sound(), "what is written later is as good as ever");
+        assert_eq!(health.check(NodeId(1)).expect_err("the disk is stalled").reason(), "STORAGE_STALLED");
+        assert!(health.is_sound(), "a stall is not a permanent failure");
         health.set_stalled(false);
         assert!(health.check(NodeId(1)).is_ok());
     }

@@ -27,7 +27,7 @@ impl Machine {
             }
             EntryBody::Configuration(configuration) => self.configuration = configuration.clone(),
             EntryBody::Withheld { .. } => {
-                panic!("entry {} is handed to apply without its content", entry.index)
+                panic!("entry {} was delivered for apply without its payload", entry.index)
             }
             EntryBody::Empty
             | EntryBody::Checkpoint { .. }
@@ -83,25 +83,25 @@ impl Disk {
         if let Some(first) = persist.entries.first() {
             self.entries.split_off(&first.index);
             let end = self.entries.last_key_value().map_or(self.truncated.index, |(index, _)| *index);
-            assert_eq!(end + 1, first.index, "a log without gaps");
+            assert_eq!(end + 1, first.index, "the log must have no gaps");
         }
         for entry in &persist.entries {
             let is_whole = !EntryBody::is_withheld(&entry.data);
             let has_meaning = entry.data.is_empty() || EntryBody::is_configuration(&entry.data);
-            assert!(has_meaning || is_whole != self.is_witness, "a witness holds no content, and others do");
+            assert!(has_meaning || is_whole != self.is_witness, "a witness must store no payloads, and a data replica must store them all");
         }
         self.entries.extend(persist.entries.iter().map(|entry| (entry.index, entry.clone())));
         if let Some(hard_state) = persist.hard_state {
-            assert!(hard_state.term >= self.hard_state.term, "terms never go back");
+            assert!(hard_state.term >= self.hard_state.term, "the term must never decrease");
             let voted = self.hard_state.vote.is_some() && self.hard_state.term == hard_state.term;
-            assert!(!voted || self.hard_state.vote == hard_state.vote, "one vote a term");
+            assert!(!voted || self.hard_state.vote == hard_state.vote, "a replica must vote only once per term");
             self.hard_state = hard_state;
         }
     }
 
     pub(super) fn cut(&mut self, truncated: LogPoint, configuration: &Configuration) {
         let is_applied = self.is_witness || self.machine.applied.index >= truncated.index;
-        assert!(is_applied, "what is cut is in the machine's state");
+        assert!(is_applied, "only applied entries may be compacted");
         self.entries = self.entries.split_off(&(truncated.index + 1));
         self.truncated = truncated;
         self.configuration = configuration.clone();
@@ -131,7 +131,7 @@ impl Disk {
             hard_state: self.hard_state,
             truncated: self.truncated,
             configuration: self.configuration.clone(),
-            log: LogIndex::of(self.entries.values()).expect("entries that can be read"),
+            log: LogIndex::of(self.entries.values()).expect("decodable entries"),
             entries: self.entries.values().skip(skipped).cloned().collect(),
             applied: self.machine.applied.index,
             applied_time_ms: self.machine.time_ms,

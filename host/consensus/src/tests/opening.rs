@@ -37,7 +37,7 @@ fn a_replica_goes_on_where_it_was() {
     start.applied = 2;
     lone.open(start);
     let status = lone.status();
-    assert_eq!((status.term, status.commit, status.applied), (4, 2, 2), "what is applied was committed");
+    assert_eq!((status.term, status.commit, status.applied), (4, 2, 2), "applied entries count as committed");
     assert_eq!(status.last, LogPoint { index: 3, term: 3 });
 }
 
@@ -82,13 +82,13 @@ fn a_replica_that_joins_waits_for_a_leader() {
     // The replica still responds to a leader that it does not know.
     let heartbeat = super::lone::message(crate::RaftMessageType::Heartbeat, 7, 3);
     let effects = lone.step_and_persist(vec![Input::Message(heartbeat)]);
-    let answer = super::lone::sent(&effects).next().expect("an answer");
+    let answer = super::lone::sent(&effects).next().expect("a response");
     assert_eq!((answer.to_replica, answer.to_node), (7, 7));
 }
 
 #[test]
 fn statuses_come_in_the_order_of_groups() {
-    let mut shard = Shard::new(config()).expect("a shard");
+    let mut shard = Shard::new(config()).expect("a valid configuration");
     let open = |group| Input::Open(Box::new(RaftState::bootstrap(GroupId(group), ReplicaId(1), voters([1]))));
     shard.step(crate::Now::default(), &mut vec![open(3), open(1), open(2)], &mut Vec::new());
     let groups: Vec<u64> = shard.statuses().map(|status| status.group.0).collect();

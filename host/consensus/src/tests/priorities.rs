@@ -53,7 +53,7 @@ fn the_best_of_those_that_live_leads_next() {
         assert_eq!(cluster.leader_among(&[1]), 3, "seed {seed}");
         // Allow up to two election timeouts, plus one for the expected priority to decay.
         let waited = (cluster.now - before).as_millis();
-        assert!(waited < 3_500, "seed {seed}: nobody waits for the dead for {waited} ms");
+        assert!(waited < 3_500, "seed {seed}: the election waited {waited} ms for the crashed voter");
     }
 }
 
@@ -67,10 +67,10 @@ fn a_better_voter_that_comes_back_gets_the_leadership() {
     cluster.commit(b"without it");
     assert_ne!(next, 1);
     cluster.start(NodeId(1));
-    cluster.until("it leads again", |cluster| cluster.leader_of(GROUP) == Some(NodeId(1)));
+    cluster.until("node 1 leads again", |cluster| cluster.leader_of(GROUP) == Some(NodeId(1)));
     let term = cluster.status(1).term;
     cluster.run_ms(10_000);
-    assert_eq!(cluster.status(1).term, term, "and goes on leading");
+    assert_eq!(cluster.status(1).term, term, "node 1 must remain the leader");
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn priorities_are_changed_without_changing_members() {
     assert_eq!(cluster.leader(), 1);
     let answer = set(&mut cluster, &[(2, 150)]);
     assert!(matches!(answer, Answer::Applied { .. }), "{answer:?}");
-    cluster.until("the other leads", |cluster| cluster.leader_of(GROUP) == Some(NodeId(2)));
+    cluster.until("node 2 leads", |cluster| cluster.leader_of(GROUP) == Some(NodeId(2)));
     assert_eq!(cluster.status(2).configuration.members, voters(1..=3));
     // A membership change preserves the priorities.
     let leader = cluster.leader();
@@ -106,7 +106,7 @@ fn priorities_that_cannot_be_are_refused() {
     }
     // A membership change that leaves only voters with priority 0 is refused too.
     assert!(matches!(set(&mut cluster, &[(1, 0), (2, 0)]), Answer::Applied { .. }));
-    cluster.until("the one that may", |cluster| cluster.leader_of(GROUP) == Some(NodeId(3)));
+    cluster.until("the only eligible voter leads", |cluster| cluster.leader_of(GROUP) == Some(NodeId(3)));
     cluster.leader();
     let request = cluster.change_members(3, voters(1..=2));
     assert!(matches!(cluster.answer(request), Answer::Refused(Refusal::Configuration { .. })));
@@ -133,7 +133,7 @@ fn who_never_leads_brings_another_up_to_date_when_it_alone_has_the_log() {
     let index = cluster.commit(b"on one and three");
     cluster.crash(NodeId(1));
     cluster.heal();
-    cluster.until("two leads", |cluster| cluster.leader_of(GROUP) == Some(NodeId(2)));
+    cluster.until("node 2 leads", |cluster| cluster.leader_of(GROUP) == Some(NodeId(2)));
     cluster.applied([2], index);
     cluster.commit(b"after");
 }

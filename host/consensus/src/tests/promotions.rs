@@ -129,7 +129,7 @@ fn newcomers_are_learners_until_they_have_caught_up() {
     let request = cluster.change_members_by(leader, members.clone(), true);
     assert!(matches!(cluster.answer(request), Answer::Applied { .. }));
     assert_eq!(cluster.status(leader).configuration.members.len(), 3);
-    assert_eq!(steps(&cluster), [(2, 3), (0, 3)], "first learners beside all voters, then the change itself");
+    assert_eq!(steps(&cluster), [(2, 3), (0, 3)], "the new members are first added as learners, and then the voters change");
     let index = cluster.commit(b"after");
     cluster.applied([leader, 4, 5], index);
 }

@@ -46,7 +46,7 @@ fn any_replica_answers_reads() {
     let index = cluster.commit(b"written");
     for node in 1..=3 {
         let request = cluster.read(node);
-        let Answer::Read { index: at } = cluster.answer(request) else { panic!("not read") };
+        let Answer::Read { index: at } = cluster.answer(request) else { panic!("the read failed") };
         assert!(at >= index);
     }
 }
@@ -77,7 +77,7 @@ fn reads_that_come_while_many_are_asked_wait_for_each_other() {
     assert_eq!(marks.len(), 4);
     let effects = lone.receive(answer(&marks[0], 1));
     assert_eq!(ready(&effects), [(1, 1)]);
-    assert_eq!(asked(&effects).len(), 1, "all that waited ask together");
+    assert_eq!(asked(&effects).len(), 1, "all queued reads share one request");
 }
 
 #[test]

@@ -53,7 +53,7 @@ fn the_survivors_of_a_lost_majority_go_on() {
         for node in 1..=2 {
             let configuration = cluster.status(node).configuration;
             assert_eq!((configuration.members, configuration.epoch), (voters(1..=2), 1));
-            assert_eq!(cluster.machine(node).commands.len(), 2, "what the survivors had is not lost");
+            assert_eq!(cluster.machine(node).commands.len(), 2, "the survivors must keep their commands");
         }
         // The recovered group supports membership changes and restarts like any other.
         cluster.host(NodeId(5), RaftState::joining(GROUP, ReplicaId(50)));
@@ -80,7 +80,7 @@ fn a_range_is_sharded_before_its_new_epoch_and_read_only_after_it() {
     cluster.input(NodeId(2), Input::request(GROUP, request, recover));
     cluster.until("the survivor leads", |cluster| cluster.status(2).role == Role::Leader);
     let reads = [cluster.read(1), cluster.read(2)];
-    let Answer::Applied { index: fenced_at } = cluster.answer(request) else { panic!("not recovered") };
+    let Answer::Applied { index: fenced_at } = cluster.answer(request) else { panic!("the recovery failed") };
     let (_, before) = &cluster.checks.committed[&GROUP][&(fenced_at - 1)];
     assert!(
         matches!(before, EntryBody::Order { order, .. } if *order == RangeOrder::Shard.into()),
@@ -139,7 +139,7 @@ fn a_group_that_can_help_itself_is_not_recovered() {
     // Two of three voters remain. They can elect a leader, even if they have not done so yet.
     cluster.crash(NodeId(leader));
     let other = 1 + leader % 3;
-    cluster.until("it campaigns", |cluster| cluster.status(other).leader.is_none());
+    cluster.until("the follower campaigns", |cluster| cluster.status(other).leader.is_none());
     if cluster.status(other).role != Role::Leader {
         let request = recover(&mut cluster, other, &[other]);
         assert!(matches!(cluster.answer(request), Answer::Refused(Refusal::NotRecovered { .. })));
@@ -201,7 +201,7 @@ fn a_survivor_that_has_less_than_another_does_not_recover_the_group() {
     cluster.heal();
     cluster.run_ms(6_000);
     refused(&mut cluster, behind, &[behind, ahead], "more recent log");
-    assert_eq!(cluster.status(behind).configuration.members, voters(1..=5), "it is as it was");
+    assert_eq!(cluster.status(behind).configuration.members, voters(1..=5), "the membership must be unchanged");
     let request = recover(&mut cluster, ahead, &[behind, ahead]);
     assert!(matches!(cluster.answer(request), Answer::Applied { .. }));
     cluster.applied([behind], index);
@@ -228,12 +228,12 @@ fn members_of_the_old_majority_that_come_back_are_put_aside() {
         for node in 3..=5 {
             cluster.start(NodeId(node));
         }
-        cluster.until("put aside", |cluster| cluster.failures.len() == 3);
+        cluster.until("the former members have stopped", |cluster| cluster.failures.len() == 3);
         for node in 3..=5 {
             assert!(cluster.failures[&NodeId(node)].contains("recovered without this replica in epoch 1"));
         }
         cluster.run_ms(5_000);
-        assert_eq!(cluster.status(1).term, term, "they disturb nobody");
+        assert_eq!(cluster.status(1).term, term, "the former members must not trigger an election");
         let index = cluster.commit(b"and on");
         cluster.applied(1..=2, index);
     }
@@ -313,7 +313,7 @@ fn a_newcomer_that_holds_nothing_yet_is_not_put_aside() {
 fn broken_off(seed: u64) -> Cluster {
     let mut cluster = with_two_of_five(seed);
     recover(&mut cluster, 2, &[1, 2]);
-    cluster.until("their configuration is proposed", |cluster| {
+    cluster.until("the survivors' configuration is proposed", |cluster| {
         let status = cluster.status(2);
         let is_of_term = cluster.checks.term(GROUP, status.commit).term == status.term;
         status.role == Role::Leader && is_of_term && status.last.index > status.commit

@@ -74,7 +74,7 @@ fn rule_2_nothing_is_applied_and_nobody_campaigns_until_the_snapshot_is_loaded()
     let (mut lone, effects) = restoring();
     let number = persists(&effects).last().expect("a write").number;
     let restores = |effects: &[Effect]| effects.iter().any(|effect| matches!(effect, Effect::Restore { .. }));
-    assert!(!restores(&effects), "not before the log that begins with it is on disk");
+    assert!(!restores(&effects), "the restore must wait until the log reset is persisted");
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
     assert!(restores(&effects));
     let more = append(2, 5, LogPoint { index: 50, term: 4 }, &[commands(9, &[b"next"])], 51);
@@ -83,7 +83,7 @@ fn rule_2_nothing_is_applied_and_nobody_campaigns_until_the_snapshot_is_loaded()
     assert!(kinds(&lone.ticks(60)).is_empty());
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Restored { index: 50, time_ms: 7 })]);
     assert_eq!(applied(&effects), [(51, commands(9, &[b"next"]))]);
-    assert!(kinds(&lone.ticks(30)).contains(&RaftMessageType::RequestPreVote), "it lives again");
+    assert!(kinds(&lone.ticks(30)).contains(&RaftMessageType::RequestPreVote), "the replica campaigns again");
 }
 
 #[test]
@@ -132,9 +132,9 @@ fn rule_4_a_read_before_the_first_commit_of_a_term_waits_for_it() {
         .filter(|message| message.r#type() == RaftMessageType::Heartbeat && message.to_replica == 2)
         .map(|message| message.context.clone())
         .collect();
-    assert_eq!(marks.len(), 2, "both are asked now");
+    assert_eq!(marks.len(), 2, "both reads are now being confirmed");
     let heard = crate::RaftMessage {
-        context: marks.last().expect("a mark").clone(),
+        context: marks.last().expect("a read context").clone(),
         ..message(RaftMessageType::HeartbeatResponse, 2, lone.status().term)
     };
     let effects = lone.receive(heard);
@@ -201,11 +201,11 @@ fn rule_6_a_panic_in_raft_puts_one_replica_aside_and_no_other() {
     let refused = refusals(&effects);
     assert_eq!(refused[0], (1, Refusal::Closed { appended: false }));
     assert!(matches!(refused[1], (2, Refusal::Unavailable { .. })));
-    let status = lone.shard.status(other).expect("it is still known");
+    let status = lone.shard.status(other).expect("the failed replica still has a status");
     assert!(status.failure.expect("a cause").contains("out of range"));
 
     let effects = lone.propose(3, b"go on");
-    assert_eq!(persists(&effects).count(), 1, "the other group goes on");
+    assert_eq!(persists(&effects).count(), 1, "the other group keeps running");
     // The failed replica can be reopened.
     lone.step(vec![Input::Open(Box::new(RaftState::bootstrap(other, ReplicaId(1), voters(1..=2))))]);
     assert_eq!(lone.shard.status(other).expect("open").failure, None);

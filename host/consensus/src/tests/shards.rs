@@ -74,7 +74,7 @@ fn idle_shards_send_nothing_and_step_about_once_per_election_timeout() {
     cluster.run_ms(60_000);
     assert!(
         cluster.effects.len().abs_diff(3 * 2 * 600) <= 6,
-        "one beat per peer and tick: {}",
+        "expected one coalesced heartbeat per peer and tick: {}",
         cluster.effects.len()
     );
     assert!(cluster.secondary_steps <= 3 * 3 * 70, "{}", cluster.secondary_steps);
@@ -85,7 +85,7 @@ fn idle_shards_send_nothing_and_step_about_once_per_election_timeout() {
 fn a_replica_that_wakes_is_not_given_the_ticks_that_its_shard_skipped() {
     let mut cluster = hibernating([4, 1, 1], 2);
     let ticks = |cluster: &Cluster| cluster.nodes[&LEADER].shards[1].work().replica_ticks;
-    cluster.until("the shard has slept for long", |cluster| {
+    cluster.until("the Raft worker has slept for a long time", |cluster| {
         cluster.nodes[&LEADER].shards[1].idle_until() < Some(cluster.now + Duration::from_millis(200))
     });
     let before = ticks(&cluster);
@@ -120,12 +120,12 @@ fn a_stuck_shard_loses_its_leaders_while_the_other_shards_keep_serving() {
             assert!(matches!(cluster.answer(request), Answer::Applied { .. }));
             cluster.run_ms(100);
         }
-        assert!(groups_of(stuck).all(|group| has_moved(&cluster, group)), "shard {stuck}");
+        assert!(groups_of(stuck).all(|group| has_moved(&cluster, group)), "Raft worker {stuck}");
 
-        let waiting = cluster.stuck_shards.remove(&(LEADER, stuck)).expect("it was stuck");
+        let waiting = cluster.stuck_shards.remove(&(LEADER, stuck)).expect("the Raft worker was stuck");
         cluster.step(LEADER, waiting);
         cluster.run_ms(10_000);
-        assert!(all_hibernate(&cluster), "shard {stuck} has recovered");
+        assert!(all_hibernate(&cluster), "Raft worker {stuck} has recovered");
     }
 }
 

@@ -43,7 +43,7 @@ fn the_log_is_cut_behind_a_snapshot_with_a_margin() {
     let status = lone.status();
     assert_eq!((status.truncated.index, status.snapshot), (60, Some(LogPoint { index: 90, term: 2 })));
     assert!(cuts(&lone.step(vec![taken(90, 2)])).is_empty(), "once");
-    assert!(cuts(&lone.step(vec![taken(80, 2)])).is_empty(), "an older one is nothing new");
+    assert!(cuts(&lone.step(vec![taken(80, 2)])).is_empty(), "an older snapshot causes no compaction");
 }
 
 #[test]
@@ -58,8 +58,8 @@ fn the_margin_is_bounded_by_bytes_too() {
         lone.step_and_persist(vec![Input::command(GROUP, crate::RequestId(request), command)]);
         lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 2 + request })]);
     }
-    let [cut] = cuts(&lone.step(vec![taken(22, 2)]))[..] else { panic!("the log is not cut") };
-    assert_eq!(cut.index, 18, "four entries of a mebibyte are kept");
+    let [cut] = cuts(&lone.step(vec![taken(22, 2)]))[..] else { panic!("the log was not compacted") };
+    assert_eq!(cut.index, 18, "four entries of 1 MiB each are retained");
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn a_log_within_the_margin_is_not_cut() {
 #[test]
 fn a_snapshot_of_another_log_or_of_the_future_is_not_believed() {
     let mut lone = busy(0);
-    assert!(cuts(&lone.step(vec![taken(90, 1)])).is_empty(), "not the term of the entry there");
+    assert!(cuts(&lone.step(vec![taken(90, 1)])).is_empty(), "the entry at this index has another term");
     assert!(cuts(&lone.step(vec![taken(103, 2)])).is_empty(), "not applied");
     assert_eq!(lone.status().snapshot, None);
 }
@@ -103,7 +103,7 @@ fn a_follower_behind_the_cut_gets_a_snapshot() {
     assert_eq!(cluster.machine(slow), cluster.machine(leader));
     let restores = cluster.effects.iter().filter(|(_, effect)| matches!(effect, Effect::Restore { .. }));
     assert_eq!(restores.count(), 1);
-    assert!(cluster.status(slow).snapshot.is_some(), "it can be sent on");
+    assert!(cluster.status(slow).snapshot.is_some(), "the follower can send the snapshot to others");
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn a_snapshot_is_asked_for_when_there_is_none_and_not_too_often() {
     });
     let (to, node, message) = sent.expect("a snapshot");
     assert_eq!((to, node), (ReplicaId(3), NodeId(3)));
-    let point = message.snapshot.expect("a place");
+    let point = message.snapshot.expect("a snapshot point");
     assert_eq!((point.index, point.term), (2, term));
     assert_eq!(point.configuration.expect("members").members.len(), 3);
 }
@@ -200,7 +200,7 @@ fn a_replica_that_joins_gets_the_state_as_it_is_when_that_is_sent() {
     let index = cluster.commit(b"after");
     cluster.applied([4], index);
     assert_eq!(cluster.machine(4).commands.len(), 21);
-    assert_eq!(cluster.status(leader).snapshot, None, "none was written");
+    assert_eq!(cluster.status(leader).snapshot, None, "no snapshot was written to disk");
     assert_eq!(cluster.status(leader).truncated.index, RaftState::BOOTSTRAP.index);
 }
 
@@ -235,15 +235,15 @@ fn a_snapshot_that_is_of_no_use_is_told_of_so_that_it_can_be_removed() {
     let entries = super::lone::append(2, 3, RaftState::BOOTSTRAP, &bodies, 21);
     lone.step_and_persist(vec![Input::Message(entries)]);
     lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 21 })]);
-    assert!(lone.receive(bring(3, 10)).contains(&unused(10)), "the log has gone further");
-    assert!(lone.receive(bring(2, 30)).contains(&unused(30)), "its sender leads no more");
+    assert!(lone.receive(bring(3, 10)).contains(&unused(10)), "the log is already past the snapshot");
+    assert!(lone.receive(bring(2, 30)).contains(&unused(30)), "the sender is no longer the leader");
     let effects = lone.step_and_persist(vec![Input::Message(bring(3, 40))]);
     assert!(effects.iter().any(|effect| matches!(effect, Effect::Restore { .. })));
     assert!(!effects.iter().any(|effect| matches!(effect, Effect::SnapshotUnused { .. })));
-    assert!(lone.receive(bring(3, 40)).contains(&unused(40)), "once more, while it is loaded");
-    assert!(lone.receive(bring(3, 50)).contains(&unused(50)), "another one, while it is loaded");
+    assert!(lone.receive(bring(3, 40)).contains(&unused(40)), "a duplicate arrives during the load");
+    assert!(lone.receive(bring(3, 50)).contains(&unused(50)), "another snapshot arrives during the load");
     lone.step(vec![Input::group(GROUP, GroupInput::Restored { index: 40, time_ms: 0 })]);
-    assert!(lone.receive(bring(3, 40)).contains(&unused(40)), "once more, and it is loaded");
+    assert!(lone.receive(bring(3, 40)).contains(&unused(40)), "a duplicate arrives after the load");
 }
 
 #[test]
@@ -258,7 +258,7 @@ fn a_second_snapshot_waits_until_the_first_is_loaded() {
     let second = || Input::Message(snapshot(2, 2, LogPoint { index: 20, term: 2 }, voters(1..=3)));
     assert_eq!(persists(&lone.step_and_persist(vec![second()])).count(), 0);
     lone.step(vec![Input::group(GROUP, GroupInput::Restored { index: 20, time_ms: 0 })]);
-    assert_eq!(lone.status().applied, 1, "that one was not asked for");
+    assert_eq!(lone.status().applied, 1, "no restore was requested for index 20");
     lone.step(vec![Input::group(GROUP, GroupInput::Restored { index: 10, time_ms: 0 })]);
     assert_eq!(lone.status().applied, 10);
     let effects = lone.step_and_persist(vec![second()]);
@@ -277,7 +277,7 @@ fn a_snapshot_waits_until_what_was_handed_to_apply_is_applied() {
         LogPoint { index: 10, term: 2 },
         voters(1..=3),
     ))]);
-    assert_eq!(persists(&effects).count(), 0, "apply may still read the log");
+    assert_eq!(persists(&effects).count(), 0, "the apply loop may still read the log");
     assert!(lone.step_and_persist(vec![Input::group(GROUP, GroupInput::Applied { index: 4 })]).is_empty());
     let effects = lone.step_and_persist(vec![Input::group(GROUP, GroupInput::Applied { index: 5 })]);
     assert!(effects.iter().any(|effect| matches!(effect, Effect::Restore { .. })));
@@ -297,8 +297,8 @@ fn a_snapshot_that_waits_is_not_told_of_as_unused_before_that_is_known() {
     let entries = super::lone::append(2, 2, RaftState::BOOTSTRAP, &bodies, 5);
     lone.step_and_persist(vec![Input::Message(entries)]);
     assert_eq!(told(&lone.receive(bring(2, 10))), []);
-    assert_eq!(told(&lone.receive(bring(2, 12))), [unused(10)], "the newer one waits in its place");
-    assert_eq!(told(&lone.receive(bring(2, 12))), [unused(12)], "told once for each that came but one");
+    assert_eq!(told(&lone.receive(bring(2, 12))), [unused(10)], "the newer snapshot replaces the deferred one");
+    assert_eq!(told(&lone.receive(bring(2, 12))), [unused(12)], "every received snapshot except the deferred one is reported once");
     let effects = lone.step_and_persist(vec![Input::group(GROUP, GroupInput::Applied { index: 5 })]);
     assert!(effects.iter().any(|effect| matches!(effect, Effect::Restore { .. })));
     assert_eq!(told(&effects), []);
@@ -326,7 +326,7 @@ fn a_crash_while_a_snapshot_is_loaded_loads_it_again() {
     let point = LogPoint { index: 50, term: 3 };
     assert!(effects.contains(&Effect::Restore { group: GROUP, point, configuration }));
     let stalled = Effect::ReplicationStalled { group: GROUP, is_stalled: true };
-    assert_eq!(lone.ticks(40), [stalled], "it does not live before");
+    assert_eq!(lone.ticks(40), [stalled], "the replica must not campaign before the snapshot is loaded");
     lone.step(vec![Input::group(GROUP, GroupInput::Restored { index: 50, time_ms: 9 })]);
     assert_eq!(lone.status().applied, 50);
     lone.campaign();

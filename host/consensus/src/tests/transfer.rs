@@ -36,7 +36,7 @@ fn the_leadership_is_handed_to_the_voter_that_is_most_up_to_date() {
     cluster.isolate(&[first, second]);
     cluster.commit(b"missed by two");
     let request = cluster.transfer(NodeId(leader), None);
-    let Answer::Transferred { to } = cluster.answer(request) else { panic!("not handed over") };
+    let Answer::Transferred { to } = cluster.answer(request) else { panic!("the transfer failed") };
     assert!(![leader, first, second].contains(&to.0), "{to}");
 }
 
@@ -47,7 +47,7 @@ fn a_transfer_that_cannot_be_is_refused_at_once() {
     let refused = refusals(&lone.step(vec![transfer(1, Some(9))]));
     assert!(matches!(refused[..], [(1, Refusal::NotTransferred { .. })]), "{refused:?}");
     let refused = refusals(&lone.step(vec![transfer(2, Some(2)), transfer(3, Some(3))]));
-    assert!(matches!(refused[..], [(3, Refusal::Unavailable { .. })]), "one at a time: {refused:?}");
+    assert!(matches!(refused[..], [(3, Refusal::Unavailable { .. })]), "only one transfer may run at a time: {refused:?}");
 
     let mut alone = Lone::new(1);
     let refused = refusals(&alone.step(vec![transfer(1, None)]));
@@ -77,7 +77,7 @@ fn commands_wait_while_the_leadership_is_handed_over_and_go_on_when_it_is_not() 
     }
     assert!(matches!(refused[..], [(1, Refusal::NotTransferred { .. })]), "{refused:?}");
     assert_eq!(lone.status().role, Role::Leader);
-    assert_eq!(lone.status().last.index, last.index + 1, "served again");
+    assert_eq!(lone.status().last.index, last.index + 1, "the queued command is appended");
 }
 
 #[test]

@@ -58,9 +58,9 @@ fn the_more_groups_are_awake_the_fewer_heartbeats_each_has_down_to_three_in_an_e
         let mut cluster = cluster(replicas_per_tick, 1, |_| {});
         cluster.run(cluster.config.heartbeat_interval * 60);
         let each = count(&cluster, RaftMessageType::Heartbeat) / (2 * GROUPS);
-        assert!(each.abs_diff(60 / period) <= 1, "{each} of 60 with {replicas_per_tick} at a time");
+        assert!(each.abs_diff(60 / period) <= 1, "{each} heartbeats in 60 ticks with {replicas_per_tick} replicas per tick");
         let at_once = sent(&cluster).map(|message| message.merged.len() as u64).max();
-        assert_eq!(at_once, Some(GROUPS / period), "each tick has its part of them");
+        assert_eq!(at_once, Some(GROUPS / period), "the heartbeats are spread evenly over the ticks");
     }
 }
 
@@ -119,7 +119,7 @@ fn a_dead_leader_is_replaced_as_soon_as_without_turns() {
         took.sort_unstable();
         took[took.len() / 2]
     });
-    assert!(with <= without, "{with:?} beside {without:?}");
+    assert!(with <= without, "{with:?} with staggering, compared with {without:?} without");
 }
 
 #[test]

@@ -83,7 +83,7 @@ fn a_damaged_entry_is_not_taken_in() {
     assert_eq!(from_wire(damaged.clone()), Err(MessageError::Checksum { index: 2 }));
     assert_eq!(persists(&lone.receive(damaged)).count(), 0);
     assert_eq!(lone.status().last.index, 1);
-    assert_eq!(lone.status().term, 1, "nothing of the message counts");
+    assert_eq!(lone.status().term, 1, "the whole message is ignored");
 }
 
 #[test]

@@ -138,7 +138,7 @@ fn what_is_committed_with_the_witness_alone_keeps_the_voter_from_leading_that_la
         cluster.crash(NodeId(leader));
         cluster.heal();
         cluster.run_ms(20_000);
-        assert_eq!(cluster.leader_of(GROUP), None, "seed {seed}: it would lose what was acknowledged");
+        assert_eq!(cluster.leader_of(GROUP), None, "seed {seed}: a new leader would lose an acknowledged entry");
         cluster.start(NodeId(leader));
         cluster.applied([behind], index);
         cluster.commit(b"and on");
@@ -186,7 +186,7 @@ fn two_voters_with_data_and_a_witness_go_on_without_the_third() {
         cluster.start(NodeId(gone[1]));
         cluster.crash(NodeId(leader));
         let next = cluster.leader_among(&[leader]);
-        assert!(!gone.contains(&next), "seed {seed}: only the third has it all");
+        assert!(!gone.contains(&next), "seed {seed}: only the third data replica has the whole log");
         cluster.commit(b"on");
     }
 }
@@ -249,11 +249,11 @@ fn a_witness_joins_with_a_place_in_the_log_and_catches_up_before_it_votes() {
     assert!(matches!(cluster.answer(request), Answer::Applied { .. }));
     let index = cluster.commit(b"after");
     cluster.until("the witness has it", |cluster| last(cluster, 3) >= index);
-    assert!(cluster.status(3).truncated.index > 15, "it was given a place and not the log");
+    assert!(cluster.status(3).truncated.index > 15, "the witness starts at a recent index instead of receiving the whole log");
     let snapshots = cluster.effects.iter().filter(|(_, effect)| {
         matches!(effect, crate::Effect::SendSnapshot { .. } | crate::Effect::SnapshotWanted { .. })
     });
-    assert_eq!(snapshots.count(), 0, "nobody takes a snapshot for it");
+    assert_eq!(snapshots.count(), 0, "no snapshot is requested or sent for a witness");
     let configurations: Vec<_> = cluster.checks.committed[&GROUP]
         .values()
         .filter_map(|(_, body)| match body {
@@ -398,7 +398,7 @@ fn a_voter_does_not_leave_with_what_only_it_has() {
         cluster.run_ms(3_000);
         assert_eq!(cluster.status(leader).configuration.members.len(), 3, "seed {seed}");
         cluster.heal();
-        cluster.until("the change is made", |cluster| {
+        cluster.until("the membership change takes effect", |cluster| {
             cluster.status(behind).configuration.members.len() == 2
                 && cluster.leader_of(GROUP) == Some(NodeId(behind))
         });

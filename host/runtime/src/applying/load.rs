@@ -48,15 +48,15 @@ mod tests {
     #[test]
     fn a_tenant_that_writes_much_gives_way_however_little_its_plugins_compute() {
         assert!(gives_way(&[commands(10 << 20)], &commands(10)));
-        assert!(!gives_way(&[commands(10 << 10)], &commands(10)), "that is not much");
-        assert!(!gives_way(&[commands(10 << 20)], &EntryBody::Empty), "nobody waits for the other");
+        assert!(!gives_way(&[commands(10 << 10)], &commands(10)), "a small write volume is not throttled");
+        assert!(!gives_way(&[commands(10 << 20)], &EntryBody::Empty), "the other tenant has no client request to protect");
     }
 
     #[test]
     fn a_tenant_with_many_entries_gives_way_however_small_they_are() {
         let timers = |entries| vec![EntryBody::Timers { time_ms: 0 }; entries];
         assert!(gives_way(&timers(2_000), &commands(10)));
-        assert!(!gives_way(&timers(200), &commands(10)), "that is not much");
+        assert!(!gives_way(&timers(200), &commands(10)), "a few entries are not throttled");
     }
 
     fn commands(bytes: usize) -> EntryBody {

@@ -133,6 +133,6 @@ mod tests {
         assert_eq!(pace.pause(took, large, 2), took * PIECE_PAUSE_TIMES);
         assert_eq!(pace.pause(took, large, 2), Duration::ZERO, "idle");
         assert_eq!(pace.pause(Duration::from_secs(1), large, 3), PIECE_PAUSE_MAX);
-        assert_eq!(pace.pause(took, large, UNPACED_BYTES), Duration::ZERO, "the log grows as fast");
+        assert_eq!(pace.pause(took, large, UNPACED_BYTES), Duration::ZERO, "the log grows as fast as the snapshot");
     }
 }

@@ -254,10 +254,10 @@ mod tests {
         ];
         assert_eq!(chosen(&members, None), Ok(3));
         assert_eq!(chosen(&members, Some(2)), Ok(2));
-        assert_eq!(chosen(&members, Some(4)), Err("TRANSFER_FAILED".to_owned()), "it is gone");
+        assert_eq!(chosen(&members, Some(4)), Err("TRANSFER_FAILED".to_owned()), "node 4 is not live");
         assert_eq!(chosen(&members, Some(5)), Err("MEMBER_NOT_FOUND".to_owned()), "learners do not lead");
         assert_eq!(chosen(&members, Some(7)), Err("MEMBER_NOT_FOUND".to_owned()));
-        assert_eq!(chosen(&members[..1], None), Err("TRANSFER_FAILED".to_owned()), "it is alone");
+        assert_eq!(chosen(&members[..1], None), Err("TRANSFER_FAILED".to_owned()), "there is no other voter");
     }
 
     #[test]

@@ -101,10 +101,10 @@ mod tests {
     #[test]
     fn voters_are_added_and_removed_together() {
         let before = nodes(&[1, 2, 3]);
-        assert_eq!(own_voters(&before, some(&[4], &[1], &[])).expect("fits"), nodes(&[2, 3, 4]));
-        assert_eq!(own_voters(&before, some(&[], &[], &[5])).expect("fits"), nodes(&[1, 2, 3, 5]));
+        assert_eq!(own_voters(&before, some(&[4], &[1], &[])).expect("a valid edit"), nodes(&[2, 3, 4]));
+        assert_eq!(own_voters(&before, some(&[], &[], &[5])).expect("a valid edit"), nodes(&[1, 2, 3, 5]));
         let set = MembersEdit::All(vec![(NodeId(2), MemberRole::Voter)]);
-        assert_eq!(own_voters(&before, set).expect("fits"), nodes(&[2]));
+        assert_eq!(own_voters(&before, set).expect("a valid edit"), nodes(&[2]));
     }
 
     #[test]

@@ -29,12 +29,12 @@ fn a_full_inbox_refuses_requests_at_once_and_still_takes_feedback() {
     assert_eq!(inbox.request(TENANT, read(1)), Ok(()));
     assert_eq!(inbox.request(TENANT, read(2)), Ok(()));
     assert_eq!(inbox.request(TENANT, read(3)), Err(InboxError::Full));
-    assert_eq!(inbox.sign_of_life(read(3)), Ok(()), "a session lives on");
+    assert_eq!(inbox.sign_of_life(read(3)), Ok(()), "keep-alives have their own capacity");
     inbox.feedback([Input::Tick]);
     let mut items = Vec::new();
     assert!(inbox.queue(0).take(&mut items, &mut Vec::new()));
     assert_eq!(items.len(), 4);
-    assert_eq!(inbox.request(TENANT, read(4)), Ok(()), "there is room again");
+    assert_eq!(inbox.request(TENANT, read(4)), Ok(()), "the drained queue accepts requests again");
 }
 
 #[test]
@@ -42,12 +42,12 @@ fn a_tenant_that_fills_the_inbox_leaves_others_their_part_of_it() {
     let inbox = inbox(16);
     let taken = |tenant| (0..100).take_while(|number| inbox.request(tenant, read(*number)).is_ok()).count();
     assert_eq!(taken("busy"), 16);
-    assert_eq!(taken("other"), 4, "half of the half in which is counted whose they are");
+    assert_eq!(taken("other"), 4, "two tenants with equal weights split the 8 tracked slots");
     inbox.set_weights(&[("heavy".to_owned(), 200)].into());
-    assert_eq!(taken("heavy"), 4, "as much as both others together");
+    assert_eq!(taken("heavy"), 4, "its weight equals that of both other tenants combined");
     assert_eq!(inbox.request("busy", read(1)), Err(InboxError::Full));
     assert!(inbox.queue(0).take(&mut Vec::new(), &mut Vec::new()));
-    assert_eq!(taken("other"), 16, "there is room again");
+    assert_eq!(taken("other"), 16, "the drained queue accepts requests again");
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn commands_that_come_together_take_the_room_of_all() {
 fn what_is_handed_in_aside_is_taken_with_the_next_news() {
     let inbox = inbox(1);
     inbox.aside(Input::Tick);
-    assert!(!inbox.queue(0).waiting.lock().has_news, "the thread would not sleep on");
+    assert!(!inbox.queue(0).waiting.lock().has_news, "the input must not wake the thread");
     inbox.feedback([Input::Tick]);
     let mut items = Vec::new();
     inbox.queue(0).wait(Duration::MAX);
@@ -86,8 +86,8 @@ fn a_thread_that_is_about_to_sleep_is_woken() {
                 let begun = Instant::now();
                 inbox.queue(0).wait(PATIENCE);
                 let goes_on = inbox.queue(0).take(&mut items, &mut Vec::new());
-                assert!(begun.elapsed() < PATIENCE, "nobody woke it");
-                items.drain(..).for_each(|_| taken.send(()).expect("the test listens"));
+                assert!(begun.elapsed() < PATIENCE, "a wakeup was lost");
+                items.drain(..).for_each(|_| taken.send(()).expect("the receiver is alive"));
                 if !goes_on {
                     return;
                 }
@@ -96,8 +96,8 @@ fn a_thread_that_is_about_to_sleep_is_woken() {
         // Send each request as soon as the previous one is drained, so that it races with the thread going to
         // sleep.
         for number in 0..ROUNDS {
-            inbox.request(TENANT, read(number)).expect("there is room");
-            seen.recv().expect("it is taken");
+            inbox.request(TENANT, read(number)).expect("the queue has capacity");
+            seen.recv().expect("the request is drained");
         }
         inbox.stop();
     });
@@ -119,11 +119,11 @@ fn what_is_brought_while_the_thread_sleeps_is_taken_at_once_by_who_takes_short_t
             take_short_turns();
             inbox.request(TENANT, read(1))
         };
-        assert_eq!(scope.spawn(bring).join().expect("it does not panic"), Ok(()));
+        assert_eq!(scope.spawn(bring).join().expect("no panic"), Ok(()));
         let (waits, sleeps) = (inbox.count(), inbox.queue(0).waiting.lock().sleeps);
-        assert!(waits == 0 && sleeps, "it is taken, and nobody was woken for it");
+        assert!(waits == 0 && sleeps, "the request is drained inline without waking the thread");
         assert_eq!(inbox.request(TENANT, read(2)), Ok(()));
-        sleeper.join().expect("this thread takes the usual turns, and wakes the shard's");
+        sleeper.join().expect("a sender with normal time slices wakes the Raft thread");
         assert_eq!(inbox.count(), 1);
     });
 }
