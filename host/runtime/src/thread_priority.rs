@@ -1,15 +1,15 @@
-//! What a node asks of the system that gives its threads the cores.
+//! Sets the scheduling priority (nice value) and the time slice of the node's threads.
 
 use rayon::ThreadPoolBuilder;
 use rustix::process::{Pid, getpriority_process, setpriority_process};
 use std::{cell::Cell, thread::available_parallelism};
 
-/// What a thread gets of a core that others want as well. A core that is free it always has.
+/// A thread's CPU share under contention. An idle core is always available, whatever the priority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Priority {
-    /// A seventieth, beside one other.
+    /// About 1/70 of a core that is shared with one normal thread.
     Lowest,
-    /// A quarter, beside one other.
+    /// About a quarter of a core that is shared with one normal thread.
     Lower,
     Usual,
 }
@@ -28,13 +28,13 @@ thread_local! {
     static TAKES_SHORT_TURNS: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Whether the thread that calls was told to [take short turns](take_short_turns).
+/// Whether the calling thread has called [`use_short_slices`].
 pub(crate) fn takes_short_turns() -> bool {
     TAKES_SHORT_TURNS.get()
 }
 
-/// Has a thread give way to others; on Linux none stands for the one that calls. What cannot be lowered stays as it
-/// is.
+/// Lowers a thread's priority, and sets the matching time slice. On Linux, `None` means the calling thread.
+/// Failures are ignored.
 pub(crate) fn lower_priority(thread: Option<Pid>, to: Priority) {
     if let Ok(niceness) = getpriority_process(thread) {
         let _ = setpriority_process(thread, niceness.saturating_add(to.niceness()));
@@ -42,48 +42,51 @@ pub(crate) fn lower_priority(thread: Option<Pid>, to: Priority) {
     turns::set(thread, if to == Priority::Lowest { turns::LONG_NS } else { turns::USUAL_NS });
 }
 
-/// Lowers the priority of the thread that calls, where threads have one of their own.
+/// Lowers the calling thread's priority. Does nothing on systems without per-thread priorities.
 pub(crate) fn lower_own_priority(to: Priority) {
     if cfg!(target_os = "linux") {
         lower_priority(None, to);
     }
 }
 
-/// How many cores work of the lowest priority may keep busy: all but one. It shares the locks of the allocator and the
-/// database with all other work, which waits for whoever holds one and has no core.
+/// The number of cores that lowest-priority work may use: all but one. Such work shares allocator and
+/// database locks with other threads, which stall if a lock holder is starved of CPU (priority inversion).
 pub(crate) fn cores_of_lowest_priority() -> usize {
     available_parallelism().map_or(1, usize::from).saturating_sub(1).max(1)
 }
 
-/// Threads on which plugins are compiled, one for each core.
+/// Configures a thread pool for compiling plugins, with one thread per core.
 pub(crate) fn compilers(priority: Priority) -> ThreadPoolBuilder {
     ThreadPoolBuilder::new()
         .thread_name(|_| "compile".to_owned())
         .start_handler(move |_| lower_own_priority(priority))
 }
 
-/// Has the thread that calls take short turns on its core. It gets one as soon as it wakes, also from a thread that
-/// takes the usual ones and is in the middle of its own. The threads that it starts take the usual ones.
+/// Gives the calling thread a short time slice. When it wakes, it then immediately preempts a thread that has
+/// the default slice. Threads that it spawns get the default slice.
 ///
-/// A command goes from thread to thread, a dozen times on all nodes. Where others keep all cores busy, each of those
-/// would wait for the end of somebody's turn. Linux knows of it from 6.12 on; elsewhere all stays as it is.
+/// A command passes between threads about a dozen times across the cluster. With all cores busy, each handoff
+/// would otherwise wait for another thread's slice to end. This has no effect before Linux 6.12, or on other
+/// systems.
 pub(crate) fn take_short_turns() {
     TAKES_SHORT_TURNS.set(true);
     take_short_turns_at_first();
 }
 
-/// The same for a thread that may have to [give way](lower_priority) at any moment. It does not count as one that takes
-/// short turns: others would wait for what it holds.
+/// Like `use_short_slices`, for a thread that may be [deprioritized](lower_priority) at any time.
+/// `uses_short_slices` stays false, so the thread does not run work inline that would make other threads wait
+/// for its locks.
 pub(crate) fn take_short_turns_at_first() {
     turns::set(None, turns::SHORT_NS);
 }
 
-/// Has half as many threads as there are cores, but two if it can, drive the tasks of a runtime, and take short turns.
-/// Consensus, the log and plugins have threads of their own, and each task that wakes has idle drivers woken for
-/// nothing. Threads on which tasks may block take the usual turns.
+/// Configures a tokio runtime with one worker thread per two cores (at least two, if there are two cores),
+/// each with a short time slice. Consensus, the log and plugins have their own threads, and surplus idle
+/// workers would be woken needlessly whenever a task wakes. Threads of the blocking pool keep the default
+/// slice.
 pub fn drive_in_short_turns(runtime: &mut tokio::runtime::Builder) {
     let cores = available_parallelism().map_or(1, usize::from);
-    // Drivers alone park. Which threads start first says nothing: one that may block can overtake them.
+    // Only worker threads park. Start order cannot identify them, because a blocking thread may start first.
     runtime.worker_threads(cores.div_ceil(2).max(2).min(cores)).on_thread_park(|| {
         if !takes_short_turns() {
             take_short_turns();
@@ -95,24 +98,24 @@ pub fn drive_in_short_turns(runtime: &mut tokio::runtime::Builder) {
 mod turns {
     use rustix::process::{Pid, getpriority_process};
 
-    /// A turn is over after so long if another thread waits; the least that Linux takes is a tenth of a
-    /// millisecond.
+    /// A short time slice, in nanoseconds. The minimum that Linux accepts is 0.1 ms.
     pub(super) const SHORT_NS: u64 = 500_000;
-    /// As the system is set up: some milliseconds.
+    /// Selects the system's default time slice, typically a few milliseconds.
     pub(super) const USUAL_NS: u64 = 0;
-    /// Longer than those of any other thread, so that also those of the system which write to the disk get the core as
-    /// soon as they wake. A low priority alone lets a thread keep the core to the next tick, up to 4 ms.
+    /// Longer than any other thread's slice, so that even the kernel's disk I/O threads preempt this thread
+    /// as soon as they wake. With only a low priority, a thread can keep its core until the next tick, up to
+    /// 4 ms.
     pub(super) const LONG_NS: u64 = 20_000_000;
 
-    /// Sets how long the turns of a thread are. What cannot be set stays as it is.
+    /// Sets a thread's time slice. Failures are ignored.
     #[allow(unsafe_code)]
     pub(super) fn set(thread: Option<Pid>, nanoseconds: u64) {
         let Ok(niceness) = getpriority_process(thread) else { return };
         let thread = Pid::as_raw(thread);
-        // SAFETY: it takes a number and gives one.
+        // SAFETY: the call takes and returns plain integers.
         let policy = unsafe { libc::sched_getscheduler(thread) };
         if policy & !libc::SCHED_RESET_ON_FORK != libc::SCHED_OTHER {
-            // Somebody has decided how the threads of this process get their cores.
+            // Respect a scheduling policy that was set explicitly for this process.
             return;
         }
         let attributes = libc::sched_attr {
@@ -125,8 +128,7 @@ mod turns {
             sched_deadline: 0,
             sched_period: 0,
         };
-        // SAFETY: the system reads as many bytes as `size` says from where the pointer points, and `attributes`
-        // outlives the call.
+        // SAFETY: the kernel reads `size` bytes through the pointer, and `attributes` outlives the call.
         let _ = unsafe { libc::syscall(libc::SYS_sched_setattr, thread, &raw const attributes, 0) };
     }
 }
@@ -147,14 +149,14 @@ mod tests {
     use super::*;
     use std::{fs, thread};
 
-    /// The length of the turns of the thread that calls, in nanoseconds. None: the system does not say it.
+    /// The calling thread's time slice in nanoseconds, or `None` if the kernel does not report it.
     fn turn() -> Option<u64> {
         let told = fs::read_to_string("/proc/thread-self/sched").ok()?;
         let line = told.lines().find(|line| line.starts_with("se.slice "))?;
         line.rsplit(' ').next()?.parse().ok()
     }
 
-    /// Whether the system lets threads choose.
+    /// Whether the kernel supports per-thread time slices (Linux 6.12 or later).
     fn may_choose() -> bool {
         let release = fs::read_to_string("/proc/sys/kernel/osrelease").expect("the system says its version");
         let mut numbers = release.split(['.', '-']).map_while(|number| number.parse::<u32>().ok());

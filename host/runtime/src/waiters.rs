@@ -1,4 +1,4 @@
-//! Who waits for what came of which request.
+//! Tracks this node's pending requests, and delivers each outcome to the task that waits for it.
 
 use crate::{Deadline, RequestError, view::Queried};
 use bytes::Bytes;
@@ -20,7 +20,7 @@ use tokio::{
     time::timeout,
 };
 
-/// Waits for what came of a request that may be in the log by now.
+/// Waits until the deadline for the outcome of a request that may already be in the log.
 pub(crate) async fn answered(
     deadline: Deadline,
     answer: oneshot::Receiver<Result<Answer, Unanswered>>,
@@ -32,60 +32,60 @@ pub(crate) async fn answered(
     }
 }
 
-/// How an attempt to read failed.
+/// Why a read attempt failed.
 #[derive(Debug)]
 pub(crate) enum ReadFailure {
-    /// Raft does not answer it.
+    /// Raft did not serve the read.
     Unanswered(Unanswered),
-    /// Asking again is of no use.
+    /// A permanent error, which a retry would not fix.
     Error(RequestError),
 }
 
-/// A read that waits for its turn, and perhaps for queries to be run.
+/// A read that waits for the replica's state to be current enough, and then runs its queries, if any.
 pub(crate) struct ReadTicket {
-    /// What to ask the plugin; nothing: only that the state is new enough.
+    /// The queries for the plugin. If empty, the read is only a barrier.
     pub(crate) requests: Vec<Bytes>,
     /// The route of each request; empty if none has one.
     pub(crate) routes: Vec<Option<quorate_types::Route>>,
     /// The caller of all these requests.
     pub(crate) caller: Option<quorate_types::Caller>,
-    /// When it was asked, by the monotonic clock, if a majority is to confirm it.
+    /// When the read was issued, by the monotonic clock. Set only for linearizable reads, which a quorum
+    /// confirms.
     pub(crate) asked: Option<Duration>,
-    /// The trace that it belongs to.
     pub(crate) trace: Option<TraceContext>,
-    /// Where the answers go: that of the first request, and of some behind it.
+    /// Receives the results of a prefix of `requests`, which includes at least the first one.
     pub(crate) reply: oneshot::Sender<Result<Vec<Queried>, ReadFailure>>,
-    /// Set once it is known how new the state must be, so that whoever runs out of time knows what was
-    /// missing.
+    /// Set once the read index is known, so that a timeout can report whether confirming or applying was too
+    /// slow.
     pub(crate) is_confirmed: Arc<AtomicBool>,
 }
 
 impl ReadTicket {
-    /// Gives up on it.
+    /// Completes the read with a failure.
     pub(crate) fn fail(self, failure: ReadFailure) {
-        // Whoever asked may have gone.
+        // The caller may have stopped waiting.
         let _ = self.reply.send(Err(failure));
     }
 
-    /// Raft does not answer it.
+    /// Fails the read because Raft refused it.
     pub(crate) fn refuse(self, refusal: Refusal) {
         self.fail(ReadFailure::Unanswered(refusal.into()));
     }
 }
 
-/// What a request waits for.
+/// The completion handle of a pending request.
 pub(crate) enum Waiter {
-    /// What the replica says once the request is applied.
+    /// Waits for the replica's answer once the request is applied.
     Answer(oneshot::Sender<Result<Answer, Unanswered>>),
-    /// The moment when a read may be answered.
+    /// Waits until a read may be served.
     Read(ReadTicket),
-    /// The moment when another replica leads.
+    /// Waits until another replica has become the leader.
     Transfer(oneshot::Sender<Result<Member, Unanswered>>),
 }
 
 impl Waiter {
-    /// Whoever asked may have gone. A request that is answered by what its waiter does not wait for is
-    /// dropped.
+    /// Delivers the answer. It is dropped if the caller has stopped waiting, or expects another kind of
+    /// result.
     fn tell(self, answer: Result<Answer, Unanswered>) {
         match (self, answer) {
             (Self::Answer(reply), answer) => drop(reply.send(answer)),
@@ -96,7 +96,7 @@ impl Waiter {
     }
 }
 
-/// What came of requests of one batch.
+/// The outcomes of requests that belong to one batch.
 pub(crate) type BatchAnswers = Vec<(RequestId, Result<Answer, Unanswered>)>;
 
 #[derive(Default)]
@@ -105,7 +105,7 @@ struct Pending {
     batches: PendingBatches<mpsc::UnboundedSender<BatchAnswers>>,
 }
 
-/// Every request of this node that is not answered.
+/// The table of this node's unanswered requests.
 #[derive(Default)]
 pub(crate) struct Waiters {
     next: AtomicU64,
@@ -119,26 +119,26 @@ impl Waiters {
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// How many requests wait.
+    /// The number of pending requests.
     pub(crate) fn count(&self) -> usize {
         let pending = self.lock();
         pending.requests.count() + pending.batches.count()
     }
 
-    /// A number for a request that nobody waits for.
+    /// Allocates a request ID without registering a waiter.
     pub(crate) fn number(&self) -> RequestId {
         RequestId(self.next.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// Has `waiter` wait for a request. It is forgotten when what is returned is dropped.
+    /// Registers `waiter` under a new request ID. Dropping the returned guard unregisters it.
     pub(crate) fn wait(self: &Arc<Self>, waiter: Waiter) -> Waiting {
         let request = self.number();
         self.lock().requests.begin(request, waiter);
         Waiting { waiters: self.clone(), request }
     }
 
-    /// Has one wait for so many requests, whose numbers follow each other. All of them are forgotten when
-    /// what is returned is dropped.
+    /// Registers one channel for `count` requests with consecutive IDs. Dropping the returned guard
+    /// unregisters them all.
     pub(crate) fn wait_for_all(
         self: &Arc<Self>,
         count: usize,
@@ -150,7 +150,8 @@ impl Waiters {
         Waiting { waiters: self.clone(), request }
     }
 
-    /// Answers the requests of one entry: those for which one waits at once.
+    /// Delivers the answers of one log entry. Consecutive answers for the same batch channel are sent as one
+    /// message.
     pub(crate) fn answer(&self, answers: Vec<(RequestId, Answer)>) {
         if answers.is_empty() {
             return;
@@ -168,16 +169,16 @@ impl Waiters {
                 _ => together.push((reply.clone(), vec![(request, came.into_answer())])),
             }
         }
-        // Whoever is woken may take the core of this thread, and needs the lock next.
+        // Unlock first: a woken thread may preempt this one, and then needs the lock.
         drop(pending);
         alone.into_iter().for_each(|(waiter, answer)| waiter.tell(answer));
         for (reply, answers) in together {
-            // Whoever asked may have gone.
+            // The caller may have stopped waiting.
             let _ = reply.send(answers);
         }
     }
 
-    /// Raft does not answer this request.
+    /// Fails a request that Raft refused.
     pub(crate) fn refuse(&self, request: RequestId, refusal: Refusal) {
         let came = Came::Refused(refusal);
         let mut pending = self.lock();
@@ -188,7 +189,7 @@ impl Waiters {
         }
     }
 
-    /// The read that this request stands for, if somebody still waits for it.
+    /// Removes and returns the read with this request ID, if its caller is still waiting.
     pub(crate) fn read(&self, request: RequestId) -> Option<ReadTicket> {
         match self.take(request)? {
             Waiter::Read(ticket) => Some(ticket),
@@ -196,7 +197,7 @@ impl Waiters {
         }
     }
 
-    /// The leadership that this request was to hand over is this member's now.
+    /// Completes a leadership transfer request with the new leader.
     pub(crate) fn transferred(&self, request: RequestId, leader: Member) {
         if let Some(Waiter::Transfer(reply)) = self.take(request) {
             let _ = reply.send(Ok(leader));
@@ -208,14 +209,14 @@ impl Waiters {
     }
 }
 
-/// A request, or a batch of them, that somebody waits for.
+/// A guard that keeps a request, or a batch of requests, registered until it is dropped.
 pub(crate) struct Waiting {
     waiters: Arc<Waiters>,
     request: RequestId,
 }
 
 impl Waiting {
-    /// Its number; the first of a batch.
+    /// The request's ID, or the first ID of a batch.
     pub(crate) fn request(&self) -> RequestId {
         self.request
     }
@@ -223,7 +224,7 @@ impl Waiting {
 
 impl Drop for Waiting {
     fn drop(&mut self) {
-        // When the caller has gone or its time is over, the table must not grow by what nobody will take.
+        // Unregister after a cancellation or timeout, so that abandoned requests do not accumulate.
         let mut pending = self.waiters.lock();
         let waiter = pending.requests.take(self.request);
         let batch = pending.batches.take(self.request);

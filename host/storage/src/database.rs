@@ -1,4 +1,5 @@
-//! How the two RocksDBs are set up: few files, bounded memory, bounded logs, however many groups there are.
+//! Configures the two RocksDB databases, so that open files, memory and logs stay bounded for any number of
+//! groups.
 
 use crate::{StorageError, torn_write};
 use rocksdb::{
@@ -10,79 +11,79 @@ use std::{
     sync::atomic::{AtomicUsize, Ordering},
 };
 
-/// Memory for writes that are not in a table file yet: one buffer of the states, and one of anything else. Each is
-/// full before it is written out, so a node that works at all holds that much.
+/// The memtable sizes of the state and of all other column families. A memtable fills up before it is
+/// flushed, so every active node uses this much memory.
 pub(crate) const STATE_BUFFER_BYTES: usize = 8 << 20;
 const OTHER_BUFFER_BYTES: usize = 4 << 20;
 /// The state's memtable grows with its table files, to about this fraction of them and at most this size. Larger
 /// memtables make compactions rarer, so that the same data is rewritten less often.
 const STATE_BUFFER_DIVISOR: usize = 4;
 const STATE_BUFFER_BYTES_MAX: usize = 32 << 20;
-/// The full buffers of a column family have so much before writes wait for the disk.
+/// The total size of a column family's memtables at which writes stall until a flush finishes.
 const BUFFERS_BYTES_MAX: usize = 96 << 20;
-/// The files made of buffers are merged with older ones when they were so much: the less, the more often the same is
-/// written again. Writes are slowed down, and stopped, at so many times that.
+/// The amount of flushed data in level 0 that triggers a compaction. Smaller values increase write
+/// amplification. Writes slow down, and then stop, at the multiples below.
 pub(crate) const UNMERGED_BYTES: usize = 64 << 20;
 const UNMERGED_TIMES_SLOW: i32 = 8;
 const UNMERGED_TIMES_MAX: i32 = 12;
-/// When the write-ahead files of one database reach this, the oldest buffers are written out so that they can
-/// go. As much as one buffer takes: a family that is seldom written would keep them for long. With eight
-/// times as much, no fewer bytes are written, as the full buffers decide by themselves.
+/// The total WAL size of one database at which the oldest memtables are flushed, so that WAL files can be
+/// deleted. A rarely written column family would otherwise pin them for a long time. One memtable's size is
+/// enough: a limit eight times as large saves no writes, because full memtables trigger the flushes anyway.
 const WAL_BYTES_MAX: u64 = STATE_BUFFER_BYTES as u64;
-/// RocksDB's own log of what it does: so many files of so many bytes.
+/// The number and size of RocksDB's info log files.
 const INFO_LOG_FILES_MAX: usize = 3;
 const INFO_LOG_FILE_BYTES_MAX: usize = 2 << 20;
 const DATABASE_MANIFEST_BYTES_MAX: usize = 16 << 20;
-/// A scan that passes over so many removed keys has the writes in memory written out: only a compaction
-/// clears away what was removed, and it sees only what is in table files.
+/// A scan that skips this many deleted keys triggers a memtable flush. Only compaction drops tombstones, and
+/// it sees only table files.
 const SCANNED_REMOVALS_MAX: &str = "10000";
 /// A memtable is flushed when it has this many range tombstones. After each new one, the next read of any group sorts
 /// all of them again.
 pub(crate) const MEMTABLE_RANGE_TOMBSTONES_MAX: u64 = 500;
 const BACKGROUND_JOBS_MAX: i32 = 2;
-/// Written bytes are handed to the disk in pieces of this size rather than all at the end of a file.
+/// Files are written back to disk in increments of this size, rather than all at once when they are complete.
 const BYTES_PER_SYNC: u64 = 1 << 20;
 const BLOCK_BYTES: usize = 16 << 10;
-/// A filter of 10 bits a key lets about one in a hundred absent keys through.
+/// A Bloom filter with 10 bits per key has a false positive rate of about 1%.
 const FILTER_BITS_PER_KEY: f64 = 10.0;
 /// The share of a memtable's size for its Bloom filter, with which most lookups skip the memtable.
 const MEMTABLE_FILTER_RATIO: f64 = 0.02;
 /// A lookup decodes up to this many keys of a block one by one, each with a CPU cache miss.
 const KEYS_PER_RESTART: i32 = 4;
-/// Values from this size on live in files of their own, so that compactions do not copy them.
+/// Values of at least this size are stored in blob files, so that compactions do not copy them.
 const BLOB_BYTES_MIN: u64 = 64 << 10;
 
-/// What a database may take of the machine.
+/// The resource limits of a database.
 pub(crate) struct DatabaseBudget {
-    /// The memory for what was read, which databases may share.
+    /// The block cache, which databases may share.
     pub(crate) cache: Cache,
-    /// Table files that are held open.
+    /// The maximum number of open table files.
     pub(crate) table_files_max: i32,
 }
 
-/// The content of a column family, which decides how it is set up.
+/// The access pattern of a column family, which determines its options.
 #[derive(Clone, Copy)]
 pub(crate) enum Content {
-    /// Written once in order, read in order, removed in order.
+    /// Written once, read and deleted sequentially.
     Log,
     /// Small records that are overwritten.
     Records,
     /// Large values that never change.
     Blobs,
-    /// Keys and values read at random.
+    /// Keys and values with random reads.
     Store,
 }
 
-/// The treatment of a write-ahead file that ends badly.
+/// How to recover from a damaged write-ahead log.
 #[derive(Clone, Copy)]
 pub(crate) enum Recovery {
-    /// Only an unfinished last write may be missing: all before it was promised to somebody.
+    /// Only a torn final write may be dropped, because all earlier writes were acknowledged.
     Strict,
-    /// Everything from the damage on is dropped: it can be had again.
+    /// Everything from the damage onward is dropped, because it can be rebuilt.
     Prefix,
 }
 
-/// Opens a database; creates it only if it may be new.
+/// Opens a database. A missing one is created only if `may_create` is set.
 pub(crate) fn open(
     path: &Path,
     may_create: bool,
@@ -146,9 +147,9 @@ fn database_options(
     Ok(options)
 }
 
-/// Has what was removed from a database cleared away soon where scans meet it.
+/// Makes scans that skip many tombstones trigger a flush, so that compaction can soon drop them.
 pub(crate) fn clear_scanned_removals(db: &DB, path: &Path) -> Result<(), StorageError> {
-    // Only a database that is open can be told of this option.
+    // This option can only be set on an open database.
     db.set_options(&[("memtable_op_scan_flush_trigger", SCANNED_REMOVALS_MAX)])
         .map_err(StorageError::database("be set up", path))
 }
@@ -169,12 +170,12 @@ fn memtable_bytes(table_bytes: u64) -> usize {
     share.clamp(STATE_BUFFER_BYTES, STATE_BUFFER_BYTES_MAX).next_power_of_two()
 }
 
-/// The options of a column family with this content.
+/// Returns the options for a column family of this kind.
 pub(crate) fn family_options(content: Content, cache: &Cache) -> Options {
     let mut blocks = BlockBasedOptions::default();
     blocks.set_block_cache(cache);
     blocks.set_block_size(BLOCK_BYTES);
-    // Indexes and filters count as cache, so that memory does not grow with what is stored.
+    // Indexes and filters are charged to the block cache, so that memory does not grow with the stored data.
     blocks.set_cache_index_and_filter_blocks(true);
     blocks.set_pin_l0_filter_and_index_blocks_in_cache(true);
 

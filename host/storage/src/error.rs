@@ -1,3 +1,5 @@
+//! The error type of the storage crate.
+
 use quorate_replica::ports::HostFault;
 use quorate_types::{GroupId, NodeId, PluginDigest, ReplicaId};
 use std::{
@@ -5,11 +7,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Why something cannot be kept on, or read back from, this node's disk.
+/// A failure to store data on this node's disk, or to read it back.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StorageError {
-    /// Another process holds the data folder.
+    /// Another process has locked the data directory.
     #[error(
         "the data directory {path} is in use by another process{}: stop that process, or give this node its own \
         directory",
@@ -17,11 +19,11 @@ pub enum StorageError {
     )]
     InUse {
         path: PathBuf,
-        /// The process that holds it, if it left its number.
+        /// The ID of the process that holds the lock, if the lock file names it.
         holder: Option<u32>,
     },
 
-    /// The data folder was written for another node.
+    /// The data directory belongs to another node.
     #[error(
         "the data directory {path} belongs to node {found} of cluster {cluster:?}, but this is node {expected}: \
         start it with the directory of node {expected}; use an empty directory only for a node that has never \
@@ -29,15 +31,15 @@ pub enum StorageError {
     )]
     OtherNode {
         path: PathBuf,
-        /// The cluster of both.
+        /// The name of the cluster that both nodes belong to.
         cluster: String,
-        /// The node that it belongs to.
+        /// The node that owns the directory.
         found: NodeId,
-        /// The node that was to open it.
+        /// The node that tried to open the directory.
         expected: NodeId,
     },
 
-    /// The data folder was written for another cluster.
+    /// The data directory belongs to another cluster.
     #[error(
         "the data directory {path} belongs to cluster {found:?}, but this node is configured for cluster \
         {expected:?}: correct the cluster name or the directory in the configuration; use an empty directory \
@@ -45,43 +47,43 @@ pub enum StorageError {
     )]
     OtherCluster {
         path: PathBuf,
-        /// The cluster that it belongs to.
+        /// The cluster that the directory belongs to.
         found: String,
-        /// The cluster of the node that was to open it.
+        /// The cluster of the node that tried to open the directory.
         expected: String,
     },
 
-    /// The data folder was written by a version with another format.
+    /// The data directory has a format that this release cannot read.
     #[error(
         "the data directory {path} has format {found}, and this release reads formats up to {supported}: its cluster was \
          finalized with a newer release, so run the version that wrote it; never start the node with an empty directory instead"
     )]
     OtherFormat {
         path: PathBuf,
-        /// The format that it has.
+        /// The directory's format.
         found: u32,
-        /// The format that this version reads.
+        /// The newest format that this release reads.
         supported: u32,
     },
 
-    /// The folder holds something, and nothing says that it is a data folder.
+    /// The directory is not empty, but has no identity file.
     #[error(
         "{path} is not a data directory: it contains {found:?} but no file {identity:?}; nothing in it was \
         modified; use an empty directory, or one that does not exist yet"
     )]
     ForeignContent {
         path: PathBuf,
-        /// Something that it holds.
+        /// The name of an unexpected entry in the directory.
         found: String,
-        /// The file that a data folder has.
+        /// The name of the missing identity file.
         identity: &'static str,
     },
 
-    /// The path leads to something that is no folder.
+    /// The path exists but is not a directory.
     #[error("{path} is not a directory: use an empty directory, or one that does not exist yet")]
     NotAFolder { path: PathBuf },
 
-    /// The identity of a data folder cannot be read.
+    /// The data directory's identity file or security file is invalid.
     #[error(
         "the file {path} in the data directory is invalid ({why}): restore it as it was when the node stopped, \
         never an older copy of the directory; if that is not possible, leave this node off: groups stay \
@@ -89,7 +91,7 @@ pub enum StorageError {
     )]
     DamagedIdentity { path: PathBuf, why: String },
 
-    /// Something that a data folder must have is gone.
+    /// A required part of the data directory is missing.
     #[error(
         "{path} is missing from the data directory: restore the whole directory as it was when the node stopped, \
         never an older copy; if that is not possible, leave this node off, because its Raft votes and log are \
@@ -97,13 +99,13 @@ pub enum StorageError {
     )]
     Missing { path: PathBuf },
 
-    /// The name of the cluster cannot be kept.
+    /// The cluster name is empty, too long, or contains control characters.
     #[error(
         "invalid cluster name {cluster:?}: it must have 1 to {bytes_max} bytes and no control characters"
     )]
     ClusterName { cluster: String, bytes_max: usize },
 
-    /// What is on disk is not what was written.
+    /// A group's data on disk is corrupt.
     #[error(
         "the data of group {group} on disk is damaged: {what}{}: remove its replica from this node with `quorate \
         group members remove`, and add a new one with `quorate group members add`; if other groups are damaged \
@@ -114,11 +116,11 @@ pub enum StorageError {
         group: GroupId,
         /// The index of the damaged entry, or of the snapshot.
         index: Option<u64>,
-        /// The damage, and how it was seen.
+        /// A description of the corruption.
         what: String,
     },
 
-    /// A record in a database of the node cannot be understood.
+    /// A record in one of the node's databases cannot be decoded.
     #[error(
         "a record in the database {path} is damaged ({what}): check the disk, and restore the whole data \
         directory as it was when the node stopped, never an older copy; if that is not possible, leave this node \
@@ -126,27 +128,27 @@ pub enum StorageError {
     )]
     DamagedRecord {
         path: PathBuf,
-        /// The damage, and how it was seen.
+        /// A description of the corruption.
         what: String,
     },
 
-    /// The bytes of a plugin are not those that were stored.
+    /// The stored copy of a plugin is corrupt.
     #[error(
         "the stored copy of plugin {digest} is damaged ({what}): fetch it again from another node, and check \
         this node's disk"
     )]
     DamagedPlugin {
         digest: PluginDigest,
-        /// The damage, and how it was seen.
+        /// A description of the corruption.
         what: String,
     },
 
-    /// Bytes to be stored are not those of their digest.
+    /// The plugin to be stored does not match its digest.
     #[error("plugin digest mismatch: expected {expected}, found {found}; fetch the plugin again")]
     OtherDigest {
-        /// The digest that they were to have.
+        /// The digest that the caller supplied.
         expected: PluginDigest,
-        /// The digest that they have.
+        /// The digest of the actual bytes.
         found: PluginDigest,
     },
 
@@ -154,19 +156,19 @@ pub enum StorageError {
     #[error("this node holds no replica of group {group}")]
     NoReplica { group: GroupId },
 
-    /// This node holds another replica of the group.
+    /// This node holds a different replica of the group.
     #[error(
         "this node holds replica {found} of group {group}, not replica {expected}: remove that one first"
     )]
     OtherReplica {
         group: GroupId,
-        /// The replica that it holds.
+        /// The replica on this node.
         found: ReplicaId,
-        /// The replica that was asked for.
+        /// The requested replica.
         expected: ReplicaId,
     },
 
-    /// This node holds that replica already.
+    /// The replica already exists on this node.
     #[error("replica {replica} of group {group} already exists on this node")]
     ReplicaExists { group: GroupId, replica: ReplicaId },
 
@@ -176,65 +178,65 @@ pub enum StorageError {
     )]
     Removed { group: GroupId, replica: ReplicaId },
 
-    /// A write that would leave a hole in a log, or go back behind its beginning. A mistake of the caller.
+    /// A write would leave a gap in a log, or precede its first entry. This is a bug in the caller.
     #[error("invalid operation on the log of group {group}: {what}")]
     LogOrder {
         group: GroupId,
-        /// The points that were asked for, and those that the log holds.
+        /// The requested indexes, and those that the log holds.
         what: String,
     },
 
-    /// Entries that were asked for are no longer in the log.
+    /// The requested entries have been compacted.
     #[error(
         "the log of group {group} is compacted through index {truncated}: entry {index} is only in a snapshot"
     )]
     Compacted {
         group: GroupId,
-        /// The entry that was asked for.
+        /// The requested index.
         index: u64,
-        /// The last index that was cut.
+        /// The last compacted index.
         truncated: u64,
     },
 
-    /// Something is larger than storage takes.
+    /// A value exceeds a size limit of the storage layer.
     #[error("{what} of {bytes} bytes is too large: at most {bytes_max} bytes can be stored")]
     TooLarge {
         what: &'static str,
-        /// How large it is.
+        /// The actual size.
         bytes: u64,
-        /// How large it may be.
+        /// The size limit.
         bytes_max: u64,
     },
 
-    /// The replica whose state or snapshots these were is gone.
+    /// A replica's state or snapshots were removed while this handle was still in use.
     #[error("the {what} of group {group} were removed from this node while still in use: reopen them")]
     Gone { group: GroupId, what: &'static str },
 
-    /// The state is not whole, because a load was begun and not finished.
+    /// The state is incomplete, because loading a snapshot was started but not finished.
     #[error("the state of group {group} is incomplete because a load did not finish: load a snapshot first")]
     Loading { group: GroupId },
 
-    /// There is no such snapshot.
+    /// The group has no snapshot at this index.
     #[error("group {group} has no snapshot at index {index} on this node")]
     NoSnapshot { group: GroupId, index: u64 },
 
-    /// A snapshot is on its way that cannot be taken.
+    /// An incoming snapshot cannot be accepted.
     #[error("the snapshot of group {group} cannot be received: {why}")]
     SnapshotRefused {
         group: GroupId,
-        /// Why not, and what to do.
+        /// The cause and its remedy.
         why: String,
     },
 
-    /// A state that is to be sent cannot be read.
+    /// The state to be sent as a snapshot cannot be read.
     #[error("failed to read the state of group {group} at index {index} for sending: {why}")]
     SnapshotUnreadable { group: GroupId, index: u64, why: String },
 
-    /// What arrived of a snapshot is not what its manifest says.
+    /// The received data of a snapshot does not match its manifest.
     #[error("the snapshot of group {group} at index {index} was damaged in transit: {what}; send it again")]
     SnapshotDamaged { group: GroupId, index: u64, what: String },
 
-    /// A chunk does not begin where the last one ended.
+    /// A snapshot chunk does not start where the previous one ended.
     #[error(
         "the snapshot chunk starts at byte {found}, but byte {expected} was expected: resume from that offset"
     )]
@@ -244,7 +246,7 @@ pub enum StorageError {
         found: u64,
     },
 
-    /// The operating system failed.
+    /// A file system operation failed.
     #[error("cannot {action} {path}: {source}")]
     Io { action: &'static str, path: PathBuf, source: io::Error },
 
@@ -256,7 +258,7 @@ pub enum StorageError {
     )]
     DamagedDatabase { path: PathBuf, message: String },
 
-    /// The states of the groups are damaged. Everything in them can be had again.
+    /// The state database is corrupt. It can be rebuilt from snapshots and logs, or from other replicas.
     #[error(
         "the state database {path} is damaged ({message}): check the disk, and restart this node to rebuild it \
         from snapshots and logs, or from other replicas"
@@ -271,26 +273,26 @@ pub enum StorageError {
 }
 
 impl StorageError {
-    /// Whether what is on disk of one group is not what was written: to try again would end the same way.
+    /// Whether one group's data on disk is corrupt, so that a retry would fail in the same way.
     #[must_use]
     pub fn is_damage(&self) -> bool {
         matches!(self, Self::Corruption { .. })
     }
 
-    /// Whether the disk has no room.
+    /// Whether the disk is full, or a disk quota is exceeded.
     #[must_use]
     pub fn is_disk_full(&self) -> bool {
         match self {
             Self::Io { source, .. } => {
                 matches!(source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
             }
-            // The database says it in words alone.
+            // RocksDB reports this only in its message.
             Self::Database { message, .. } => message.contains("No space left on device"),
             _ => false,
         }
     }
 
-    /// What to do about a failure of the operating system, which itself says only what happened.
+    /// Returns a suggested remedy for an I/O error, whose own message only states what happened.
     #[must_use]
     pub fn remedy(&self) -> Option<&'static str> {
         let Self::Io { source, .. } = self else { return None };
@@ -307,7 +309,7 @@ impl StorageError {
         })
     }
 
-    /// Whether it is about what one group has, and says nothing of the others.
+    /// Whether the error concerns only one group, and leaves the others unaffected.
     pub(crate) fn is_of_one_group(&self) -> bool {
         matches!(
             self,

@@ -1,17 +1,18 @@
-//! Everything a node keeps on disk: raft logs, hard states, stores, plugins and snapshots.
+//! A node's persistent storage: Raft logs, hard states, stores, plugins and snapshots.
 //!
 //! ```text
-//! <data folder>/
-//!   identity     which node of which cluster, in which format
-//!   lock         held by the process that runs the node
+//! <data directory>/
+//!   identity     the node, the cluster and the format version
+//!   lock         locked by the node's process
 //!   raft/        RocksDB: entries, hard states, replicas, tombstones, plugins
-//!     segments/  the newest changes to all of these but plugins; every write is synced
-//!   state/       RocksDB: the stores of store machines; not synced, because the log has it all
-//!   snapshots/   a folder a group, a folder a snapshot
+//!     segments/  the newest changes to all of these except plugins; every write is synced
+//!   state/       RocksDB: the stores of store machines; not synced, because the log can rebuild them
+//!   snapshots/   one directory per group, with one directory per snapshot
 //! ```
 //!
-//! What is read back is never trusted: every record carries a format and a checksum, and damage comes out as
-//! a [`StorageError`] that names the group. All calls block; none may be made on a shard's thread.
+//! All data is validated when it is read: every record carries a format version and a checksum, and
+//! corruption is reported as a [`StorageError`] that names the group. All calls block, so they must not be
+//! made on a Raft worker's thread.
 
 mod damage;
 mod database;

@@ -1,13 +1,13 @@
-//! The envelope of every record: a format, a checksum over the key and the bytes, the bytes.
+//! The envelope of every stored record: a format version, a checksum and the payload.
 //!
-//! The key is part of what is checked, so that a record never passes for another one.
+//! The checksum also covers the key, so that a record is never mistaken for that of another key.
 
-/// The format of the envelope and of what stands in it.
+/// The format version of the envelope and its payload.
 pub(crate) const RECORD_FORMAT: u8 = 1;
 /// The header: one byte for the format, four for the checksum.
 pub(crate) const HEADER_BYTES: usize = 5;
 
-/// Wraps the parts, one after the other, as the record of this key.
+/// Builds the record for `key`, whose payload is the concatenation of `parts`.
 pub(crate) fn seal(key: &[u8], parts: &[&[u8]]) -> Vec<u8> {
     let mut record = Vec::with_capacity(HEADER_BYTES + parts.iter().map(|part| part.len()).sum::<usize>());
     record.extend_from_slice(&header(key, parts));
@@ -17,13 +17,13 @@ pub(crate) fn seal(key: &[u8], parts: &[&[u8]]) -> Vec<u8> {
     record
 }
 
-/// What stands before the parts in the record of this key.
+/// Returns the header that precedes `parts` in the record for `key`.
 pub(crate) fn header(key: &[u8], parts: &[&[u8]]) -> [u8; HEADER_BYTES] {
     let [a, b, c, d] = checksum(RECORD_FORMAT, key, parts).to_le_bytes();
     [RECORD_FORMAT, a, b, c, d]
 }
 
-/// Reads the record of this key, or says what is wrong with it.
+/// Validates the record for `key`, and returns its payload or a description of the problem.
 pub(crate) fn unseal<'a>(key: &[u8], record: &'a [u8]) -> Result<&'a [u8], String> {
     let Some((&[format, a, b, c, d], payload)) = record.split_first_chunk::<HEADER_BYTES>() else {
         return Err(format!("a record of {} bytes is too short", record.len()));

@@ -1,5 +1,5 @@
-//! Spans on their way to a collector. Nobody waits for it: what it does not take in time is lost, and
-//! counted.
+//! Exports spans to an OTLP collector. Requests never wait for the export: spans that cannot be delivered in
+//! time are dropped and counted.
 
 use super::{retry::Backoff, span::known};
 use crate::NodeConfig;
@@ -24,14 +24,14 @@ use tonic::{
     transport::{Channel, Endpoint},
 };
 
-/// Spans that may wait; more are lost.
+/// The capacity of the span queue. Further spans are dropped.
 const WAITING_MAX: usize = 8_192;
-/// Spans that travel together, and how long they may gather.
+/// The maximum number of spans in a batch, and how long a partial batch waits for more.
 const TOGETHER_MAX: usize = 512;
 const GATHER: Duration = Duration::from_millis(500);
-/// How long the collector may take.
+/// The timeout for connecting to the collector, and for each export request.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the last spans may hold up the end of the node.
+/// How long the final flush may delay the node's shutdown.
 const LAST_TIMEOUT: Duration = Duration::from_millis(500);
 /// Longer messages from the collector are truncated in the log.
 const MESSAGE_BYTES_MAX: usize = 1_024;
@@ -44,33 +44,33 @@ struct Told {
     lost: AtomicU64,
 }
 
-/// Takes spans for the collector.
+/// The sending end of the exporter's span queue.
 pub(crate) struct Outgoing {
     spans: mpsc::Sender<Span>,
     told: Arc<Told>,
 }
 
 impl Outgoing {
-    /// Takes a span, or loses it when too many wait.
+    /// Queues a span, or drops it if the queue is full.
     pub(super) fn send(&self, span: Span) {
         if self.spans.try_send(span).is_err() {
             self.told.lost.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    /// How many spans the collector has taken, and how many were lost.
+    /// Returns the numbers of exported and of dropped spans.
     pub(super) fn told(&self) -> (u64, u64) {
         (self.told.taken.load(Ordering::Relaxed), self.told.lost.load(Ordering::Relaxed))
     }
 }
 
-/// Hands spans to the collector.
+/// The task that sends batches of spans to the collector.
 pub(crate) struct Exporter {
     collector: TraceServiceClient<Channel>,
     address: String,
     process: Resource,
     spans: mpsc::Receiver<Span>,
-    /// What travels next.
+    /// The spans to export next.
     together: Vec<Span>,
     told: Arc<Told>,
     /// When the last warning was logged.
@@ -78,7 +78,8 @@ pub(crate) struct Exporter {
 }
 
 impl Exporter {
-    /// The way to the collector at an address such as `http://127.0.0.1:4317`.
+    /// Creates an exporter and its queue, for a collector address such as `http://127.0.0.1:4317`. Connects
+    /// lazily.
     pub(crate) fn new(
         config: &NodeConfig,
         address: &str,
@@ -105,7 +106,7 @@ impl Exporter {
         Ok((Outgoing { spans: sender, told }, exporter))
     }
 
-    /// Works until the node stops. What waits then gets a last chance.
+    /// Exports spans until the node stops, and then makes one attempt to flush the queue.
     pub(crate) async fn run(mut self, stopping: CancellationToken) {
         while stopping.run_until_cancelled(self.gather()).await == Some(true) {
             stopping.run_until_cancelled(self.deliver()).await;
@@ -116,12 +117,12 @@ impl Exporter {
                 self.take_more();
             }
         };
-        // Whoever waits for the end of the node does not wait for these.
+        // A slow collector must not block shutdown.
         let _ = timeout(LAST_TIMEOUT, rest).await;
     }
 
-    /// Waits for spans that are to travel together. Whether there are any: nobody may make them any more.
-    /// Given up, it loses nothing.
+    /// Waits for spans and collects them into the batch. Returns `false` once the queue is closed and empty.
+    /// This method is cancellation safe.
     async fn gather(&mut self) -> bool {
         if self.together.is_empty() && self.spans.recv_many(&mut self.together, TOGETHER_MAX).await == 0 {
             return false;

@@ -1,7 +1,7 @@
-//! Follows requests that belong to a trace over this node, and measures those that are to be recorded.
+//! Propagates trace contexts through this node, and records spans for sampled requests.
 //!
-//! What is known of a trace stays on the node that took the request, beside whoever waits for the answer. The
-//! log has nothing of it.
+//! A request's trace context stays in memory on the node that received the request. It is never written to
+//! the Raft log.
 
 mod export;
 mod followed;
@@ -26,22 +26,22 @@ tokio::task_local! {
     static CURRENT: Option<TraceContext>;
 }
 
-/// Does something as a part of a trace, if there is one.
+/// Runs a future with `context` as the task's current trace context.
 pub fn in_trace<W: Future>(context: Option<TraceContext>, work: W) -> impl Future<Output = W::Output> {
     CURRENT.scope(context, work)
 }
 
-/// The place in a trace at which this task works.
+/// Returns this task's current trace context.
 #[must_use]
 pub fn current_trace() -> Option<TraceContext> {
     CURRENT.try_with(Clone::clone).ok().flatten()
 }
 
-/// The traces that go over this node.
+/// The node's distributed tracing state: sampling, traced requests and the export queue.
 pub struct Traces {
-    /// The way to the collector; none: nothing is recorded.
+    /// The queue to the exporter, or `None` if spans are not recorded.
     outgoing: Option<Outgoing>,
-    /// Which requests that belong to no trace begin one.
+    /// Selects which requests without a trace context start a new trace.
     share: Share,
     followed: FollowedRequests,
 }
@@ -55,8 +55,8 @@ impl Traces {
         }
     }
 
-    /// Begins what a client asks for; `parent` is the place that it asks from. None if it belongs to no
-    /// trace.
+    /// Starts the server span of a client request, whose trace context is `parent`. Returns `None` if the
+    /// request has no context and is not sampled.
     pub fn serve(
         self: &Arc<Self>,
         name: impl FnOnce() -> String,
@@ -77,7 +77,7 @@ impl Traces {
             Some(parent) if is_recorded && parent.is_sampled() => {
                 (parent.at(span::drawn()?), Some(parent.span()))
             }
-            // It is passed on as it came.
+            // Propagate the context unchanged.
             Some(parent) => return Some(Span::unrecorded(self.clone(), parent)),
             None if is_recorded && self.share.is_next() => (span::first()?, None),
             None => return None,
@@ -85,8 +85,8 @@ impl Traces {
         Some(Span::begin(self.clone(), context, parent, name(), kind, since()))
     }
 
-    /// Has a request that is proposed be known as part of a trace until it is answered: until what is
-    /// returned is dropped.
+    /// Associates a proposed request with its trace until the returned guard is dropped, normally when the
+    /// request is answered.
     pub(crate) fn follow(
         self: &Arc<Self>,
         request: RequestId,
@@ -95,13 +95,13 @@ impl Traces {
         Some(Followed::begin(self.clone(), request, context?))
     }
 
-    /// Whether any request is followed.
+    /// Whether any in-flight request is traced.
     pub(crate) fn is_following(&self) -> bool {
         !self.followed.is_empty()
     }
 
-    /// Begins the applying of those of these requests that are followed, in their order. None at all if
-    /// nobody is.
+    /// Starts an `apply` span for each traced request, in the order of `requests`. Returns an empty vector if
+    /// no request on this node is traced.
     pub(crate) fn apply(self: &Arc<Self>, requests: &[RequestId], since: SystemTime) -> Vec<Option<Span>> {
         let apply = |context: Option<TraceContext>| {
             self.begin(|| "apply".to_owned(), SpanKind::Internal, Some(context?), || since)
@@ -109,7 +109,7 @@ impl Traces {
         self.followed.contexts(requests).into_iter().map(apply).collect()
     }
 
-    /// How many spans the collector has taken, and how many were lost.
+    /// Returns the numbers of exported and of dropped spans.
     pub(crate) fn told(&self) -> (u64, u64) {
         self.outgoing.as_ref().map(Outgoing::told).unwrap_or_default()
     }

@@ -1,8 +1,10 @@
+//! Samples the requests that start a new trace.
+
 use std::sync::atomic::{AtomicU32, Ordering};
 
 const MILLION: u32 = 1_000_000;
 
-/// Chooses so many of a million, evenly.
+/// Samples a fixed number of requests per million, at even intervals.
 pub(super) struct Share {
     of_a_million: u32,
     sum: AtomicU32,
@@ -13,7 +15,7 @@ impl Share {
         Self { of_a_million: count.min(MILLION), sum: AtomicU32::new(0) }
     }
 
-    /// Whether the next one is chosen.
+    /// Counts a request, and returns whether it is sampled.
     pub(super) fn is_next(&self) -> bool {
         if self.of_a_million == 0 {
             return false;

@@ -1,4 +1,5 @@
-//! Other versions of what groups run: asked of the catalog, and tried before.
+//! Requests plugin upgrades and reconfigurations of groups through the catalog, and verifies plugin versions
+//! beforehand.
 
 mod trials;
 mod verify;
@@ -21,7 +22,7 @@ use quorate_types::{GroupName, PluginReference, SettingsEdit};
 use std::sync::Arc;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-/// Answers what is asked of the versions that groups run.
+/// Handles requests to upgrade, reconfigure or verify a group.
 pub struct Versions {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) catalog: Arc<Catalog>,
@@ -29,20 +30,20 @@ pub struct Versions {
     pub(crate) bytes: Arc<PluginBytes>,
     pub(crate) plugins: Arc<PluginCache>,
     pub(crate) checkpoints: CheckpointPolicy,
-    /// Versions that are tried in copies of groups.
+    /// Schedules verifications, which replay a group's log with a candidate version.
     pub(crate) trials: Arc<Trials>,
-    /// Runs those trials.
+    /// Runs the verifications at a low priority.
     pub(crate) background: Arc<Background>,
     pub(crate) stopping: CancellationToken,
     pub(crate) tasks: TaskTracker,
 }
 
 impl Versions {
-    /// Says which version of a plugin a group is to run; none: the one that it ran before. Answers once the
-    /// catalog has taken it down. The group's leader brings it about.
+    /// Requests an upgrade of a group to `plugin`, or a rollback to the previous version if it is `None`.
+    /// Returns once the catalog has recorded the request; the group's leader then carries it out.
     ///
     /// # Errors
-    /// When the group cannot run that version, or has run none before.
+    /// If the group cannot run that version, or has no previous version.
     pub async fn upgrade(
         &self,
         name: &GroupName,
@@ -70,10 +71,10 @@ impl Versions {
         self.catalog.change_group(Change::ReconfigureGroup { name: name.clone(), edit }, deadline).await
     }
 
-    /// Gives up an upgrade that is not in the group's log yet.
+    /// Cancels an upgrade that is not in the group's log yet.
     ///
     /// # Errors
-    /// When none is under way.
+    /// If no upgrade is in progress.
     pub async fn cancel(&self, name: &GroupName, deadline: Deadline) -> Result<GroupView, RequestError> {
         self.catalog.find_record(name, deadline).await?;
         self.catalog.change_group(Change::CancelUpgrade { name: name.clone() }, deadline).await

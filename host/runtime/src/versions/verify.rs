@@ -1,4 +1,5 @@
-//! A version is tried in a copy of a group before the group runs it: see [`quorate_replica::shadow`].
+//! Verifies a plugin version before an upgrade, by replaying the log in an in-memory copy of the group. See
+//! [`quorate_replica::shadow`].
 
 use super::Versions;
 use crate::{Deadline, RequestError, plugins::PluginFailure, replicas::LocalReplica};
@@ -19,24 +20,24 @@ use std::{
 };
 use tokio::time::{sleep, timeout};
 
-/// The largest snapshot that is copied into memory, twice.
+/// The size limit of the snapshot that a verification loads. It is held in memory twice, once per version.
 const SHADOW_SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
-/// How far a try goes.
+/// The limits of a verification's replay.
 const SHADOW_LIMITS: ShadowLimits = ShadowLimits {
     entries_max: 100_000,
     bytes_max: 256 << 20,
     fuel_max: 200_000_000_000,
     differences_max: 10,
 };
-/// The longest a try goes on, whatever the request allows.
+/// The time limit of a replay, regardless of the request's deadline.
 const SHADOW_RUN_MAX: Duration = Duration::from_secs(20);
-/// The longest a replay goes on while another tenant waits: that one does so for 5 seconds, unless its request allows
-/// more than by default.
+/// The time limit of a replay while another tenant is waiting. With the default deadline, that tenant waits
+/// for at most 5 seconds.
 const SHARED_REPLAY_MAX: Duration = Duration::from_secs(2);
-/// The part of what a request still allows that the wait for its turn may take, and then the replay: the answer is to
-/// arrive.
+/// Waiting in the queue and replaying may each take the remaining deadline divided by this, which leaves time
+/// for the response.
 const SHADOW_PART_OF_DEADLINE: u32 = 2;
-/// The pause between looks for a plugin that is being fetched.
+/// The polling interval for a plugin that is being fetched.
 const FETCH_PAUSE: Duration = Duration::from_millis(50);
 
 /// The result of [`Versions::verify`].
@@ -69,12 +70,13 @@ fn probe_reply(
 }
 
 impl Versions {
-    /// Tries a version in a copy of the group, which is not changed. Only at the leader of the group.
+    /// Verifies a plugin version by replaying the log in a copy of the group. The group itself is unchanged.
+    /// Must be called on the group's leader.
     ///
     /// Both versions of a store machine also answer the query `probe`, which only the caller interprets.
     ///
     /// # Errors
-    /// When it could not be tried.
+    /// If the verification could not be run.
     pub async fn verify(
         &self,
         name: &GroupName,
@@ -125,7 +127,7 @@ impl Versions {
         let time = deadline.at_most((deadline.remaining() / SHADOW_PART_OF_DEADLINE).min(SHADOW_RUN_MAX));
         let stopping = self.stopping.clone();
         let ran = spawn_blocking_on(&self.background.handle(), move || -> Result<_, ShadowFailure> {
-            // Held for as long as it runs, whoever still waits for it.
+            // Hold the permit until the replay ends, even if the request was canceled.
             let _turn = turn;
             let probe_replies = match kind {
                 MachineKind::Memory => [None, None],
@@ -149,7 +151,7 @@ impl Versions {
         }
     }
 
-    /// The plugin, which may have to be fetched first; or why it is not there.
+    /// Loads the plugin, and fetches it from another node first if necessary. Returns the reason on failure.
     async fn plugin_to_try(
         &self,
         group: &Group,
@@ -166,7 +168,7 @@ impl Versions {
                     }
                     let state = self.cluster.catalog_state();
                     let from = holders(&state, self.cluster.node(), state.group(group.id), digest);
-                    // It goes on when nobody waits any more: the next trial finds the plugin.
+                    // The fetch continues after a timeout, so that the next verification finds the plugin.
                     let bytes = self.bytes.clone();
                     let fetching = self.tasks.spawn(async move { bytes.fetch(digest, &from).await });
                     let _ = timeout(deadline.remaining(), fetching).await;
@@ -177,7 +179,8 @@ impl Versions {
         }
     }
 
-    /// What is to be run, as of now; or why it would say nothing.
+    /// Prepares a replay up to the replica's applied index, or returns the reason why no meaningful replay is
+    /// possible.
     fn shadow_run(
         &self,
         group: &Group,

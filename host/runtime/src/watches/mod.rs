@@ -39,7 +39,7 @@ pub struct Watch {
     has_progress: bool,
     /// The routing key to filter by. The filter comes after the source, so that cursors do not depend on it.
     key: Option<Bytes>,
-    /// Whether that filter has skipped an event since the last progress message.
+    /// Whether the routing key filter has skipped an event since the last progress message.
     has_skipped: bool,
     /// The watched name, for reporting its deletion.
     name: Option<(GroupName, Arc<Cluster>)>,
@@ -52,11 +52,11 @@ enum Source {
 }
 
 impl Watches {
-    /// Opens a watch. Whenever it has caught up, it lets new events accumulate for `gathering`.
+    /// Opens a watch. Whenever it has caught up, it lets new events accumulate for `batch_delay`.
     ///
     /// # Errors
-    /// If this node holds no working replica, replication to it has stalled, the starting point is not available, or
-    /// no quorum confirms it in time.
+    /// If this node holds no working replica, replication to it has stalled, the starting point is not
+    /// available, or no quorum confirms it in time.
     pub async fn open(
         &self,
         group: GroupId,
@@ -76,7 +76,8 @@ impl Watches {
             let replica = router.replica(group)?.shared.clone();
             let point = replica.point();
             let opening = spec.open(&point, is_current);
-            // A replica that was reopened meanwhile is not the one that was confirmed.
+            // Fail if the replica was reopened in the meantime, because the read barrier does not cover the
+            // new one.
             changes.has_changed().map_err(|_| watch_ended(group))?;
             match opening.map_err(|refusal| router.retention_refused(group, refusal))? {
                 Opening::Confirm => {}
@@ -84,7 +85,8 @@ impl Watches {
                 Opening::Retained { reader, mut first } => {
                     let mut source =
                         RetainedSource::new(&replica, reader, changes, gathering, self.background.clone());
-                    // In a newer state, the oldest events may already be gone.
+                    // Read the first page from this state, because a newer one may have dropped the oldest
+                    // events.
                     first.append(&mut source.read(&point)?);
                     return Ok(Watch::new(Source::Retained(source), first, spec));
                 }
@@ -121,7 +123,8 @@ impl Watches {
 }
 
 impl Watch {
-    /// A watch without retention. It sends the `recent` events after `last`, or else a gap, and then `events`.
+    /// Creates a watch without retention. It sends the `recent` events after `last`, or else a gap, and then
+    /// `events`.
     #[must_use]
     pub fn live(
         group: GroupId,
@@ -150,7 +153,7 @@ impl Watch {
         Self { name: Some((name.clone(), cluster.clone())), ..self }
     }
 
-    /// The next messages that the replica has already applied; empty once the watch has caught up.
+    /// Returns the next messages that the replica has already applied, or none once the watch has caught up.
     async fn applied(&mut self) -> Result<Vec<WatchMessage>, RequestError> {
         match &mut self.source {
             Source::Live(source) if self.first.is_empty() => source.ready(Vec::new()),
@@ -162,7 +165,7 @@ impl Watch {
     /// Waits for the next messages, and returns a bounded number of them. This method is cancellation safe.
     ///
     /// # Errors
-    /// If the replica stopped serving watches, or unread events are no longer retained. The watch is then over.
+    /// If the replica stopped serving watches, or unread events are no longer retained. The watch then ends.
     pub async fn next(&mut self) -> Result<Vec<WatchMessage>, RequestError> {
         self.next_matching().await.map_err(|error| match &self.name {
             Some((name, cluster)) if cluster.catalog_state().record_named(name).is_none() => {

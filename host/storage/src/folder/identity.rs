@@ -1,3 +1,5 @@
+//! Reads and writes the `identity` file, which records a data directory's node, cluster and format.
+
 use super::foreign_content;
 use crate::{StorageError, disk::write_file_atomically};
 use quorate_types::{ClusterIdentity, FolderId, Level, NodeId};
@@ -12,30 +14,31 @@ use std::{
 /// The newest format of the data directory that this release reads. A directory gets it when the cluster is finalized.
 pub const FOLDER_FORMAT: u32 = format_at(Level::READ);
 
-/// The format before the first finalization. Format 2 is the same without segments of the log.
+/// The format before the first finalization. Format 2 differs only in having no log segments.
 const FORMAT_UNFINALIZED: u32 = 3;
 
-/// Each level that needs finalization is one more format, so that every older release refuses the directory.
+/// Returns the directory format for a level. Each level that needs finalization increments the format, so
+/// that every older release refuses the directory.
 pub(super) const fn format_at(level: Level) -> u32 {
     FORMAT_UNFINALIZED + level.0.saturating_sub(Level::AUTOMATIC_MAX.0)
 }
-/// The format of a folder that belongs to no cluster with an id, and has no segments. As older versions read it, a node
-/// can go back to one of them until then.
+/// The format of a directory that has no cluster ID and no log segments yet. Older releases can read it, so
+/// the node can still be downgraded.
 pub(super) const FORMAT_WITHOUT_CLUSTER: u32 = 1;
-/// The longest name of a cluster.
+/// The maximum length of a cluster name.
 pub const CLUSTER_NAME_BYTES_MAX: usize = 128;
 
-/// The file that makes a folder a data folder.
+/// The file that marks a directory as a data directory.
 const FILE: &str = "identity";
-/// The name of the file while it is being written.
+/// The name of the identity file while it is being written.
 pub(super) const TEMPORARY_FILE: &str = "identity.tmp";
 const TITLE: &str = "quorate data folder";
-/// Stands for the founders of a cluster that is older than ids are.
+/// The placeholder for the initial nodes of a cluster that predates cluster IDs.
 const UNKNOWN: &str = "unknown";
-/// No identity has more bytes.
+/// The maximum size of a valid identity file.
 const BYTES_MAX: u64 = 64 * 1024;
 
-/// Whose data folder it is.
+/// Identifies the node that owns a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeIdentity {
     /// The name of the cluster.
@@ -43,25 +46,24 @@ pub struct NodeIdentity {
     pub node: NodeId,
 }
 
-/// The state of a folder that may become this node's.
+/// How far a data directory has been initialized.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Standing {
-    /// The folder does not exist or is empty.
+    /// The directory does not exist or is empty.
     New,
-    /// The folder was being created when the process ended; nothing was promised from it to anybody.
+    /// The process stopped while initializing the directory, so no write to it was ever acknowledged.
     Incomplete,
     Complete,
 }
 
-/// What a folder says of itself.
+/// The contents of an identity file, or the initial values for a new directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Found {
     pub(super) standing: Standing,
-    /// Which folder it is.
     pub(super) id: FolderId,
-    /// The cluster that it belongs to, if that has an id.
+    /// The cluster that the directory has joined, or `None` if it has no cluster ID yet.
     pub(super) cluster: Option<ClusterIdentity>,
-    /// The level that its cluster is finalized at, or [`Level::AUTOMATIC_MAX`] before the first finalization.
+    /// The level that the cluster is finalized at, or [`Level::AUTOMATIC_MAX`] before the first finalization.
     pub(super) level: Level,
 }
 
@@ -70,7 +72,7 @@ impl Found {
         Self { standing: Standing::New, id: draw(), cluster: None, level: Level::AUTOMATIC_MAX }
     }
 
-    /// What is in this folder, or why it cannot be this node's.
+    /// Reads a directory's identity, and checks that it belongs to the `expected` node.
     pub(super) fn in_folder(folder: &Path, expected: &NodeIdentity) -> Result<Self, StorageError> {
         if !folder.exists() {
             return Ok(Self::new());
@@ -97,7 +99,7 @@ impl Found {
         if lines.next() != Some(TITLE) {
             return Err(damaged("unexpected first line"));
         }
-        // The format stands first, so that another version's can be told whatever else it holds.
+        // The format comes first, so that another release's file is recognized whatever else it contains.
         let format = field(lines.next(), "format").and_then(|value| value.parse().ok());
         let format = format.ok_or_else(|| damaged("the format is missing or invalid"))?;
         if !(FORMAT_WITHOUT_CLUSTER..=FOLDER_FORMAT).contains(&format) {
@@ -145,7 +147,7 @@ impl Found {
     }
 }
 
-/// The cluster that these two lines name.
+/// Parses the `cluster-id` and `founders` lines.
 fn read_cluster(id: Option<&str>, founders: Option<&str>) -> Option<ClusterIdentity> {
     let founder = |text: &str| {
         let (node, folder) = text.split_once(':')?;
@@ -192,9 +194,9 @@ impl NodeIdentity {
     }
 }
 
-/// A number that no other folder has.
+/// Generates a random directory ID.
 fn draw() -> FolderId {
-    // Keyed by the operating system's randomness, anew for every call.
+    // `RandomState` is seeded from the operating system's randomness, and has a different key on each call.
     FolderId(RandomState::new().build_hasher().finish())
 }
 

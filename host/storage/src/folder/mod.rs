@@ -1,4 +1,4 @@
-//! The data folder as a whole: whose it is, who holds it, and what is in it.
+//! Opens a node's data directory: checks its identity, locks it, and provides the stores inside it.
 
 mod evidence;
 mod identity;
@@ -40,22 +40,23 @@ const STATE: &str = "state";
 const SNAPSHOTS: &str = "snapshots";
 const COMPILED: &str = "compiled";
 
-/// How few snapshots of a replica may be kept. A memory machine that a trap or a checkpoint that fails has
-/// cost its instance is made again from the snapshot it was loaded from. A checkpoint is on disk before it is
-/// known to load: if only one were kept, it would push out that snapshot, and be discarded when it does not
-/// load.
+/// The minimum number of snapshots to retain per replica. A memory machine that loses its instance to a trap
+/// or a failed checkpoint is rebuilt from the snapshot that it was loaded from. A checkpoint is written
+/// before it is known to load, so with a limit of one it would evict that snapshot, and might then be
+/// discarded itself.
 pub const SNAPSHOTS_KEPT_MIN: usize = 2;
 
-/// The options of an operator.
+/// The storage settings that an operator can configure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StorageOptions {
-    /// Memory for what was read from the databases, both together.
+    /// The size of the block cache, which both databases share.
     pub block_cache_bytes: usize,
-    /// How many snapshots of a group are kept; fewer than [`SNAPSHOTS_KEPT_MIN`] are taken for that.
+    /// The number of snapshots to retain per group. Smaller values are raised to [`SNAPSHOTS_KEPT_MIN`].
     pub snapshots_kept: usize,
-    /// Bytes of the newest part of a group's log that are read into memory when the node starts.
+    /// How many bytes of each group's newest log entries are loaded into memory at startup.
     pub load_entries_bytes_max: usize,
-    /// Table files that each of the two databases holds open. They have a few others beside them.
+    /// The maximum number of open table files per database. Each of the two databases also opens a few other
+    /// files.
     pub table_files_max: u16,
 }
 
@@ -70,14 +71,15 @@ impl Default for StorageOptions {
     }
 }
 
-/// The data folder of a node, held by this process alone for as long as anything opened from it lives.
+/// A node's data directory. It stays locked until this value and everything opened from it are dropped.
 pub struct DataFolder {
     path: PathBuf,
     identity: NodeIdentity,
     id: FolderId,
-    /// The cluster that it belongs to, as its file says.
+    /// The cluster recorded in the identity file.
     cluster: Mutex<Option<ClusterIdentity>>,
-    /// The level that its format stands for. Written under the lock of `cluster`, and read without waiting for the disk.
+    /// The level that corresponds to the directory's format. Written under the lock of `cluster`, and atomic
+    /// so that readers do not wait for the disk.
     level: AtomicU32,
     raft: Arc<RaftStore>,
     states: Arc<StateDatabase>,
@@ -85,20 +87,20 @@ pub struct DataFolder {
 }
 
 impl DataFolder {
-    /// Opens the folder of this node with the default options. One that does not exist, or is empty, becomes
-    /// it.
+    /// Opens this node's data directory with the default options. A missing or empty directory is
+    /// initialized.
     ///
     /// # Errors
-    /// When the folder is another node's, another cluster's, of another format, in use, damaged, or not a
-    /// data folder at all; nothing in it is changed then.
+    /// If the directory belongs to another node or cluster, has an unsupported format, is in use or damaged,
+    /// or is not a data directory. It is then left unchanged.
     pub fn open(path: impl AsRef<Path>, identity: NodeIdentity) -> Result<Self, StorageError> {
         Self::open_with(path, identity, &StorageOptions::default())
     }
 
-    /// As [`open`](Self::open), with these options.
+    /// Like [`open`](Self::open), with the given options.
     ///
     /// # Errors
-    /// As [`open`](Self::open).
+    /// See [`open`](Self::open).
     pub fn open_with(
         path: impl AsRef<Path>,
         identity: NodeIdentity,
@@ -109,14 +111,15 @@ impl DataFolder {
         if path.exists() && !path.is_dir() {
             return Err(StorageError::NotAFolder { path: path.to_owned() });
         }
-        // Before the lock, so that not even a lock file is left in a folder that is none of ours; and again
-        // behind it.
+        // Check before locking, so that no lock file is left in a foreign directory, and again under the
+        // lock.
         Found::in_folder(path, &identity)?;
         create_folder(path)?;
         let lock = Arc::new(FolderLock::take(path)?);
         let Found { standing, id, cluster, level } = Found::in_folder(path, &identity)?;
         let complete = standing == Standing::Complete;
-        // Also when it is there: the process that wrote it may have ended before it was durable.
+        // Rewrite the file even if it exists, because the process that wrote it may have stopped before it
+        // was durable.
         identity.write(path, id, complete, cluster.as_ref(), level)?;
 
         let cache = Cache::new_lru_cache(options.block_cache_bytes);
@@ -135,7 +138,7 @@ impl DataFolder {
         }
         create_folder(&snapshots)?;
         if !complete {
-            // From here on a database that is missing has been lost, and is not created anew.
+            // From now on, a missing database counts as lost, and is not recreated.
             identity.write(path, id, true, cluster.as_ref(), level)?;
         }
         Ok(Self {
@@ -160,22 +163,23 @@ impl DataFolder {
         &self.identity
     }
 
-    /// The number of the folder: no other has it, not even one that this node had before.
+    /// The directory's unique ID. It differs even from that of an earlier directory of the same node.
     #[must_use]
     pub fn id(&self) -> FolderId {
         self.id
     }
 
-    /// The cluster that the folder belongs to, if that has an id.
+    /// The cluster that the directory has joined, or `None` if it has no cluster ID yet.
     #[must_use]
     pub fn cluster(&self) -> Option<ClusterIdentity> {
         self.cluster.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Has the folder belong to this cluster for good. An older version does not open it any more.
+    /// Permanently binds the directory to a cluster. Releases that predate cluster IDs can then no longer
+    /// open it.
     ///
     /// # Errors
-    /// When it belongs to another one, or cannot be written.
+    /// If the directory belongs to another cluster, or cannot be written.
     pub fn join(&self, cluster: &ClusterIdentity) -> Result<(), StorageError> {
         let mut own = self.cluster.lock().unwrap_or_else(PoisonError::into_inner);
         match &*own {
@@ -200,7 +204,7 @@ impl DataFolder {
         Level(self.level.load(Ordering::Relaxed))
     }
 
-    /// The format that the file `identity` names.
+    /// The format version recorded in the `identity` file.
     #[must_use]
     pub fn format(&self) -> u32 {
         self.cluster().map_or(identity::FORMAT_WITHOUT_CLUSTER, |_| identity::format_at(self.level()))
@@ -220,23 +224,23 @@ impl DataFolder {
         Ok(())
     }
 
-    /// The folder of the engine's compiled code: nothing that cannot be made again.
+    /// The path of the cache of compiled plugins, whose contents can be regenerated.
     #[must_use]
     pub fn compiled_code(&self) -> PathBuf {
         self.path.join(COMPILED)
     }
 
-    /// The logs, hard states and plugins.
+    /// The store of Raft logs, hard states and plugins.
     #[must_use]
     pub fn raft(&self) -> Arc<RaftStore> {
         self.raft.clone()
     }
 
-    /// The store of this replica. State that another replica of the group left here is never shown, but
-    /// removed. While somebody holds it, the same one is given.
+    /// Opens the state store of a replica, and removes any state left by an earlier replica of the group.
+    /// Callers share one instance while it is in use.
     ///
     /// # Errors
-    /// When the database fails, or the group's record is damaged.
+    /// If the database fails, or the group's record is damaged.
     pub fn state(&self, group: GroupId, replica: ReplicaId) -> Result<Arc<GroupState>, StorageError> {
         self.states.group(group, replica)
     }
@@ -247,11 +251,11 @@ impl DataFolder {
         self.states.is_damaged()
     }
 
-    /// The snapshots of this group. Leftovers of a crash are removed when it is opened; while somebody holds
-    /// it, the same one is given.
+    /// Opens the snapshot store of a group, and removes files left by a crash. Callers share one instance
+    /// while it is in use.
     ///
     /// # Errors
-    /// When the folder cannot be read.
+    /// If the directory cannot be read.
     pub fn snapshots(&self, group: GroupId) -> Result<Arc<SnapshotStore>, StorageError> {
         self.snapshots.group(group)
     }
@@ -261,22 +265,22 @@ impl DataFolder {
         self.snapshots.kept.store(kept.max(SNAPSHOTS_KEPT_MIN), Ordering::Relaxed);
     }
 
-    /// Removes the state and the snapshots of a group; its log goes by
-    /// [`RaftBatch::remove`](crate::RaftBatch::remove), which should be written first. Whoever still holds
-    /// them finds them gone.
+    /// Removes a group's state and snapshots, and invalidates open handles to them. The log is removed
+    /// separately with [`RaftBatch::remove`](crate::RaftBatch::remove), which should be written first.
     ///
     /// # Errors
-    /// When something cannot be removed.
+    /// If the state or the snapshots cannot be removed.
     pub fn destroy(&self, group: GroupId) -> Result<(), StorageError> {
         self.states.destroy(group)?;
         self.snapshots.destroy(group)
     }
 
-    /// Moves the snapshots of a replica that is of no use aside, with the reason, and gives the place.
-    /// Whoever still holds them finds them gone. Of so many replicas ([`EVIDENCE_KEPT_MAX`]) they are kept.
+    /// Quarantines the snapshots of a faulty replica together with the reason, and returns their new path.
+    /// Open handles to them become invalid. Evidence is retained for at most [`EVIDENCE_REPLICAS_MAX`]
+    /// replicas.
     ///
     /// # Errors
-    /// When they cannot be moved.
+    /// If the snapshots cannot be moved.
     pub fn keep_evidence(
         &self,
         group: GroupId,
@@ -287,17 +291,17 @@ impl DataFolder {
         evidence::keep(&self.path, (group, replica), &snapshots, why)
     }
 
-    /// The folders to which snapshots of this group's replicas were moved.
+    /// Lists the directories with quarantined snapshots of this group's replicas.
     #[must_use]
     pub fn evidence(&self, group: GroupId) -> Vec<PathBuf> {
         evidence::list(&self.path, group)
     }
 
-    /// Removes the states and snapshots of all groups but these: what a crash between the removal of a
-    /// replica and [`destroy`](Self::destroy) left. Gives the groups that went.
+    /// Removes the states and snapshots of all groups that are not in `live`, and returns those groups. Such
+    /// orphans result from a crash between the removal of a replica and [`destroy`](Self::destroy).
     ///
     /// # Errors
-    /// As [`destroy`](Self::destroy).
+    /// See [`destroy`](Self::destroy).
     pub fn destroy_strays(&self, kept: &BTreeSet<GroupId>) -> Result<Vec<GroupId>, StorageError> {
         let mut groups = self.states.groups()?;
         groups.extend(self.snapshots.groups()?);
@@ -319,10 +323,10 @@ impl fmt::Debug for DataFolder {
     }
 }
 
-/// The first thing in a folder that a new data folder would not have.
+/// Returns the name of the first entry that an uninitialized data directory should not contain.
 fn foreign_content(path: &Path) -> Result<Option<String>, StorageError> {
-    // A disk that is mounted at the path has a folder lost+found; the others are left by a crash at the very
-    // beginning.
+    // A file system mounted at the path has `lost+found`. A crash early in initialization can leave the other
+    // two.
     let ours = ["lost+found", lock::FILE, identity::TEMPORARY_FILE];
     Ok(names(path)?.into_iter().find(|name| !ours.contains(&name.as_str())))
 }

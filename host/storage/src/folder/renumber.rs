@@ -1,11 +1,13 @@
+//! Changes the node ID of a data directory that has not joined a cluster.
+
 use super::{DataFolder, NodeIdentity};
 use crate::StorageError;
 use quorate_types::{GroupId, NodeId};
 use std::sync::PoisonError;
 
 impl DataFolder {
-    /// Atomically gives a directory that has never joined a cluster to another node ID. This handle keeps the old
-    /// ID, so it must be dropped without joining.
+    /// Atomically reassigns a directory that has never joined a cluster to another node ID. This handle keeps
+    /// the old ID, so it must be dropped without joining.
     ///
     /// # Errors
     /// If the directory has joined a cluster under its current ID, or cannot be written.

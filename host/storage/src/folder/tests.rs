@@ -1,3 +1,5 @@
+//! Tests of the data directory's identity, locking, initialization and cleanup.
+
 use super::*;
 use crate::{
     NewReplica, RaftBatch,
@@ -222,7 +224,7 @@ fn an_identity_that_is_cut_short_or_changed_is_damaged() {
     for length in 0..whole.len() {
         fs::write(identity_file(&disk), &whole[..length]).unwrap();
         let error = disk.try_open().unwrap_err();
-        // Cut in the middle of a name or a number, it may still read as another's.
+        // A file truncated within a name or ID may parse as another node's or cluster's.
         let typed = matches!(
             error,
             StorageError::DamagedIdentity { .. }

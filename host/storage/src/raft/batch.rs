@@ -1,34 +1,36 @@
+//! Defines `RaftBatch`, an atomic set of changes to the Raft logs and replica records of many groups.
+
 use quorate_consensus::{Configuration, HardState, LogEntry, LogPoint, Persist, RaftState};
 use quorate_types::{GroupId, Member, PluginDigest, ReplicaId};
 
-/// A replica that this node is to hold from now on.
+/// The initial state of a replica to be created on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewReplica {
     pub group: GroupId,
     pub replica: ReplicaId,
-    /// The log begins behind this point.
+    /// The log starts after this point.
     pub truncated: LogPoint,
-    /// The configuration there; empty for a replica that joins a group that runs.
+    /// The membership as of `truncated`. Empty for a replica that joins an existing group.
     pub configuration: Configuration,
     pub hard_state: HardState,
-    /// The plugin of the group, where it is known.
+    /// The group's plugin, if known.
     pub plugin: Option<PluginDigest>,
 }
 
 impl NewReplica {
-    /// A replica of a group that is created now with these members.
+    /// Describes a replica of a new group with these initial members.
     #[must_use]
     pub fn bootstrap(group: GroupId, replica: ReplicaId, members: Vec<Member>) -> Self {
         Self::from_start(RaftState::bootstrap(group, replica, members))
     }
 
-    /// A replica that joins a group that runs already.
+    /// Describes a replica that joins an existing group.
     #[must_use]
     pub fn joining(group: GroupId, replica: ReplicaId) -> Self {
         Self::from_start(RaftState::joining(group, replica))
     }
 
-    /// A replica that begins with this log, which has no entries.
+    /// Describes a replica that starts from this Raft state, which has no entries.
     #[must_use]
     pub fn from_start(start: RaftState) -> Self {
         let RaftState { group, replica, truncated, configuration, hard_state, .. } = start;
@@ -36,9 +38,9 @@ impl NewReplica {
     }
 }
 
-/// Changes to the logs and records of any number of groups, all of them written or none.
+/// Changes to the logs and records of any number of groups, which are written atomically.
 ///
-/// Within a group they are made in the order they were added.
+/// The changes of a group are applied in the order in which they were added.
 #[derive(Clone, Debug, Default)]
 #[must_use = "nothing is changed until the batch is written"]
 pub struct RaftBatch {
@@ -69,24 +71,24 @@ impl Change {
 }
 
 impl RaftBatch {
-    /// An empty batch.
+    /// Creates an empty batch.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Whether there is nothing to write.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.changes.is_empty()
     }
 
-    /// Adds a replica to those that this node holds. Refused when the node holds one of the group, or when
-    /// this one was removed before.
+    /// Creates a replica on this node. The write is refused if the node already has a replica of the group,
+    /// or if this replica was removed before.
     pub fn create(&mut self, replica: NewReplica) {
         self.changes.push(Change::Create(replica));
     }
 
-    /// Adds all that consensus wants to be on disk before it is told so.
+    /// Adds the changes of a `Persist` request from consensus, which must be durable before it is
+    /// acknowledged.
     pub fn persist(&mut self, persist: Persist) {
         let Persist { group, number: _, restored, entries, hard_state } = persist;
         if let Some(restored) = restored {
@@ -98,12 +100,12 @@ impl RaftBatch {
         }
     }
 
-    /// Forgets the whole log of a group and begins it behind this point: a snapshot took its place.
+    /// Discards a group's whole log, because a snapshot replaced it. The log then starts after `truncated`.
     pub fn restore(&mut self, group: GroupId, truncated: LogPoint, configuration: Configuration) {
         self.changes.push(Change::Restore { group, truncated, configuration });
     }
 
-    /// Appends entries without gaps; whatever the log has from the first of them on is replaced.
+    /// Appends contiguous entries. They replace all existing entries from their first index onward.
     pub fn append(&mut self, group: GroupId, entries: Vec<LogEntry>) {
         if !entries.is_empty() {
             self.changes.push(Change::Append { group, entries });
@@ -115,14 +117,14 @@ impl RaftBatch {
         self.changes.push(Change::HardState { group, hard_state });
     }
 
-    /// Drops the log of a group up to and including this point, which a durable snapshot must cover, with the
-    /// configuration there. A point that was cut before changes nothing.
+    /// Compacts a group's log through `truncated`, which a durable snapshot must cover, and records the
+    /// membership at that point. Does nothing if the log is already compacted that far.
     pub fn cut(&mut self, group: GroupId, truncated: LogPoint, configuration: Configuration) {
         self.changes.push(Change::Cut { group, truncated, configuration });
     }
 
-    /// Removes a replica with its log, also one that is damaged or was never here, and leaves a tombstone: it
-    /// can never be created again.
+    /// Removes a replica and its log, even if it is damaged or never existed here. A tombstone prevents it
+    /// from being created again.
     pub fn remove(&mut self, group: GroupId, replica: ReplicaId) {
         self.changes.push(Change::Remove { group, replica });
     }

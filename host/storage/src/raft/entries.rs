@@ -1,3 +1,5 @@
+//! Reads Raft log entries from the database and from segments.
+
 use super::{
     RaftStore,
     database::RaftDatabase,
@@ -17,11 +19,11 @@ use rocksdb::{DBRawIterator, ReadOptions};
 use std::{ops::Range, vec};
 
 impl RaftStore {
-    /// The entries from `first` to `last`, both included, without gaps: as many as fit into `bytes_max` bytes
-    /// of data, but at least one.
+    /// Returns contiguous entries from `first` to `last` inclusive: as many as fit into `bytes_max` bytes of
+    /// data, but at least one.
     ///
     /// # Errors
-    /// When they are not in the log, or damaged.
+    /// If the entries are not in the log, or are damaged.
     pub fn entries(
         &self,
         group: GroupId,
@@ -59,7 +61,8 @@ impl RaftStore {
         Ok(entries)
     }
 
-    /// Why the entries from `first` on could not be read: they may have been cut since they were asked for.
+    /// Refines the error of a read from `first`, because the log may have been compacted or removed
+    /// concurrently.
     fn unless_cut(&self, group: GroupId, first: u64, error: StorageError) -> StorageError {
         match self.held(group).map(|held| held.facts.truncated.index) {
             Ok(truncated) if first <= truncated => StorageError::Compacted { group, index: first, truncated },
@@ -68,11 +71,11 @@ impl RaftStore {
         }
     }
 
-    /// How many bytes of data the log of a group holds. Reads all of it: for whoever asks once, not for a
-    /// loop.
+    /// Returns the total data size of a group's log entries. This reads the whole log, so do not call it
+    /// frequently.
     ///
     /// # Errors
-    /// When this node does not hold the group, or the log is damaged.
+    /// If this node does not hold the group, or the log is damaged.
     pub fn log_bytes(&self, group: GroupId) -> Result<u64, StorageError> {
         let held = self.held(group)?;
         let mut bytes = 0_u64;
@@ -82,11 +85,11 @@ impl RaftStore {
         Ok(bytes)
     }
 
-    /// The entries from `first` on. A gap, or one that is damaged, is an error, and the last that is given;
-    /// the end of the log is none.
+    /// Iterates over the entries from `first` to `last` inclusive. A gap or a damaged entry yields an error
+    /// and ends the iteration. Reaching the end of the log early is not an error.
     pub(super) fn scan(&self, group: GroupId, first: u64, last: u64) -> Scan<'_> {
         let (database, end) = (&*self.database, last.saturating_add(1));
-        // Until the database's iterator is made, so that both are of one moment.
+        // Hold the lock until the database iterator exists, so that both show the same moment.
         let recent = database.recent();
         let of_group = recent.group(group);
         let places = of_group.map(|recent| recent.places(first, end)).unwrap_or_default();
@@ -95,7 +98,7 @@ impl RaftStore {
         let stored = (first < stored_end).then(|| {
             let mut options = ReadOptions::default();
             options.set_iterate_upper_bound(keys::entry(group, stored_end));
-            // Old entries are read once, for somebody far behind.
+            // Old entries are read only once, for a lagging follower.
             options.fill_cache(false);
             database.db.raw_iterator_cf_opt(database.family(keys::LOG), options)
         });
@@ -109,14 +112,14 @@ impl RaftStore {
     }
 }
 
-/// Entries of one log in their order: first those in the database, then those in segments.
+/// An iterator over one log's entries, in order: first those in the database, then those in segments.
 pub(super) struct Scan<'a> {
     database: &'a RaftDatabase,
     group: GroupId,
-    /// Those that are still to be given.
+    /// The indexes that remain to be returned.
     indexes: Range<u64>,
     stored: Option<DBRawIterator<'a>>,
-    /// The index from which on entries are in segments.
+    /// Entries from this index onward are in segments.
     stored_end: u64,
     places: vec::IntoIter<Place>,
     reader: RecordReader,
@@ -135,7 +138,7 @@ impl Scan<'_> {
             return Ok(entry);
         }
         let Some(place) = self.places.next() else { return Ok(None) };
-        // Where it was cut since it was asked for, this is the place of a later one.
+        // After a concurrent compaction, this is the location of a later entry, and the checksum fails.
         let entry = unseal_entry(&keys::entry(group, index), index, &self.reader.read(&place)?);
         entry.map(Some).map_err(|what| corruption(group, Some(index), what))
     }
@@ -158,7 +161,7 @@ fn missing(group: GroupId, index: u64) -> StorageError {
     corruption(group, Some(index), "the entry is missing")
 }
 
-/// The entry at which an iterator of the database stands, if it stands at one.
+/// Decodes the entry at the iterator's current position. Returns `None` if the iterator is exhausted.
 pub(super) fn read_entry(
     database: &RaftDatabase,
     stored: &DBRawIterator<'_>,

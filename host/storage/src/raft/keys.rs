@@ -1,23 +1,22 @@
-//! The keys of the raft database. Numbers stand in them with the highest byte first, so that keys sort as
-//! they do.
+//! The column families and keys of the Raft database. Integers are big-endian, so that keys sort numerically.
 
 use quorate_types::{GroupId, PluginDigest, ReplicaId};
 
-/// Entries: group, index.
+/// The column family of log entries, keyed by group and index.
 pub(super) const LOG: &str = "log";
-/// Records: a tag, and what it is about.
+/// The column family of metadata records, keyed by a tag byte and an ID.
 pub(super) const RECORDS: &str = "default";
-/// Bytes of plugins: digest.
+/// The column family of plugin files, keyed by digest.
 pub(super) const PLUGINS: &str = "plugins";
 
-/// The first byte of a record's key.
+/// The tags, which are the first byte of a record's key.
 pub(super) const REPLICA: u8 = b'R';
 const HARD_STATE: u8 = b'H';
 const TOMBSTONE: u8 = b'T';
-/// The first byte of a plugin record's key.
+/// The tag of a plugin record's key.
 pub(super) const PLUGIN: u8 = b'P';
 
-/// The number of the last segment that is purged.
+/// The key under which the number of the last purged segment is stored.
 pub(super) const PURGED: &[u8] = b"S";
 
 const ENTRY_KEY_BYTES: usize = 16;
@@ -29,7 +28,7 @@ pub(super) fn entry(group: GroupId, index: u64) -> [u8; ENTRY_KEY_BYTES] {
     key
 }
 
-/// The index in the key of an entry of this group.
+/// Extracts the index from an entry key of this group.
 pub(super) fn entry_index(group: GroupId, key: &[u8]) -> Option<u64> {
     let index = key.strip_prefix(&group.0.to_be_bytes())?;
     index.try_into().ok().map(u64::from_be_bytes)
@@ -39,7 +38,7 @@ pub(super) fn replica(group: GroupId) -> Vec<u8> {
     tagged(REPLICA, &group.0.to_be_bytes())
 }
 
-/// The group in the key of a replica's record.
+/// Extracts the group from a replica record's key.
 pub(super) fn replica_group(key: &[u8]) -> Option<GroupId> {
     let group = key.strip_prefix(&[REPLICA])?;
     group.try_into().ok().map(u64::from_be_bytes).map(GroupId)
@@ -57,7 +56,7 @@ pub(super) fn plugin(digest: PluginDigest) -> Vec<u8> {
     tagged(PLUGIN, digest.as_bytes())
 }
 
-/// The digest in the key of a plugin's record.
+/// Extracts the digest from a plugin record's key.
 pub(super) fn plugin_digest(key: &[u8]) -> Option<PluginDigest> {
     key.strip_prefix(&[PLUGIN])?.try_into().ok()
 }

@@ -1,9 +1,10 @@
-//! Logs, hard states, replicas, tombstones and plugins. Whatever is written here is synced, because a peer or a client
-//! is promised that it stays.
+//! Stores Raft logs, hard states, replica records, tombstones and plugins. Every write is synced, because
+//! peers and clients rely on its durability.
 //!
-//! A batch is checked (`staging`), and its `updates` are one write to the newest of the `segments`. What these hold is
-//! known in memory (`recent`), until a `purge` moves what is still needed of the oldest into the `database`. Plugins go
-//! there at once, and so does everything in a folder that older versions must still be able to open.
+//! A batch is validated (`staging`), and its `updates` become one write to the newest of the `segments`. An
+//! in-memory `overlay` indexes the segments until a `purge` moves the live data of the oldest one into the
+//! `database`. Plugins are written directly to the database, and so is everything else in a data directory
+//! that older releases must still be able to open.
 
 mod batch;
 mod database;
@@ -34,5 +35,5 @@ pub use segments::fuzz;
 pub(crate) use store::RaftOpening;
 pub use store::RaftStore;
 
-/// A record as the database gives it.
+/// A key and its value, as RocksDB returns them.
 type KeyAndRecord = (Box<[u8]>, Box<[u8]>);

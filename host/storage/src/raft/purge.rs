@@ -1,6 +1,6 @@
-//! The thread that frees segments, the oldest first: what is still needed of one goes to the database.
+//! The thread that frees log segments, oldest first, by moving their live data into the database.
 //!
-//! Entries that are cut before that is due are written only once.
+//! Entries that are compacted before their segment is purged are written only once.
 
 use super::{
     database::RaftDatabase,
@@ -19,21 +19,23 @@ use std::{
     thread::{self, JoinHandle},
 };
 
-/// More segments are purged whatever they hold. A group with a small state has up to half as many: its log goes back to
-/// the snapshot before the last.
+/// Beyond this many sealed segments, the oldest is purged regardless of its contents. A group with a small
+/// state needs up to half as many, because its log reaches back to its second newest snapshot.
 pub(super) const SEGMENTS_MAX: usize = 32;
-/// With so many, writes wait for the purge.
+/// At this many sealed segments, writes block until one is purged.
 const SEGMENTS_WAITING_MAX: usize = SEGMENTS_MAX + 8;
-/// More entries are purged, too: the place of each is held in memory.
+/// Beyond this many live entries in segments, the oldest segment is purged, because each entry's location is
+/// held in memory.
 const ENTRIES_MAX: usize = 128 << 10;
-/// A segment of which no more is needed is purged at once.
+/// The oldest segment is purged immediately if its live entries have at most this size.
 const FEW_BYTES: u64 = 1 << 20;
-/// Files that are kept to be written again: more than one cut of a log frees.
+/// The maximum number of purged files that are retained for reuse. This is more than one log compaction
+/// frees.
 const SPARE_FILES_MAX: usize = 12;
-/// Entries are handed to the database in batches of about this size.
+/// Entries are written to the database in batches of about this size.
 const BATCH_BYTES: usize = 256 << 10;
 
-/// The thread. It ends when this is dropped.
+/// The handle of the purge thread. Dropping it stops the thread.
 pub(super) struct Purge {
     shared: Arc<Shared>,
     thread: Option<JoinHandle<()>>,
@@ -47,21 +49,21 @@ struct Shared {
 
 #[derive(Default)]
 struct Queue {
-    /// The segments that are ended and not purged, the oldest first.
+    /// The sealed segments that are not purged yet, oldest first.
     ended: VecDeque<Arc<Segment>>,
-    /// Those that are purged, and whose files are still there.
+    /// Purged segments whose files are retained for reuse.
     spares: Vec<Arc<Segment>>,
-    /// Whether something has happened that may make a purge due.
+    /// Whether the thread should check if a purge is due.
     is_asked: bool,
-    /// Whether all are purged whatever they hold.
+    /// Whether to purge all sealed segments, regardless of their contents.
     wants_all: bool,
     is_stopped: bool,
-    /// Why the thread has ended, until the writer is told.
+    /// The error that stopped the thread, until it is reported to the writer.
     failure: Option<StorageError>,
 }
 
 impl Queue {
-    /// A spare file that nobody reads any more.
+    /// Takes a spare file that no reader still references.
     fn take_spare(&mut self) -> Option<Arc<Segment>> {
         let place = self.spares.iter().rposition(|spare| Arc::strong_count(spare) == 1)?;
         Some(self.spares.remove(place))
@@ -81,30 +83,30 @@ impl Purge {
         Ok(Self { shared, thread: Some(thread) })
     }
 
-    /// Takes a segment that is ended.
+    /// Queues a sealed segment for purging.
     pub(super) fn add(&self, ended: Arc<Segment>) {
         self.shared.lock().ended.push_back(ended);
         self.look();
     }
 
-    /// Has it look whether a purge is due.
+    /// Wakes the thread to check whether a purge is due.
     pub(super) fn look(&self) {
         self.shared.lock().is_asked = true;
         self.shared.changed.notify_all();
     }
 
-    /// Fails if a purge has.
+    /// Returns the error of a failed purge, if any.
     pub(super) fn check(&self) -> Result<(), StorageError> {
         self.shared.lock().failure.take().map_or(Ok(()), Err)
     }
 
-    /// Waits until there may be another segment. Gives a file for it, if one is spare.
+    /// Blocks until the segment limit allows another segment. Returns a spare file for it, if there is one.
     pub(super) fn make_room(&self) -> Result<Option<Arc<Segment>>, StorageError> {
         let spare = self.wait_while(|queue| queue.ended.len() >= SEGMENTS_WAITING_MAX).take_spare();
         self.check().map(|()| spare)
     }
 
-    /// Has every segment that is ended purged, and waits for that.
+    /// Purges all sealed segments, and waits until that is done.
     #[cfg(test)]
     pub(super) fn all(&self) -> Result<(), StorageError> {
         self.shared.lock().wants_all = true;
@@ -124,7 +126,7 @@ impl Drop for Purge {
     fn drop(&mut self) {
         self.shared.stop(None);
         if let Some(thread) = self.thread.take() {
-            // It catches its panics.
+            // The thread catches its own panics.
             let _ = thread.join();
         }
     }
@@ -171,11 +173,12 @@ impl Shared {
         }
     }
 
-    /// Has the database take what is needed of a segment, and that it is purged.
+    /// Writes a segment's live data to the database, and records that the segment is purged.
     fn store(&self, segment: u64, Needed { entries, updates }: Needed) -> Result<(), StorageError> {
         let RaftDatabase { db, path, .. } = &*self.database;
         if !entries.is_empty() {
-            // Until they are flushed the segment has them: a write-ahead file would be a third copy.
+            // Skip the WAL, which would be a third copy: the segment holds the entries until they are
+            // flushed.
             let mut options = WriteOptions::default();
             options.disable_wal(true);
             let write =
@@ -183,7 +186,7 @@ impl Shared {
             let (log, mut reader, mut batch) =
                 (self.database.family(keys::LOG), RecordReader::default(), WriteBatch::default());
             for (group, index, place) in entries {
-                // Unchecked: an entry that is damaged stays so, and hurts only its group.
+                // Copy without validation: a damaged entry stays damaged, and affects only its group.
                 batch.put_cf(log, keys::entry(group, index), reader.read(&place)?);
                 if batch.size_in_bytes() >= BATCH_BYTES {
                     write(mem::take(&mut batch))?;

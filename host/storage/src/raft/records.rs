@@ -1,4 +1,4 @@
-//! What stands in the records, as Rust values and as bytes.
+//! Encodes and decodes the records of the Raft database and of log segments.
 
 use super::keys;
 use crate::record::{HEADER_BYTES, header, seal, unseal};
@@ -11,7 +11,7 @@ use quorate_types::{GroupId, PluginDigest, ReplicaId};
 const TERM_BYTES: usize = 8;
 const ENTRY_HEADER_BYTES: usize = HEADER_BYTES + TERM_BYTES;
 
-/// The facts about a replica beside its log.
+/// A replica's stored metadata, apart from its log entries and hard state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ReplicaFacts {
     pub(super) replica: ReplicaId,
@@ -29,7 +29,7 @@ impl ReplicaFacts {
             truncated_term: self.truncated.term,
             configuration: Some((&self.configuration).into()),
             plugin: self.plugin.map(|digest| Bytes::copy_from_slice(digest.as_bytes())).unwrap_or_default(),
-            // A field that has never been used.
+            // This field has never been used.
             description: Bytes::new(),
         }
     }
@@ -57,8 +57,8 @@ pub(super) fn hard_state_of(HardStateRecord { term, vote, commit }: HardStateRec
     HardState { term, vote: vote.map(ReplicaId), commit }
 }
 
-/// What stands before the data in the record of an entry, which is its term and its data. The checksum is over these, the
-/// group and the index, which are its key.
+/// Returns the header of an entry's record: the envelope header and the term, which precede the data. The
+/// checksum covers the term, the data and the key (group and index).
 pub(super) fn entry_header(group: GroupId, entry: &LogEntry) -> [u8; ENTRY_HEADER_BYTES] {
     let (term, mut bytes) = (entry.term.to_le_bytes(), [0; ENTRY_HEADER_BYTES]);
     bytes[..HEADER_BYTES].copy_from_slice(&header(&keys::entry(group, entry.index), &[&term, &entry.data]));
@@ -74,7 +74,7 @@ pub(super) fn seal_entry(group: GroupId, entry: &LogEntry) -> Vec<u8> {
     [&entry_header(group, entry)[..], &entry.data].concat()
 }
 
-/// The data shares the memory of the record.
+/// Validates and decodes an entry's record. The entry's data shares the record's memory.
 pub(super) fn unseal_entry(key: &[u8], index: u64, record: &Bytes) -> Result<LogEntry, String> {
     let payload = unseal(key, record)?;
     let Some((term, data)) = payload.split_first_chunk::<TERM_BYTES>() else {

@@ -1,4 +1,5 @@
-//! The row of segments: replayed when the node starts, written at its end, purged at its beginning.
+//! Manages the sequence of log segments: replays it at startup, appends to the newest segment, and has the
+//! oldest ones purged.
 
 use super::{
     database::RaftDatabase,
@@ -23,20 +24,21 @@ use std::{
     sync::Arc,
 };
 
-/// The folder of the segments, in that of the database.
+/// The subdirectory of the database that holds the segments.
 const FOLDER: &str = "segments";
 
 pub(super) struct SegmentedLog {
     folder: PathBuf,
     newest: SegmentWriter,
     purge: Purge,
-    /// How a write has failed, after which it is not known what the newest segment holds. Every writer is told: a node
-    /// goes on by itself only after a full disk.
+    /// The kind of an earlier write failure, after which the newest segment's contents are unknown. Every
+    /// later write reports the same kind, because a node recovers automatically only from a full disk.
     failure: Option<ErrorKind>,
 }
 
 impl SegmentedLog {
-    /// Has the database see what the segments hold, and begins the first if there never was one.
+    /// Replays the segments into the database's overlay. Creates the first segment if there has never been
+    /// one.
     pub(super) fn open(database: &Arc<RaftDatabase>) -> Result<Self, StorageError> {
         let folder = database.path.join(FOLDER);
         let purged = match database.get(keys::PURGED)? {
@@ -45,7 +47,7 @@ impl SegmentedLog {
                 create_folder(&folder)?;
                 SegmentWriter::begin(Arc::new(Segment::in_folder(&folder, 1)))?;
                 sync_folder(&folder)?;
-                // From here on a segment that is missing has been lost.
+                // From now on, a missing segment counts as lost.
                 let mut writes = WriteBatch::default();
                 writes.put(keys::PURGED, seal_purged(0));
                 database.write_synced(writes).map(|()| 0)?
@@ -61,14 +63,16 @@ impl SegmentedLog {
         };
         let mut others = Segment::all_in(&folder)?;
         others.retain(|other| other.number <= purged || other.number > newest.number);
-        // A process may have ended between making the next segment and ending the newest, but not behind a write to it.
+        // A crash between creating the next segment and sealing the newest one can leave an extra segment,
+        // but it must have no writes.
         for next in others.iter().filter(|other| other.number > newest.number) {
             if replay(next, |_, _| {})? != (Replayed::Open { offset: 0 }) {
                 return Err(newest.damaged(format!("byte {offset}: the segment is truncated")));
             }
         }
         if let Some(last) = ended.back() {
-            // The process that wrote its end may have ended before the sync, and writes behind it rest on that end.
+            // The previous process may have stopped before syncing this segment's end marker, on which later
+            // writes depend.
             let synced = File::open(&last.path).and_then(|file| sync(&file));
             synced.map_err(StorageError::io("sync", &last.path))?;
         }
@@ -78,16 +82,16 @@ impl SegmentedLog {
         Ok(Self { folder, newest, purge: Purge::start(database.clone(), ended)?, failure: None })
     }
 
-    /// Writes and syncs. Gives the segment, and the offset of the first entry's record in it.
+    /// Writes and syncs the updates. Returns the segment, and the offset of the first entry's record in it.
     ///
     /// # Errors
-    /// When the disk fails, or has before.
+    /// If this or an earlier write failed.
     pub(super) fn write(&mut self, updates: &Updates<'_>) -> Result<(&Arc<Segment>, u32), StorageError> {
         if let Some(kind) = self.failure {
             let cause = io::Error::new(kind, format!("an earlier write has failed ({kind})"));
             return Err(StorageError::io("write", &self.folder)(cause));
         }
-        // Before, in case it panics.
+        // Set in advance, in case the write panics.
         self.failure = Some(ErrorKind::Other);
         let written = self.write_next(updates);
         let kind = |error: &StorageError| {
@@ -105,7 +109,7 @@ impl SegmentedLog {
         self.newest.write(updates)
     }
 
-    /// Has segments purged that these updates, which readers see by now, have left with little in them.
+    /// Wakes the purge thread if `updates` freed entries. The updates must already be visible to readers.
     pub(super) fn purge_after(&self, updates: &Updates<'_>) {
         let frees_entries = |update: &Update| match update {
             // A new replica has had no entries, and the check visits every group.

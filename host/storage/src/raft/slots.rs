@@ -1,4 +1,4 @@
-//! The replicas that a node holds, as they are kept in memory and as they are found when it starts.
+//! The in-memory metadata of this node's replicas, and how it is rebuilt at startup.
 
 use super::{
     database::RaftDatabase,
@@ -13,11 +13,11 @@ use quorate_types::{GroupId, ReplicaId};
 use rocksdb::ReadOptions;
 use std::{collections::BTreeMap, sync::Arc};
 
-/// The replica of a group.
+/// The state of a group's replica on this node.
 #[derive(Clone, Debug)]
 pub(super) enum Slot {
     Held(Held),
-    /// A replica whose records cannot be read. It is named if that much is known.
+    /// A replica whose records cannot be read. `replica` is set if its ID is readable.
     Damaged {
         replica: Option<ReplicaId>,
         index: Option<u64>,
@@ -28,7 +28,7 @@ pub(super) enum Slot {
 #[derive(Clone, Debug)]
 pub(super) struct Held {
     pub(super) facts: Arc<ReplicaFacts>,
-    /// The last entry, or the truncated point.
+    /// The last entry, or the compaction point if the log is empty.
     pub(super) last: LogPoint,
 }
 
@@ -42,7 +42,8 @@ impl Slot {
 }
 
 pub(super) fn read_slots(database: &RaftDatabase) -> Result<BTreeMap<GroupId, Slot>, StorageError> {
-    // Held throughout, so that a purge forgets nothing that the database has taken since it was read.
+    // Hold the lock throughout, so that a purge cannot drop data that it moves into the database after the
+    // read below.
     let recent = database.recent();
     let mut records = BTreeMap::new();
     for record in database.records(keys::REPLICA) {
@@ -80,7 +81,7 @@ pub(super) fn read_slots(database: &RaftDatabase) -> Result<BTreeMap<GroupId, Sl
     Ok(slots.collect())
 }
 
-/// The end of a log of which the database has all, before the index `end`.
+/// Returns the last entry in the database before index `end`, or `truncated` if there is none.
 fn last_stored(
     database: &RaftDatabase,
     group: GroupId,

@@ -1,3 +1,5 @@
+//! Defines `RaftStore`, which writes batches of Raft changes and reads replica metadata.
+
 use super::{
     batch::{Change, RaftBatch},
     database::RaftDatabase,
@@ -25,26 +27,27 @@ use std::{
     sync::{Arc, Mutex, PoisonError, RwLock},
 };
 
-/// The logs, hard states and plugins of a node.
+/// Stores the Raft logs, hard states and plugins of a node.
 ///
-/// Meant for one thread that writes in batches; reads may come from any thread.
+/// Designed for a single thread that writes batches. Any thread may read.
 pub struct RaftStore {
     pub(super) database: Arc<RaftDatabase>,
-    /// The replicas of this node, so that a write needs no read.
+    /// The cached metadata of this node's replicas, so that a write needs no disk read.
     pub(super) replicas: RwLock<BTreeMap<GroupId, Slot>>,
     pub(super) plugins: RwLock<BTreeMap<PluginDigest, u64>>,
     pub(super) load_entries_bytes_max: usize,
-    /// None in a folder of format 1. Locked by whoever writes: batches are checked against what is held.
+    /// `None` in a data directory of format 1. This lock also serializes writers, because each batch is
+    /// validated against the current state.
     pub(super) segments: Mutex<Option<SegmentedLog>>,
     _lock: Arc<FolderLock>,
 }
 
-/// How a store is opened.
+/// Options for opening a `RaftStore`.
 #[derive(Clone, Copy)]
 pub(crate) struct RaftOpening {
-    /// Whether it may be new.
+    /// Whether to create the database if it is missing.
     pub(crate) may_create: bool,
-    /// Whether the format of the folder has segments.
+    /// Whether the data directory's format uses log segments.
     pub(crate) has_segments: bool,
     pub(crate) load_entries_bytes_max: usize,
 }
@@ -68,7 +71,7 @@ impl RaftStore {
         })
     }
 
-    /// Has all further batches written to segments, which the format of the folder has by now.
+    /// Writes all further batches to segments. The data directory's format must already allow them.
     pub(crate) fn begin_segments(&self) -> Result<(), StorageError> {
         let mut segments = self.segments.lock().unwrap_or_else(PoisonError::into_inner);
         if segments.is_none() {
@@ -77,22 +80,22 @@ impl RaftStore {
         Ok(())
     }
 
-    /// Writes all the changes, or none. When this returns they survive a power failure.
+    /// Writes all changes atomically and durably.
     ///
     /// # Errors
-    /// When a change does not fit what is there (nothing is written then), or the database fails (the node
-    /// should stop then: it is not known what is on disk).
+    /// If a change is invalid for the stored state, in which case nothing is written. Also if the database
+    /// fails, in which case the node should stop, because the contents on disk are unknown.
     pub fn write(&self, batch: RaftBatch) -> Result<(), StorageError> {
         let refused = self.write_but_refused(batch, |_| false)?;
         debug_assert!(refused.is_empty(), "none may be refused");
         Ok(())
     }
 
-    /// As [`write`](Self::write), but a change that does not fit harms no other group: of its group nothing
-    /// is written but removals, and the group is told of with the reason.
+    /// Like [`write`](Self::write), but an invalid change fails only its own group, of which only removals
+    /// are written. Returns the error of each failed group.
     ///
     /// # Errors
-    /// When the database fails (the node should stop then: it is not known what is on disk).
+    /// If the database fails. The node should then stop, because the contents on disk are unknown.
     pub fn write_by_group(&self, batch: RaftBatch) -> Result<BTreeMap<GroupId, StorageError>, StorageError> {
         self.write_but_refused(batch, StorageError::is_of_one_group)
     }
@@ -116,7 +119,7 @@ impl RaftStore {
             let failed = wanted.find_map(|change| Some((change.group(), staging.add(change).err()?)));
             match failed {
                 None => break staging.finish(),
-                // From the beginning, because what is staged cannot be taken back. It hardly ever happens.
+                // Start over, because staged changes cannot be undone. This is rare.
                 Some((group, error)) if may_refuse(&error) => refused.insert(group, error),
                 Some((_, error)) => return Err(error),
             };
@@ -125,7 +128,8 @@ impl RaftStore {
             Some(segments) => Some(segments.write(&updates)?),
             None => self.database.write_synced(updates.for_database(&self.database)).map(|()| None)?,
         };
-        // Under this lock, so that whoever misses an entry that was cut sees the cut.
+        // Update the overlay under this lock, so that a reader that misses a compacted entry also sees the
+        // compaction.
         let mut replicas = self.replicas.write().unwrap_or_else(PoisonError::into_inner);
         if let Some((segment, entries)) = written {
             self.database.recent_mut().add(segment, &updates.write, entries);
@@ -140,7 +144,7 @@ impl RaftStore {
         if let Some(segments) = &*segments {
             segments.purge_after(&updates);
             if let Err(error) = release(&self.database, &updates) {
-                // The batch is written all the same.
+                // The batch itself was written successfully.
                 tracing::warn!(%error, "failed to free log space; it will be freed by the next purge");
             }
         }
@@ -150,37 +154,36 @@ impl RaftStore {
     /// Whether this replica was removed from this node.
     ///
     /// # Errors
-    /// When the database fails.
+    /// If the database fails.
     pub fn is_removed(&self, group: GroupId, replica: ReplicaId) -> Result<bool, StorageError> {
         if self.database.recent().group(group).is_some_and(|recent| recent.tombstones.contains(&replica)) {
             return Ok(true);
         }
-        // A damaged tombstone is one all the same: to bring a replica back that voted is worse than to refuse
-        // it.
+        // A damaged tombstone still counts: recreating a replica that has voted is worse than refusing it.
         self.database.get(&keys::tombstone(group, replica)).map(|record| record.is_some())
     }
 
-    /// The replica of a group that this node holds, if it holds one.
+    /// Returns the ID of the group's replica on this node, if any.
     ///
     /// # Errors
-    /// When the group's records are damaged.
+    /// If the group's records are damaged.
     pub fn replica(&self, group: GroupId) -> Result<Option<ReplicaId>, StorageError> {
         let replicas = self.replicas.read().unwrap_or_else(PoisonError::into_inner);
         replicas.get(&group).map(|slot| Ok(slot.held(group)?.facts.replica)).transpose()
     }
 
-    /// The points behind which the log of a group begins, and with which it ends.
+    /// Returns the bounds of a group's log: the point after which it starts, and its last point.
     ///
     /// # Errors
-    /// When this node does not hold the group, or its records are damaged.
+    /// If this node does not hold the group, or its records are damaged.
     pub fn extent(&self, group: GroupId) -> Result<(LogPoint, LogPoint), StorageError> {
         self.held(group).map(|held| (held.facts.truncated, held.last))
     }
 
-    /// The hard state of a group.
+    /// Reads the hard state of a group.
     ///
     /// # Errors
-    /// When this node does not hold the group, or its records are damaged.
+    /// If this node does not hold the group, or its records are damaged.
     pub fn hard_state(&self, group: GroupId) -> Result<HardState, StorageError> {
         if let Some(recent) = self.database.recent().group(group) {
             match (recent.hard_state, &recent.replica) {

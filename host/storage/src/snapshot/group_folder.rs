@@ -1,3 +1,6 @@
+//! Manages one group's snapshot directory: recovery after a crash, installation, and removal of obsolete
+//! snapshots.
+
 use super::{
     manifest::{Form, MANIFEST_BYTES_MAX, Manifest, TableFiles},
     snapshot_dir::{DATA, MANIFEST, SnapshotDir, table},
@@ -21,7 +24,7 @@ use std::{
     },
 };
 
-/// The folder of one group, and what is known to be in it.
+/// One group's snapshot directory, with an in-memory index of its contents.
 pub(super) struct GroupFolder {
     pub(super) path: PathBuf,
     pub(super) group: GroupId,
@@ -129,11 +132,12 @@ impl GroupFolder {
         Ok(foreign.iter().map(|finished| finished.manifest.index()).collect())
     }
 
-    /// Counts one more delivery of a received snapshot that is here already. None when it is gone.
+    /// Counts another delivery of a snapshot that is already here. Returns `None` if it has been removed, or
+    /// its header differs.
     pub(super) fn deliver_again(&self, index: u64, header: &SnapshotHeader) -> Option<SnapshotInfo> {
         let mut snapshots = self.lock();
         let finished = snapshots.finished.get_mut(&index)?;
-        // At one index there is one state, however it is written.
+        // Equal headers imply the same state, in whatever form it is stored.
         if finished.manifest.info.header != *header {
             return None;
         }
@@ -143,7 +147,8 @@ impl GroupFolder {
         Some(finished.manifest.info.clone())
     }
 
-    /// Removes the snapshot at this index once raft has no use for any of its deliveries.
+    /// Releases one delivery of the received snapshot at `index`, and removes the snapshot once Raft has
+    /// declined them all.
     pub(super) fn remove_unused(&self, index: u64) -> Result<(), StorageError> {
         let mut snapshots = self.lock();
         let Some(Finished { dir, origin: Origin::Received { deliveries }, .. }) =
@@ -160,7 +165,8 @@ impl GroupFolder {
         self.remove(&mut snapshots, &folder)
     }
 
-    /// Makes the snapshot at this index the replica's own: it is loaded in place of the state.
+    /// Marks the snapshot at `index` as the replica's own, because it is being loaded as its state. Removes
+    /// the snapshots that this makes obsolete.
     pub(super) fn adopt(&self, index: u64) -> Result<Finished, StorageError> {
         let mut snapshots = self.lock();
         let Some(finished) = snapshots.finished.get_mut(&index) else {
@@ -170,7 +176,7 @@ impl GroupFolder {
         let adopted = finished.clone();
         if before != Origin::Own {
             for obsolete in snapshots.take_obsolete(index, self.kept.load(Ordering::Relaxed)) {
-                // An old snapshot is only in the way, and the next one that is installed tries again.
+                // A leftover snapshot only wastes space, so this is not an error.
                 if let Err(error) = self.remove(&mut snapshots, &obsolete.dir.path(&self.path)) {
                     tracing::warn!(group = %self.group, %error, "failed to remove an old snapshot");
                 }
@@ -183,7 +189,7 @@ impl GroupFolder {
         self.snapshots.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets nobody begin or finish a snapshot any more: the group leaves this node.
+    /// Prevents snapshots from being started or finished, because the group is being removed from this node.
     pub(super) fn close(&self) {
         let mut snapshots = self.lock();
         snapshots.gone = true;
@@ -194,7 +200,8 @@ impl GroupFolder {
         self.lock().finished.get(&index).cloned().ok_or(StorageError::NoSnapshot { group: self.group, index })
     }
 
-    /// The folder of the group, which is created when something is to be put there.
+    /// Creates the group's directory if necessary, before something is written to it. Fails if the group is
+    /// closed.
     pub(super) fn prepare(&self, snapshots: &mut SnapshotIndex) -> Result<(), StorageError> {
         if snapshots.gone {
             return Err(StorageError::Gone { group: self.group, what: "snapshots" });
@@ -206,7 +213,8 @@ impl GroupFolder {
         Ok(())
     }
 
-    /// Gives a folder whose files are durable its final name, and removes what it makes obsolete.
+    /// Renames a directory with durable files to its final name, and removes the snapshots and transfers that
+    /// it makes obsolete.
     pub(super) fn install(
         &self,
         from: &Path,
@@ -221,7 +229,8 @@ impl GroupFolder {
         let to = dir.path(&self.path);
         fs::rename(from, &to).map_err(StorageError::io("install the snapshot", &to))?;
         if let Err(error) = sync_folder(&self.path) {
-            // The next process must not take for a snapshot what a power failure may undo.
+            // Undo the rename, so that the next process does not rely on a snapshot that a power failure
+            // could revert.
             let _ = fs::rename(&to, from);
             return Err(error);
         }
@@ -240,7 +249,7 @@ impl GroupFolder {
         Ok(info)
     }
 
-    /// Finds the folder of a transfer that is being received, and removes the leftovers of all others.
+    /// Returns the directory for this incoming transfer, and removes the leftovers of all other transfers.
     pub(super) fn incoming_folder(&self, manifest: &Manifest) -> Result<PathBuf, StorageError> {
         let dir = SnapshotDir::Incoming { index: manifest.index(), term: manifest.term() };
         let folder = dir.path(&self.path);
@@ -253,7 +262,7 @@ impl GroupFolder {
         Ok(folder)
     }
 
-    /// Lets nobody else receive, until that is taken back.
+    /// Claims the right to receive a snapshot. Other transfers are refused until the claim is released.
     pub(super) fn begin_to_receive(&self) -> Result<(), StorageError> {
         let mut snapshots = self.lock();
         self.prepare(&mut snapshots)?;
@@ -265,7 +274,7 @@ impl GroupFolder {
         Ok(())
     }
 
-    /// Finds the table files of the snapshot at this index, if it is kept in such.
+    /// Returns the directory and table files of the snapshot at `index`, if it is stored as table files.
     pub(super) fn tables_at(&self, index: u64) -> Option<(PathBuf, TableFiles)> {
         let snapshots = self.lock();
         let finished = snapshots.finished.get(&index)?;
@@ -273,7 +282,7 @@ impl GroupFolder {
         Some((finished.dir.path(&self.path), tables.clone()))
     }
 
-    /// A folder for a database made of a snapshot.
+    /// Returns a new path for a temporary database through which a snapshot is read.
     pub(super) fn reading_folder(&self) -> PathBuf {
         SnapshotDir::Reading { number: self.lock().next_number() }.path(&self.path)
     }
@@ -282,7 +291,7 @@ impl GroupFolder {
         self.folder_lock.clone()
     }
 
-    /// Finds transfers that broke off and are of no use behind a snapshot at this index.
+    /// Finds the interrupted transfers that a snapshot at index `installed` makes obsolete.
     fn outdated_transfers(&self, installed: u64) -> Result<Vec<PathBuf>, StorageError> {
         let outdated = |name: &String| matches!(SnapshotDir::of(name), Some(SnapshotDir::Incoming { index, .. }) if index <= installed);
         Ok(names(&self.path)?.iter().filter(|name| outdated(name)).map(|name| self.path.join(name)).collect())
@@ -292,7 +301,8 @@ impl GroupFolder {
         remove_folder(&self.retire(snapshots, folder)?)
     }
 
-    /// Renames a folder before its deletion, so that a crash cannot leave a partial snapshot under a valid name.
+    /// Renames a directory before its deletion, so that a crash cannot leave a partial snapshot under a valid
+    /// name.
     fn retire(&self, snapshots: &mut SnapshotIndex, folder: &Path) -> Result<PathBuf, StorageError> {
         let removed = SnapshotDir::Removed { number: snapshots.next_number() }.path(&self.path);
         fs::rename(folder, &removed).map_err(StorageError::io("remove the snapshot", folder))?;
@@ -300,7 +310,7 @@ impl GroupFolder {
     }
 }
 
-/// Reads the manifest in a folder, or says what is wrong with it.
+/// Reads the manifest in a directory, or returns a description of the problem.
 pub(super) fn read_manifest(folder: &Path, group: GroupId) -> Result<Manifest, String> {
     let limit = u64::try_from(MANIFEST_BYTES_MAX).unwrap_or(u64::MAX).saturating_add(1);
     let mut bytes = Vec::new();
@@ -323,7 +333,7 @@ fn check_finished(folder: &Path, group: GroupId, index: u64) -> Result<Manifest,
     Ok(manifest)
 }
 
-/// Whether the table files have the size they had.
+/// Checks that the table files have the expected sizes.
 pub(super) fn check_tables(folder: &Path, bytes: &[u64]) -> Result<(), String> {
     bytes.iter().enumerate().try_for_each(|(number, bytes)| check_size(&folder.join(table(number)), *bytes))
 }
@@ -337,7 +347,7 @@ fn check_size(path: &Path, bytes: u64) -> Result<(), String> {
     }
 }
 
-/// A snapshot that was whole when it was installed no longer is.
+/// Builds the error for a snapshot that was corrupted after its installation.
 pub(super) fn damaged(manifest: &Manifest, what: impl Into<String>) -> StorageError {
     corruption(manifest.group, Some(manifest.index()), format!("a snapshot: {}", what.into()))
 }

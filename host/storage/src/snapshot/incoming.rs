@@ -1,3 +1,5 @@
+//! Receives a file-based snapshot from a peer, with checksum validation and resumption.
+
 use super::{
     group_folder::{GroupFolder, read_manifest},
     manifest::{Form, Manifest},
@@ -20,32 +22,32 @@ use std::{
     sync::Arc,
 };
 
-/// The key in the envelope of the progress.
+/// The checksum key of the progress record.
 const KEY: &[u8] = b"quorate received bytes";
-/// Bytes between two notes of how far the transfer has come. So many are sent again after a crash.
+/// The number of bytes between saves of a transfer's progress. At most this much is resent after a crash.
 const NOTED_BYTES: u64 = 64 << 20;
 
-/// A snapshot that a peer sends.
+/// A snapshot that is being received from a peer.
 ///
-/// Dropped before it is finished, it keeps what it has, and
-/// [`SnapshotStore::receive`](crate::SnapshotStore::receive) with the same manifest goes on from there, also
-/// after a restart.
+/// If this is dropped before it is finished, the received data is retained.
+/// [`SnapshotStore::receive`](crate::SnapshotStore::receive) with the same manifest then resumes the
+/// transfer, even after a restart.
 pub struct IncomingSnapshot {
     store: Arc<GroupFolder>,
     manifest: Manifest,
-    /// The transfer; none when this very snapshot is here already.
+    /// `None` if an identical snapshot is already stored.
     transfer: Option<Transfer>,
 }
 
-/// The part of the snapshot that is here. Every whole chunk was checked.
+/// The part of a snapshot that has been received. Every complete chunk has been verified.
 struct Transfer {
     folder: PathBuf,
     file: IncrementalSyncFile,
     received: u64,
-    /// The received part of the chunk that is not whole yet.
+    /// The received bytes of the current, incomplete chunk.
     chunk: Vec<u8>,
-    /// The bytes that are durable, as a note says. A later transfer goes on behind them: what else it would
-    /// read back may be in memory alone.
+    /// The number of durable bytes, as saved in the progress record. A later transfer resumes there, because
+    /// data beyond it may exist only in the page cache.
     noted: u64,
 }
 
@@ -72,7 +74,7 @@ impl IncomingSnapshot {
             return Ok(Self { store, manifest, transfer: None });
         }
         store.begin_to_receive()?;
-        // From here on dropping it lets another one in.
+        // From here on, every failure or drop must release the claim, so that another transfer can start.
         let mut incoming = Self { store, manifest, transfer: None };
         let opened = incoming.open();
         match opened {
@@ -85,23 +87,23 @@ impl IncomingSnapshot {
         Ok(incoming)
     }
 
-    /// The content that the snapshot will have.
+    /// The metadata of the snapshot being received.
     #[must_use]
     pub fn info(&self) -> &SnapshotInfo {
         &self.manifest.info
     }
 
-    /// Bytes that are here: the offset of the first one that is wanted.
+    /// The number of bytes received so far, which is the offset of the next write.
     #[must_use]
     pub fn received_bytes(&self) -> u64 {
         self.transfer.as_ref().map_or(self.manifest.info.bytes, |transfer| transfer.received)
     }
 
-    /// Takes the bytes from this offset on, which must be [`received_bytes`](Self::received_bytes).
+    /// Appends `bytes` at `offset`, which must equal [`received_bytes`](Self::received_bytes).
     ///
     /// # Errors
-    /// When they are others than the next ones, more than there should be, not what the manifest says (what
-    /// is wanted is then the damaged chunk again), or cannot be written.
+    /// If the offset is wrong, the data exceeds the snapshot's size, or it cannot be written. Also if a chunk
+    /// fails its checksum, in which case the transfer rewinds to the start of that chunk.
     pub fn write(&mut self, offset: u64, mut bytes: &[u8]) -> Result<(), StorageError> {
         let expected = self.received_bytes();
         if offset != expected {
@@ -134,11 +136,11 @@ impl IncomingSnapshot {
         Ok(())
     }
 
-    /// All bytes are here: checks the whole, makes it durable, and then visible.
+    /// Makes the fully received snapshot durable, and then installs it.
     ///
     /// # Errors
-    /// When bytes are missing (what is here stays), when the whole is not what the manifest says (what is
-    /// here is thrown away), or when it cannot be placed.
+    /// If bytes are missing (the received data is then retained), or the snapshot cannot be synced or
+    /// installed.
     pub fn finish(mut self) -> Result<SnapshotInfo, StorageError> {
         let Some(transfer) = &mut self.transfer else {
             return self.store.deliver_again(self.manifest.index(), &self.manifest.info.header).ok_or_else(
@@ -153,12 +155,13 @@ impl IncomingSnapshot {
             return Err(wrong(&self.manifest, format!("received only {received} of {total} bytes")));
         }
         transfer.file.sync_all().map_err(StorageError::io("sync", &transfer.folder.join(DATA)))?;
-        // Dropped from here on, it has nothing to note.
+        // There is no more progress to save on drop.
         transfer.noted = received;
         self.store.install(&transfer.folder, self.manifest.clone(), Origin::Received { deliveries: 1 })
     }
 
-    /// Goes on with what an earlier transfer left, or begins anew; the leftovers of all others go.
+    /// Resumes an earlier transfer of the same snapshot, or starts a new one. Removes the leftovers of all
+    /// other transfers.
     fn open(&self) -> Result<Transfer, StorageError> {
         let store = &self.store;
         let folder = store.incoming_folder(&self.manifest)?;
@@ -192,7 +195,7 @@ impl Transfer {
         Ok(transfer)
     }
 
-    /// Makes the whole chunks durable, and notes how many bytes they are.
+    /// Syncs the complete chunks, and saves their total size in the progress record.
     fn note(&mut self) -> Result<(), StorageError> {
         let whole = self.received - u64::try_from(self.chunk.len()).unwrap_or(0);
         if whole > self.noted {
@@ -203,8 +206,8 @@ impl Transfer {
         Ok(())
     }
 
-    /// Checks chunk by chunk what is durable of the file, and says where the first one begins that is not
-    /// whole and right.
+    /// Verifies the durable part of the file, and returns the offset of the first incomplete or corrupt
+    /// chunk.
     fn check_chunks(&mut self, manifest: &Manifest) -> io::Result<u64> {
         let mut offset = 0;
         while let Some(chunk) = manifest.chunk_at(offset).filter(|_| offset < self.noted) {
@@ -221,7 +224,7 @@ impl Transfer {
         Ok(offset)
     }
 
-    /// Forgets everything from this offset on, where a chunk begins.
+    /// Discards everything from `offset`, which is a chunk boundary, onward.
     fn rewind(&mut self, offset: u64) -> Result<(), StorageError> {
         let file = self.file.file();
         let rewound = file.set_len(offset).and_then(|()| file.seek(SeekFrom::Start(offset)));
@@ -232,7 +235,7 @@ impl Transfer {
     }
 }
 
-/// The bytes that an earlier transfer has noted.
+/// Reads the progress that an earlier transfer saved. Returns 0 if the record is missing or invalid.
 fn read_noted(folder: &Path) -> u64 {
     let record = fs::read(folder.join(PROGRESS)).unwrap_or_default();
     unseal(KEY, &record).ok().and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_be_bytes)

@@ -1,3 +1,5 @@
+//! Encodes and validates snapshot manifests, which describe a snapshot's header, storage form and checksums.
+
 use crate::record::{seal, unseal};
 use bytes::Bytes;
 use prost::Message;
@@ -5,38 +7,38 @@ use quorate_proto::storage::v1::{SnapshotManifest, snapshot_manifest};
 use quorate_replica::ports::{AppliedPoint, SnapshotHeader, SnapshotInfo, SnapshotTail};
 use quorate_types::{GroupId, MachineKind, PluginDigest};
 
-/// The data of a snapshot is checked in chunks of this many bytes.
+/// The size of the chunks in which a snapshot's data is checksummed.
 pub const SNAPSHOT_CHUNK_BYTES: u32 = 1 << 20;
-/// The longest manifest: with one checksum a chunk, enough for a terabyte of data.
+/// The maximum size of a manifest. With one checksum per chunk, this is enough for a terabyte of data.
 pub const MANIFEST_BYTES_MAX: usize = 5 << 20;
 
-/// The largest chunk that is read: another node may have been built with another size.
+/// The largest chunk size that is accepted. Another node's build may use a different size.
 const CHUNK_BYTES_MAX: u32 = 16 << 20;
-/// The most that sessions may have: above what the limits of any group allow.
+/// The maximum size of the session data, which is more than any group's limits allow.
 const SESSIONS_BYTES_MAX: u64 = 2 << 30;
-/// The key in a manifest's envelope.
+/// The checksum key of a manifest's envelope.
 pub(super) const KEY: &[u8] = b"quorate snapshot manifest";
 
-/// A manifest that was checked, with the bytes that it was read from.
+/// A validated manifest, together with its encoded bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Manifest {
     pub(super) group: GroupId,
     pub(super) info: SnapshotInfo,
     pub(super) chunk_bytes: u32,
     pub(super) chunk_crc32c: Vec<u32>,
-    /// How many bytes are sessions: at the end of the data, at the beginning of a stream, or in a file beside
-    /// tables.
+    /// The size of the host's tables, such as sessions. Depending on the form, they are at the end of the
+    /// data, at the start of the stream, or in a file next to the table files.
     pub(super) sessions_bytes: u64,
     pub(super) form: Form,
     pub(super) bytes: Bytes,
 }
 
-/// How the data of a snapshot is kept.
+/// How a snapshot's data is stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Form {
-    /// A file, checked in chunks.
+    /// A single file, checksummed in chunks.
     Data,
-    /// Nothing on disk: the data is made while it is sent.
+    /// Not stored: the data is generated while it is sent.
     Stream,
     Tables(TableFiles),
 }
@@ -48,18 +50,18 @@ impl Form {
     }
 }
 
-/// The table files that a state is in.
+/// The RocksDB table files that hold a state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct TableFiles {
-    /// The incarnation of the state whose keys are in them.
+    /// The state incarnation that the keys in these files belong to.
     pub(super) incarnation: u64,
-    /// The sizes of the files, in order.
+    /// The size of each table file in bytes, in order.
     pub(super) bytes: Vec<u64>,
 }
 
 impl Manifest {
-    /// The manifest of data that was written in chunks of [`SNAPSHOT_CHUNK_BYTES`], with so many bytes of
-    /// sessions at its end.
+    /// Creates the manifest of a data file that is checksummed in chunks of [`SNAPSHOT_CHUNK_BYTES`], and
+    /// ends with `sessions_bytes` of session data.
     pub(super) fn new(
         group: GroupId,
         header: SnapshotHeader,
@@ -70,12 +72,14 @@ impl Manifest {
         Self::of_form(group, header, data_bytes, sessions_bytes, chunk_crc32c, Form::Data)
     }
 
-    /// The manifest of a state that is sent without being kept, behind so many bytes of sessions.
+    /// Creates the manifest of a state that is streamed without being stored, after `sessions_bytes` of
+    /// session data.
     pub(super) fn of_stream(group: GroupId, header: SnapshotHeader, sessions_bytes: u64) -> Self {
         Self::of_form(group, header, 0, sessions_bytes, Vec::new(), Form::Stream)
     }
 
-    /// The manifest of a state that came as a stream of so many bytes, and is in table files.
+    /// Creates the manifest of a state that was received as a stream of `stream_bytes`, and is stored in
+    /// table files.
     pub(super) fn of_tables(
         group: GroupId,
         header: SnapshotHeader,
@@ -126,7 +130,7 @@ impl Manifest {
         Self { group, info, chunk_bytes: SNAPSHOT_CHUNK_BYTES, chunk_crc32c, sessions_bytes, form, bytes }
     }
 
-    /// Reads a manifest of this group, or says what is wrong with it.
+    /// Parses and validates a manifest of this group, or returns a description of the problem.
     pub(super) fn read(group: GroupId, bytes: Bytes) -> Result<Self, String> {
         if bytes.len() > MANIFEST_BYTES_MAX {
             return Err(format!(
@@ -210,10 +214,9 @@ impl Manifest {
         self.info.header.point.term
     }
 
-    /// The chunk that this byte is in: where it begins, how long it is, and its checksum. None behind the
-    /// end.
+    /// Returns the chunk that contains `offset`, or `None` past the end of the data.
     pub(super) fn chunk_at(&self, offset: u64) -> Option<Chunk> {
-        // The last chunk may be shorter, and what is behind the end is in none.
+        // The last chunk may be shorter than the others.
         let left = self.info.bytes.checked_sub(offset).filter(|left| *left > 0)?;
         let chunk_bytes = u64::from(self.chunk_bytes);
         let crc32c = *self.chunk_crc32c.get(usize::try_from(offset / chunk_bytes).ok()?)?;
@@ -223,7 +226,7 @@ impl Manifest {
     }
 }
 
-/// A chunk of the data, as the manifest has it.
+/// The offset, length and checksum of one chunk of a snapshot's data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Chunk {
     pub(super) start: u64,

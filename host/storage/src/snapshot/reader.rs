@@ -1,3 +1,5 @@
+//! Reads a snapshot's data file sequentially, and verifies its checksums.
+
 use super::{
     group_folder::{GroupFolder, damaged},
     manifest::{Chunk, Manifest},
@@ -15,26 +17,27 @@ use std::{
     sync::Arc,
 };
 
-/// Reads the data of a snapshot from beginning to end, but for the sessions behind it, which are in its
-/// header. No byte is given out before its chunk was checked, and the end only when the whole was.
+/// Reads a snapshot's data sequentially, without the trailing session data, which is loaded into its header.
+/// Each chunk is verified before any of its bytes are returned, and the file's length before the end is
+/// reported.
 ///
-/// The reading goes on while the snapshot is removed.
+/// Reading continues to work if the snapshot is removed.
 pub struct SnapshotReader {
     manifest: Arc<Manifest>,
     header: SnapshotHeader,
     path: PathBuf,
     file: File,
     chunk: Vec<u8>,
-    /// Bytes of the chunk that were given out.
+    /// The number of bytes of `chunk` that were already returned.
     given: usize,
     /// The offset of the next chunk.
     offset: u64,
-    /// Bytes that are left before the sessions.
+    /// The number of unread bytes before the session data.
     left: u64,
     end: End,
 }
 
-/// How the reading ended, which it does once: asked again, it says the same.
+/// Whether reading has ended. Once it has, every further read returns the same result.
 enum End {
     NotYet,
     Whole,
@@ -50,7 +53,7 @@ impl SnapshotReader {
         Ok(reader)
     }
 
-    /// Opens the snapshot without loading the rows of its point.
+    /// Opens the snapshot without loading the host's tables, such as sessions, into its header.
     pub(super) fn open_state(store: &GroupFolder, finished: Finished) -> Result<Self, StorageError> {
         let path = finished.dir.path(&store.path).join(DATA);
         let file = File::open(&path).map_err(StorageError::io("open", &path))?;
@@ -70,7 +73,7 @@ impl SnapshotReader {
         })
     }
 
-    /// Reads and checks what stands behind the data, and goes back to the beginning.
+    /// Reads and verifies the session data that follows the state, and then rewinds the file.
     fn read_sessions(&mut self) -> Result<(), StorageError> {
         let Some(first) = self.manifest.chunk_at(self.left) else { return Ok(()) };
         let seeking = || StorageError::io("read", &self.path);
@@ -92,7 +95,7 @@ impl SnapshotReader {
         Ok(())
     }
 
-    /// Reads and checks this chunk, which comes next.
+    /// Reads and verifies `chunk`, which must start at the file's current position.
     fn read_chunk(&mut self, chunk: Chunk) -> Result<(), StorageError> {
         self.chunk.resize(chunk.bytes, 0);
         self.file.read_exact(&mut self.chunk).map_err(|source| match source.kind() {
@@ -104,15 +107,16 @@ impl SnapshotReader {
         Ok(())
     }
 
-    /// The content, as the manifest says.
+    /// The snapshot's header, from its manifest.
     #[must_use]
     pub fn header(&self) -> &SnapshotHeader {
         &self.header
     }
 
-    /// Reads and checks the next chunk; leaves none when all was read and the whole is as it should be.
+    /// Reads and verifies the next chunk. After the last one, checks for trailing data and marks the reader
+    /// as finished.
     fn next_chunk(&mut self) -> Result<(), StorageError> {
-        // The rows after the state are verified by the callers that load them.
+        // The session data after the state is verified by the callers that load it.
         let Some(chunk) = self.manifest.chunk_at(self.offset).filter(|_| self.left > 0) else {
             let end = SeekFrom::Start(self.manifest.info.bytes);
             self.file.seek(end).map_err(StorageError::io("read", &self.path))?;

@@ -1,23 +1,23 @@
-//! The index of the snapshots in a group's folder.
+//! The in-memory index of a group's snapshot directory, and the rules for retaining snapshots.
 
 use super::{manifest::Manifest, snapshot_dir::SnapshotDir};
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
-/// The snapshots of a group, as its folder holds them.
+/// The snapshots in a group's directory.
 #[derive(Debug, Default)]
 pub(super) struct SnapshotIndex {
-    /// Whole snapshots, by the index of their last entry.
+    /// The complete snapshots, by the index of their last entry.
     pub(super) finished: BTreeMap<u64, Finished>,
-    /// Folders of finished snapshots whose manifest or size is wrong. They stay for whoever looks into it,
-    /// until the next snapshot is installed or the state is synced.
+    /// The directories of finished snapshots with an invalid manifest or size. They are retained for
+    /// diagnosis until the next snapshot is installed or the state is synced.
     pub(super) damaged: Vec<PathBuf>,
-    /// The highest number that any folder's name has or had.
+    /// The highest number used in a directory name so far.
     pub(super) number: u64,
-    /// Whether the group's folder has been made durable.
+    /// Whether the group's directory has been created durably.
     pub(super) has_folder: bool,
     /// Whether a snapshot is being received.
     pub(super) receiving: bool,
-    /// Whether the group has left this node.
+    /// Whether the group has been removed from this node.
     pub(super) gone: bool,
 }
 
@@ -28,13 +28,13 @@ pub(super) struct Finished {
     pub(super) origin: Origin,
 }
 
-/// How a finished snapshot came to be here.
+/// Where a finished snapshot came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// The replica's own: taken here, loaded, or found when the node started.
+    /// The replica's own: taken here, already loaded, or found at startup.
     Own,
-    /// Received: so many deliveries wait for raft to say whether it has a use for them. Until the snapshot is
-    /// loaded it makes no other obsolete.
+    /// Received from a peer, with `deliveries` that Raft has not accepted or declined yet. It makes no other
+    /// snapshot obsolete until it is loaded.
     Received { deliveries: usize },
 }
 
@@ -44,16 +44,17 @@ impl SnapshotIndex {
         self.number
     }
 
-    /// The newest snapshot that is the replica's own.
+    /// Returns the newest of the replica's own snapshots.
     pub(super) fn latest(&self) -> Option<&Finished> {
         self.finished.values().rfind(|finished| finished.origin == Origin::Own)
     }
 
-    /// Takes out the snapshots that are not needed any more now that the state stands at this index.
+    /// Removes and returns the snapshots that are obsolete now that the state is at `index`.
     pub(super) fn take_obsolete(&mut self, index: u64, kept: usize) -> Vec<Finished> {
-        // Raft has no use for what it did not take before that.
+        // Raft will never accept a received snapshot that is older than the state.
         let mut obsolete = self.extract(|at, finished| at < index && finished.origin != Origin::Own);
-        // Counted from the newest; this one stays even if it is older, since somebody is about to load it.
+        // Retain the newest ones, and the one at `index` even if it is older, because it is about to be
+        // loaded.
         let own = self.finished.iter().filter(|(_, finished)| finished.origin == Origin::Own);
         let own: Vec<u64> = own.map(|(at, _)| *at).collect();
         let old = &own[..own.len().saturating_sub(kept)];
@@ -65,8 +66,8 @@ impl SnapshotIndex {
         self.finished.extract_if(.., |index, finished| which(*index, finished)).map(|(_, out)| out).collect()
     }
 
-    /// The origin of a new snapshot at this index: one that comes in place of the replica's own is as good as
-    /// that, and the deliveries of one that was received are not forgotten.
+    /// Determines the origin of a snapshot that replaces one at the same index. Replacing the replica's own
+    /// snapshot preserves that status, and pending deliveries add up.
     pub(super) fn origin_in_place_of(&self, index: u64, origin: Origin) -> Origin {
         let before = self.finished.get(&index).map(|finished| finished.origin);
         match (before, origin) {
@@ -78,7 +79,7 @@ impl SnapshotIndex {
         }
     }
 
-    /// Adds a snapshot, and gives the folder of the one that this makes obsolete.
+    /// Adds a snapshot. If there is already one at this index, returns the directory of the older generation.
     pub(super) fn add(&mut self, index: u64, finished: Finished) -> Option<SnapshotDir> {
         let generation =
             |dir| if let SnapshotDir::Finished { generation, .. } = dir { generation } else { 0 };

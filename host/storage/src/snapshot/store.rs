@@ -1,3 +1,5 @@
+//! The public interface to one group's snapshots.
+
 use super::{
     group_folder::{GroupFolder, damaged},
     incoming::IncomingSnapshot,
@@ -19,7 +21,8 @@ use quorate_replica::{
 use quorate_types::GroupId;
 use std::{fmt, io::Read, sync::Arc};
 
-/// The snapshots of one group on this node: for its replica, by the port [`Snapshots`], and for peers.
+/// One group's snapshots on this node. The local replica uses them through the [`Snapshots`] port, and the
+/// other methods transfer them to and from peers.
 pub struct SnapshotStore {
     folder: Arc<GroupFolder>,
 }
@@ -34,22 +37,23 @@ impl SnapshotStore {
         self.folder.group
     }
 
-    /// The finished snapshots, the oldest first.
+    /// Lists the finished snapshots, oldest first.
     #[must_use]
     pub fn list(&self) -> Vec<SnapshotInfo> {
         self.folder.list()
     }
 
-    /// The newest snapshot that is this replica's own: not one that was received and is not loaded yet.
+    /// Returns the newest of this replica's own snapshots. A received snapshot counts only once it has been
+    /// loaded.
     #[must_use]
     pub fn latest(&self) -> Option<SnapshotInfo> {
         self.folder.latest()
     }
 
-    /// Reads a snapshot from beginning to end, checked.
+    /// Opens a snapshot for sequential reading, with checksum verification.
     ///
     /// # Errors
-    /// When there is none at this index, or it cannot be opened.
+    /// If there is no snapshot at this index, or it cannot be opened.
     pub fn read(&self, index: u64) -> Result<Box<dyn Read + Send>, StorageError> {
         self.reader(self.folder.find(index)?)
     }
@@ -65,38 +69,39 @@ impl SnapshotStore {
         }
     }
 
-    /// Opens a snapshot to send it to a peer.
+    /// Opens a snapshot for sending to a peer.
     ///
     /// # Errors
-    /// When there is none at this index, or it cannot be opened.
+    /// If there is no snapshot at this index, or it cannot be opened.
     pub fn send(&self, index: u64) -> Result<SnapshotFile, StorageError> {
         SnapshotFile::open(&self.folder, index)
     }
 
-    /// Begins to receive the snapshot that a peer announces, or goes on where an earlier transfer of the same
-    /// one broke off. Finished, it is kept beside those that are here until it is loaded, or until the host
-    /// says that raft has no use for it ([`remove_unused`](Self::remove_unused)).
+    /// Starts receiving the snapshot that a peer announces, or resumes an interrupted transfer of it. The
+    /// finished snapshot is stored alongside the existing ones until it is loaded, or Raft declines it
+    /// ([`remove_unused`](Self::remove_unused)).
     ///
     /// # Errors
-    /// When the announcement is not one of this group, another one is being received, or it cannot be stored.
+    /// If the manifest is invalid for this group, another snapshot is being received, or it cannot be stored.
     pub fn receive(&self, manifest: &Bytes, total_bytes: u64) -> Result<IncomingSnapshot, StorageError> {
         IncomingSnapshot::begin(self.folder.clone(), manifest, total_bytes)
     }
 
-    /// Makes a stream ready to be sent to a peer: see [`receive_stream`](Self::receive_stream).
+    /// Prepares a store machine's state for streaming to a peer. See
+    /// [`receive_stream`](Self::receive_stream).
     ///
     /// # Errors
-    /// When the state cannot be read.
+    /// If the state cannot be read.
     pub fn send_stream(&self, stream: StoreStream) -> Result<StreamSource, StorageError> {
         StreamSource::open(&self.folder, stream)
     }
 
-    /// Begins to receive the state of a store machine that a peer sends as a stream, or goes on where an
-    /// earlier transfer of the same one broke off. Finished, it is a snapshot like one that was
-    /// [received](Self::receive), and the state can take it in as it is.
+    /// Starts receiving a store machine's state as a stream, or resumes an interrupted transfer of it. The
+    /// result is treated like any other [received](Self::receive) snapshot, and `state` can ingest its table
+    /// files directly.
     ///
     /// # Errors
-    /// When the announcement is not one of this group, another one is being received, or it cannot be stored.
+    /// If the manifest is invalid for this group, another snapshot is being received, or it cannot be stored.
     pub fn receive_stream(
         &self,
         state: &Arc<GroupState>,
@@ -105,29 +110,30 @@ impl SnapshotStore {
         IncomingTables::begin(self.folder.clone(), state.clone(), manifest)
     }
 
-    /// Removes the finished snapshot at this index. One that is not there is no error.
+    /// Removes the finished snapshot at this index. Succeeds if there is none.
     ///
     /// # Errors
-    /// When it cannot be removed.
+    /// If the snapshot cannot be removed.
     pub fn remove(&self, index: u64) -> Result<(), StorageError> {
         self.folder.remove_at(index)
     }
 
-    /// Raft has no use for a snapshot that was received: removes it, unless it is this replica's own by now,
-    /// or was delivered once more and raft has not said yet what it thinks of that. To be told once for every
-    /// one [received](Self::receive) that raft did not take.
+    /// Removes a received snapshot that Raft declined, unless it has become this replica's own, or another
+    /// delivery of it is still pending. Call this once for each [received](Self::receive) snapshot that Raft
+    /// did not accept.
     ///
     /// # Errors
-    /// When it cannot be removed.
+    /// If the snapshot cannot be removed.
     pub fn remove_unused(&self, index: u64) -> Result<(), StorageError> {
         self.folder.remove_unused(index)
     }
 
-    /// Removes the finished snapshots that do not belong to the log: received, when the node went down before
-    /// its log was told. To be called when the node starts, before anything is restored. Gives their indexes.
+    /// Removes the finished snapshots that do not belong to the log, and returns their indexes. They remain
+    /// if a node stops after receiving a snapshot but before its log records it. Call this at startup, before
+    /// restoring anything.
     ///
     /// # Errors
-    /// When one cannot be removed.
+    /// If a snapshot cannot be removed.
     pub fn remove_foreign(&self, belongs: impl Fn(&SnapshotInfo) -> bool) -> Result<Vec<u64>, StorageError> {
         self.folder.remove_foreign(belongs)
     }

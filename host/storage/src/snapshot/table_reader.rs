@@ -1,3 +1,5 @@
+//! Reads a snapshot that is stored as RocksDB table files.
+
 use super::{
     group_folder::{GroupFolder, damaged},
     manifest::{Manifest, TableFiles},
@@ -18,16 +20,16 @@ use std::{
     sync::Arc,
 };
 
-/// Memory for the blocks of tables that are read once.
+/// The size of the block cache, which is small because each block is read only once.
 const CACHE_BYTES: usize = 4 << 20;
-/// Bytes that are read at a time.
+/// The number of bytes read from the stream at a time.
 const PART_BYTES: usize = 1 << 20;
 
-/// Reads a snapshot that is kept in table files as the stream that it came as. It goes on while the snapshot
-/// is removed: the files have further names for as long.
+/// Reads a snapshot that is stored as table files, in the stream format in which it was received. It holds
+/// hard links to the files, so reading continues to work if the snapshot is removed.
 pub(super) struct TableReader {
     manifest: Arc<Manifest>,
-    /// The stream; none before the first byte, as most who open a snapshot only want to know what it is.
+    /// Opened on the first read, because most callers only need the snapshot's header.
     stream: Option<StoreStream>,
     store: Arc<GroupFolder>,
     folder: PathBuf,
@@ -83,7 +85,8 @@ impl Read for TableReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.part.is_empty() && !buffer.is_empty() {
             self.next_part().map_err(|fault| {
-                // Whoever reads a snapshot that is damaged looks for this, whatever the database said.
+                // Callers detect a damaged snapshot by this kind of fault, so use it for every database
+                // error.
                 let damage = HostFault::from(damaged(&self.manifest, fault.to_string()));
                 io::Error::new(io::ErrorKind::InvalidData, damage)
             })?;

@@ -1,4 +1,4 @@
-//! Finds a replica of a range that answers, on this node or another.
+//! Sends a request to an available replica of a range, on this node or another, with retries.
 
 use super::wire;
 use crate::{
@@ -17,9 +17,9 @@ use tokio::{
 };
 use tokio_stream::wrappers::WatchStream;
 
-/// The time that one replica has for its first reply.
+/// The timeout for one replica's first reply.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
-/// The bounds of the pause between attempts.
+/// The bounds of the backoff between attempts.
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(2);
 const RETRY_PAUSE_MAX: Duration = Duration::from_millis(200);
 
@@ -41,8 +41,9 @@ impl Watches {
         self.range_set(group)
     }
 
-    /// Sends an idempotent request to the range's replicas until one accepts it, and then a read for each change of
-    /// `rounds`. Returns the first reply and the later ones; none if the range has been deleted.
+    /// Sends an idempotent request to the range's replicas until one accepts it, and then a read for each
+    /// change of `rounds`. Returns the first reply and a stream of the later ones, or `None` if the range has
+    /// been deleted.
     pub(super) async fn call(
         &self,
         range: GroupId,
@@ -79,7 +80,8 @@ impl Watches {
         }
     }
 
-    /// Rotates through the nodes with the range's data: this one first, and unreachable ones last.
+    /// Picks the node for an attempt, round-robin among the range's data replicas: this node first, and
+    /// unreachable nodes last.
     fn holder(&self, range: GroupId, turn: usize) -> Option<NodeId> {
         let cluster = &self.requests.router.cluster;
         let catalog = cluster.catalog_state();

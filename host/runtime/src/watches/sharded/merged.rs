@@ -1,4 +1,5 @@
-//! Runs the feeds and catalog reads that the merge of a sharded watch needs.
+//! Drives the merge of a sharded watch: runs one event feed per range, and reads the catalog when the merge
+//! asks for it.
 
 use super::wire;
 use crate::{
@@ -18,7 +19,7 @@ use tokio::{
 
 /// The watch ends if a range or the catalog is unavailable for this long.
 const OUTAGE_MAX: Duration = Duration::from_secs(10);
-/// The pause before a broken feed is opened again.
+/// The delay before a broken feed is reopened.
 const REOPEN_PAUSE: Duration = Duration::from_millis(20);
 
 enum Input {
@@ -37,7 +38,7 @@ pub(in crate::watches) struct MergedSource {
     name: GroupName,
     /// The request for every feed, without its starting point.
     template: OpenFeed,
-    /// The channel for each range's reads, and its task.
+    /// Each range's feed: the channel that requests its read rounds, and its task.
     feeds: BTreeMap<GroupId, (watch::Sender<u64>, AbortHandle)>,
     /// Aborts the tasks when the watch is dropped.
     tasks: JoinSet<()>,
@@ -162,7 +163,8 @@ impl MergedSource {
     }
 }
 
-/// Passes on the pages of a range until it is deleted. If its replica fails or moves, another continues the feed.
+/// Forwards the pages of a range until it is deleted. If its replica fails or moves, the feed continues on
+/// another.
 async fn run_feed(
     watches: Watches,
     range: GroupId,

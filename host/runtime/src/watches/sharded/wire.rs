@@ -101,7 +101,7 @@ pub(super) fn encode_failure(error: &RequestError) -> v1::EventsFailure {
     v1::EventsFailure { reason: error.reason().to_owned(), message: error.to_string(), leader }
 }
 
-/// The error, if every replica of the range would give the same.
+/// Returns the error if it is final, because every replica of the range would return the same one.
 pub(super) fn final_error(failure: &v1::EventsFailure) -> Option<RequestError> {
     let kinds = [
         errors::CONSUMERS_FULL,

@@ -1,16 +1,17 @@
-//! Segments: the files to which all changes of logs and replicas are written first, one synced write a batch.
+//! Segments: the files to which all changes of logs and replicas are written first, with one synced write per
+//! batch.
 //!
-//! A segment is a row of writes, each of which begins at a block of its own, so that none touches what was promised
-//! before. A write holds, one behind the other:
+//! A segment is a sequence of writes. Each starts at a block boundary, so that it never overwrites a block
+//! with acknowledged data. A write consists of:
 //!
-//! | | |
+//! | Part | Content |
 //! | --- | --- |
-//! | its head | a record with the bytes of the whole write, and those of the next record |
-//! | what it changes | a record with a `SegmentWrite` |
-//! | its entries | a record each, as in the database: damage to one hurts only its group |
+//! | Header | A record with the length of the whole write, and the length of the next record |
+//! | Changes | A record with a `SegmentWrite` |
+//! | Entries | One record per entry, as in the database, so a damaged entry affects only its group |
 //!
-//! The last write of a segment says that it is, once the next segment exists. So a file that is missing, or has lost its
-//! end, is noticed.
+//! Once the next segment exists, a segment is sealed with an end marker. A missing or truncated file is
+//! therefore detected.
 
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
@@ -31,13 +32,13 @@ use std::{
     sync::Arc,
 };
 
-/// A segment ends with the write that brings it to this size.
+/// A segment is full after the write that reaches this size.
 pub(super) const SEGMENT_BYTES: u64 = 8 << 20;
 const EXTENSION: &str = ".segment";
-/// The head of a write: a record of two lengths.
+/// The size of a write's header, which is a record of two lengths.
 const HEAD_BYTES: usize = record::HEADER_BYTES + 8;
 
-/// One of the files. It is not written anew as long as anybody holds this.
+/// A segment file. It is not reused while any reference to this value exists.
 #[derive(Debug)]
 pub(super) struct Segment {
     pub(super) number: u64,
@@ -49,7 +50,7 @@ impl Segment {
         Self { number, path: folder.join(format!("{number:08}{EXTENSION}")) }
     }
 
-    /// All that a folder has, the oldest first.
+    /// Lists the segments in a directory, oldest first.
     pub(super) fn all_in(folder: &Path) -> Result<Vec<Self>, StorageError> {
         let number = |name: &String| name.strip_suffix(EXTENSION)?.parse::<u64>().ok();
         let mut numbers: Vec<_> = names(folder)?.iter().filter_map(number).collect();
@@ -65,29 +66,30 @@ impl Segment {
         StorageError::DamagedDatabase { path: self.path.clone(), message }
     }
 
-    /// The key of the records with which the write at this byte begins: they pass for those of no other write.
+    /// The checksum key of the first two records of the write at `offset`, so that they cannot be mistaken
+    /// for another write's.
     fn key(&self, offset: u64) -> [u8; 16] {
         (u128::from(self.number) << 64 | u128::from(offset)).to_be_bytes()
     }
 }
 
-/// Where the record of an entry stands.
+/// The location of an entry's record in a segment.
 #[derive(Clone, Debug)]
 pub(super) struct Place {
     pub(super) segment: Arc<Segment>,
-    /// Counted in the content of the segment's sectors.
+    /// The offset in the segment's content, which excludes the sector stamps.
     pub(super) offset: u32,
     pub(super) bytes: u32,
 }
 
-/// Reads the records of entries. It holds one file open at a time.
+/// Reads entry records from segments, with one open file at a time.
 #[derive(Default)]
 pub(super) struct RecordReader {
     open: Option<(u64, File)>,
 }
 
 impl RecordReader {
-    /// The record as it stands there, unchecked.
+    /// Reads the raw record, without validating it.
     pub(super) fn read(&mut self, place: &Place) -> Result<Bytes, StorageError> {
         self.read_sectors(place).map_err(StorageError::io("read", &place.segment.path))
     }

@@ -1,26 +1,29 @@
-//! Every sector of a segment begins with a stamp: the segment's number, and whether a write begins there.
+//! The sector format of segments. Every sector starts with a stamp: the segment's number, and whether a write
+//! starts there.
 //!
-//! Files are used again, since to write over blocks that a file has takes half as long as to add some. So behind the last
-//! write stands what an earlier segment left. A disk writes a sector whole or not at all: the stamps tell what a power
-//! failure has left out of a write from what was written and is damaged, whatever bytes users have stored.
+//! Segment files are reused, because overwriting allocated blocks takes half as long as appending. Stale data
+//! of an earlier segment therefore follows the last write. A disk writes each sector atomically, so the
+//! stamps distinguish sectors lost in a power failure from corrupt ones, whatever data users have stored.
 
 use std::ops::Range;
 
-/// Writes begin and end at multiples of this, which any disk writes without reading it first.
+/// Writes are aligned to this size, which any disk can write without a read-modify-write cycle.
 pub(super) const BLOCK_BYTES: usize = 4 << 10;
 pub(super) const SECTOR_BYTES: usize = 512;
 const STAMP_BYTES: usize = 8;
 const CONTENT_BYTES: usize = SECTOR_BYTES - STAMP_BYTES;
-/// More memory is not kept for the next write.
+/// A larger buffer is freed rather than reused for the next write.
 const KEPT_BYTES_MAX: usize = 1 << 20;
 
-/// A word, and the same with every bit turned: damage makes no stamp of another segment of it.
+/// Builds a stamp: a 32-bit word and its complement, so that corruption does not turn it into another
+/// segment's stamp.
 fn stamp(segment: u64, begins_write: bool) -> [u8; STAMP_BYTES] {
     let word = (segment << 1 | u64::from(begins_write)) & u64::from(u32::MAX);
     (!word << 32 | word).to_le_bytes()
 }
 
-/// Whether a sector is missing from a segment: the file ends before it does, or it has zeros or what another one left.
+/// Whether a sector was never written for this segment: the file ends within it, or its stamp is zero or
+/// another segment's.
 pub(super) fn is_unwritten(sector: &[u8], segment: u64) -> bool {
     let Some(found) = sector.first_chunk().filter(|_| sector.len() >= SECTOR_BYTES) else { return true };
     let word = u64::from_le_bytes(*found);
@@ -28,22 +31,22 @@ pub(super) fn is_unwritten(sector: &[u8], segment: u64) -> bool {
     word == 0 || (is_whole && *found != stamp(segment, word & 1 == 1))
 }
 
-/// Whether a write of this segment begins with these bytes.
+/// Whether this sector is the first of a write to `segment`.
 pub(super) fn begins_write(sector: &[u8], segment: u64) -> bool {
     sector.starts_with(&stamp(segment, true))
 }
 
-/// How much content the sectors before this byte of a file have.
+/// Converts a file offset to the number of content bytes in the sectors before it.
 pub(super) fn content_before(offset: usize) -> usize {
     offset / SECTOR_BYTES * CONTENT_BYTES
 }
 
-/// The bytes of the sectors that hold so much content.
+/// Returns the total size of the sectors needed for `content` bytes.
 pub(super) fn bytes_with(content: usize) -> usize {
     content.div_ceil(CONTENT_BYTES) * SECTOR_BYTES
 }
 
-/// The bytes of a file from the first of this content to the last.
+/// Converts a range of content offsets to the range of file offsets that covers it.
 pub(super) fn span(content: &Range<usize>) -> Range<usize> {
     let offset =
         |content: usize| content / CONTENT_BYTES * SECTOR_BYTES + STAMP_BYTES + content % CONTENT_BYTES;
@@ -51,7 +54,7 @@ pub(super) fn span(content: &Range<usize>) -> Range<usize> {
     start..if content.is_empty() { start } else { offset(content.end - 1) + 1 }
 }
 
-/// The content of a [`span`] that begins at this byte of its file.
+/// Removes the stamps from the bytes of a [`span`] that starts at file offset `offset`.
 pub(super) fn without_stamps(mut bytes: Vec<u8>, offset: usize) -> Vec<u8> {
     let mut kept = bytes.len().min(SECTOR_BYTES - offset % SECTOR_BYTES);
     for start in (kept + STAMP_BYTES..bytes.len()).step_by(SECTOR_BYTES) {
@@ -63,22 +66,22 @@ pub(super) fn without_stamps(mut bytes: Vec<u8>, offset: usize) -> Vec<u8> {
     bytes
 }
 
-/// The sectors of one write, in memory that the disk can take them from.
+/// A buffer that builds the sectors of one write, aligned for direct I/O.
 #[derive(Default)]
 pub(super) struct Sectors {
     memory: Vec<u8>,
-    /// Where the first block begins in the memory.
+    /// The offset of the first aligned block in `memory`.
     start: usize,
-    /// How many bytes the write has, with the zeros at its end.
+    /// The size of the write, including its zero padding.
     bytes: usize,
     segment: u64,
 }
 
 impl Sectors {
-    /// Begins a write of so many bytes, which are whole blocks.
+    /// Starts a write of `bytes` bytes, which must be a multiple of the block size.
     pub(super) fn begin(&mut self, segment: u64, bytes: usize) {
         self.memory.clear();
-        // All at once: memory that moves would begin elsewhere in its block.
+        // Reserve everything now, because a reallocation would break the alignment.
         self.memory.reserve(BLOCK_BYTES + bytes);
         let address = self.memory.as_ptr().addr();
         (self.start, self.bytes, self.segment) =
@@ -101,7 +104,7 @@ impl Sectors {
         }
     }
 
-    /// Hands over the write, filled up with zeros.
+    /// Pads the buffer with zeros, and passes it to `write`.
     pub(super) fn finish<T>(&mut self, write: impl FnOnce(&[u8]) -> T) -> T {
         assert!(self.memory.len() <= self.start + self.bytes, "a write has more content than was counted");
         self.memory.resize(self.start + self.bytes, 0);

@@ -1,3 +1,5 @@
+//! Tests of appending, compacting, restoring and reading Raft logs.
+
 use super::*;
 use crate::StorageError;
 use quorate_consensus::{Configuration, EntryBody, HardState, LogIndex, Persist, RestoredLog};
@@ -59,7 +61,7 @@ fn a_conflicting_tail_is_replaced_and_what_was_behind_it_is_gone() {
         append(&raft, G, entries(10..=12, 2)).unwrap();
         let expected: Vec<_> = entries(2..=9, 1).into_iter().chain(entries(10..=12, 2)).collect();
         assert_eq!(all(&raft, G), expected);
-        // Were the old tail still there, it would come back as soon as the log reaches it.
+        // If the old tail were still stored, it would reappear once the log reaches it.
         append(&raft, G, entries([13], 2)).unwrap();
         drop(raft);
         let raft = disk.open().raft();
@@ -236,7 +238,7 @@ fn entries_are_given_up_to_a_size_but_at_least_one() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     append(&raft, G, entries(2..=9, 1)).unwrap();
-    // Three bytes each.
+    // Each entry has three bytes of data.
     assert_eq!(raft.entries(G, 3, 9, 0).unwrap(), entries([3], 1));
     assert_eq!(raft.entries(G, 3, 9, 8).unwrap(), entries(3..=4, 1));
     assert_eq!(raft.entries(G, 3, 9, 9).unwrap(), entries(3..=5, 1));
@@ -258,7 +260,7 @@ fn what_is_loaded_is_bounded_and_says_of_the_rest_what_it_is() {
     }
     append(&raft, G, log.clone()).unwrap();
     let replica = raft.load_replica(G).unwrap();
-    // 256 KiB by default.
+    // By default, 256 KiB of entries are loaded.
     assert_eq!(replica.entries, log[log.len() - 8..]);
     assert_eq!(replica.log, LogIndex::of(&log).unwrap());
     assert_eq!(replica.last, at(40, 5));

@@ -1,4 +1,4 @@
-//! Random histories of several groups, compared with the plainest log there is.
+//! Compares the Raft store with an in-memory model, over random histories of several groups.
 
 use super::*;
 use quorate_consensus::{Configuration, HardState, LogIndex};
@@ -27,12 +27,12 @@ impl Plain {
 
 const ROUNDS_OF_FORMAT_1: u32 = 30;
 
-/// Makes one random change to both.
+/// Applies one random change to the model, and adds it to the batch.
 fn change(numbers: &mut Numbers, group: GroupId, plain: &mut Plain, batch: &mut RaftBatch) {
     let (first, last) = (plain.truncated.index + 1, plain.last().index);
     match numbers.below(10) {
         0..=4 => {
-            // Often right behind the end, sometimes over the tail.
+            // Usually append at the end, but sometimes overwrite the tail.
             let from = if numbers.below(3) == 0 { first + numbers.below(last + 2 - first) } else { last + 1 };
             plain.term += numbers.below(2);
             let most = if numbers.below(10) == 0 { 200 } else { 5 };
@@ -40,7 +40,7 @@ fn change(numbers: &mut Numbers, group: GroupId, plain: &mut Plain, batch: &mut 
             let made: Vec<_> = (from..from + count)
                 .map(|index| {
                     let length = usize::try_from(numbers.below(40)).unwrap();
-                    // Two zeros in front: no configuration, whatever follows.
+                    // Two leading zeros keep the random data from being parsed as a configuration entry.
                     let data = [vec![0, 0], numbers.bytes(length)].concat().into();
                     LogEntry { index, term: plain.term, data }
                 })
@@ -106,12 +106,12 @@ fn random_histories_read_back_as_they_were_written() {
                     drop(raft);
                     raft = disk.open().raft();
                 }
-                // The oldest segment is purged meanwhile, with what is known of later ones.
+                // The oldest segment is purged concurrently, together with updates from later segments.
                 2..=6 if round >= ROUNDS_OF_FORMAT_1 => begin_segment(&raft),
                 7 if round >= ROUNDS_OF_FORMAT_1 => purge_all(&raft),
                 _ => {}
             }
-            // As a start finds them, wherever the purge is by then.
+            // Read the replicas as a restart would, however far the purge has progressed.
             let found = slots::read_slots(&raft.database).unwrap();
             for (group, plain) in &plains {
                 assert_eq!(

@@ -1,3 +1,5 @@
+//! Tests of creating and removing replicas, and of their stored metadata.
+
 use super::*;
 use crate::StorageError;
 use quorate_consensus::{Configuration, HardState};

@@ -1,4 +1,4 @@
-//! Power failures that leave a file its length, but not all of its pages: what they do to the database.
+//! Tests of the Raft database after power failures that preserve a file's length, but lose some of its pages.
 
 use super::*;
 use crate::{
@@ -13,7 +13,7 @@ use std::{
 
 const PAGE: u64 = 4096;
 const SECTOR: u64 = 512;
-/// A block of a write-ahead file.
+/// The block size of a WAL file.
 const BLOCK: u64 = 32 << 10;
 
 fn log(disk: &Disk) -> PathBuf {
@@ -28,14 +28,14 @@ fn manifest(database: &Path) -> PathBuf {
     database.join(fs::read_to_string(database.join("CURRENT")).unwrap().trim())
 }
 
-/// A store whose last write begins and ends at these places of its write-ahead file.
+/// Creates a store, and returns it with the start and end offsets of its last write in the WAL file.
 fn last_write(disk: &Disk, bytes: usize) -> (Arc<RaftStore>, u64, u64) {
     let raft = created_as_it_is(disk, &[G]);
     append(&raft, G, entries(2..=9, 1)).unwrap();
     let before = records_bytes(&log(disk));
     append(&raft, G, vec![large(10, bytes)]).unwrap();
     let after = records_bytes(&log(disk));
-    // As format 2 left it.
+    // Pad the file with zeros, as format 2 did.
     File::options().write(true).open(log(disk)).unwrap().set_len(after + 2 * BLOCK).unwrap();
     (raft, before, after)
 }
@@ -46,7 +46,7 @@ fn a_last_write_that_lacks_pages_is_left_out() {
     let (_raft, before, after) = last_write(&disk, 40_000);
     let pages = (before / PAGE + 1..).map(|page| page * PAGE).take_while(|start| *start < after);
     let parts = pages.flat_map(|start| [(start, after), (start, after.min(start + PAGE))]);
-    // The page in which the write begins has what stood there before.
+    // If the write's first page is lost, that page still has its earlier contents.
     let first_page = (before, before.next_multiple_of(PAGE));
     for (from, to) in parts.chain([(before, after), first_page]) {
         let torn = disk.crash();
@@ -61,7 +61,7 @@ fn a_last_write_that_lacks_pages_is_left_out() {
 
 #[test]
 fn a_last_write_that_lacks_a_sector_is_left_out_wherever_it_begins() {
-    // So that the end of a sector falls into every byte of its header.
+    // Place a sector boundary at each byte of the write's header.
     for shift in (0..8).chain([200]) {
         let disk = Disk::new();
         let (raft, before, after) = last_write(&disk, 1_000);
@@ -94,7 +94,8 @@ fn a_last_write_that_was_whole_and_is_damaged_is_refused() {
     }
 }
 
-/// Has the database go on in a new write-ahead file, and need the one before no more for these families.
+/// Flushes these column families, so that the database starts a new WAL file and no longer needs the old one
+/// for them.
 fn flush(raft: &RaftStore, families: &[&str]) {
     families.iter().for_each(|family| raft.database.db.flush_cf(raft.database.family(family)).unwrap());
 }
@@ -137,7 +138,7 @@ fn a_page_that_went_missing_before_the_last_write_is_refused() {
     let disk = Disk::new();
     let (raft, before, after) = last_write(&disk, 16_300);
     let overhead = after - before - 16_300;
-    // A write that ends where a block does: nothing in the next one is a part of it.
+    // End this write at a block boundary, so that the next block holds no fragment of it.
     let bytes = BLOCK - after - overhead;
     append(&raft, G, vec![large(11, usize::try_from(bytes).unwrap())]).unwrap();
     assert_eq!(records_bytes(&log(&disk)), BLOCK);
@@ -157,7 +158,7 @@ fn a_manifest_whose_last_change_lacks_sectors_is_as_it_was_before() {
     let family = raft.database.family(keys::LOG);
     raft.database.db.set_options_cf(family, &[("disable_auto_compactions", "true")]).unwrap();
     let path = manifest(&disk.path().join("raft"));
-    // Changes of the manifest are short: one that does not lie in one sector alone.
+    // Manifest updates are short, so flush until one crosses a sector boundary.
     let flush = |index| {
         append(&raft, G, entries([index], 1)).unwrap();
         let boundary = length(&path).next_multiple_of(SECTOR);

@@ -1,8 +1,10 @@
+//! Tests of receiving file-based snapshots, including interrupted and corrupt transfers.
+
 use super::*;
 use bytes::Bytes;
 use std::fs;
 
-/// A snapshot on another node, ready to be sent.
+/// Another node, with a snapshot that is ready to send.
 struct Peer {
     _disk: Disk,
     _folder: DataFolder,
@@ -27,7 +29,7 @@ impl Peer {
         store.receive(&self.manifest(), u64::try_from(self.content.len()).unwrap()).unwrap()
     }
 
-    /// Sends up to this offset.
+    /// Sends the data up to offset `end`.
     fn send(&self, incoming: &mut IncomingSnapshot, end: usize) {
         let mut file = self.store.send(9).unwrap();
         let end = u64::try_from(end).unwrap();
@@ -92,7 +94,7 @@ fn a_broken_transfer_goes_on_from_its_last_whole_chunk() {
     peer.send(&mut incoming, 2 * CHUNK + 1);
     drop(incoming);
     drop((folder, store));
-    // Also after a restart.
+    // The transfer also resumes after a restart.
     let (_folder, store) = snapshots(&disk);
     assert!(store.list().is_empty());
     let mut incoming = peer.receive(&store);
@@ -244,7 +246,7 @@ fn another_snapshot_takes_the_place_of_a_broken_transfer() {
     let mut incoming = peer.receive(&store);
     peer.send(&mut incoming, 50);
     drop(incoming);
-    // Of the same index, with other content.
+    // The same index, but different content.
     let manifest = manifest::Manifest::new(G, header(9), 3, 0, vec![crc32c::crc32c(b"new")]).bytes;
     let other = store.receive(&manifest, 3).unwrap();
     assert_eq!(other.received_bytes(), 0);
@@ -253,7 +255,7 @@ fn another_snapshot_takes_the_place_of_a_broken_transfer() {
     let later = store.receive(&later, 3).unwrap();
     assert_eq!(names(&disk).len(), 1);
     drop(later);
-    // One taken here makes it useless.
+    // A newer local snapshot makes the transfer obsolete.
     take(&store, 11, b"eleven");
     assert_eq!(names(&disk).len(), 1);
 }

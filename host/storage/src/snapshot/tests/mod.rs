@@ -1,3 +1,5 @@
+//! Shared helpers for the snapshot tests.
+
 mod damage;
 mod incoming;
 mod life;
@@ -32,7 +34,7 @@ fn header(index: u64) -> SnapshotHeader {
 
 fn content(index: u64, length: usize) -> Vec<u8> {
     let mut numbers = Numbers(index);
-    // A long one repeats, so that it is made quickly; its chunks differ all the same.
+    // Repeat a random pattern for speed. Its length is prime, so the chunks still differ.
     let part = numbers.bytes(10_007);
     let mut content = part.repeat(length / part.len() + 1);
     content.truncate(length);

@@ -1,4 +1,4 @@
-//! Sessions behind the data of a snapshot.
+//! Tests of the session data that is stored and sent with a snapshot.
 
 use super::*;
 use crate::{
@@ -11,7 +11,7 @@ use quorate_replica::{
     ports::{AppliedPoint, StateStore, Tables},
 };
 
-/// So many sessions, each of a few bytes.
+/// Builds `count` sessions of a few bytes each.
 fn sessions(count: u64) -> Tables {
     let row = |number: u64| {
         let key = [2_u64.to_be_bytes(), number.to_be_bytes()].concat();
@@ -45,7 +45,7 @@ fn sessions_read_back_wherever_chunks_end() {
     let disk = Disk::new();
     let (_folder, store) = snapshots(&disk);
     let bytes = sessions(10).encode().len();
-    // The last one takes several chunks for the sessions alone.
+    // In the last case, the sessions alone span several chunks.
     let lengths = [0, 1, CHUNK - bytes, CHUNK - bytes / 2, CHUNK, 2 * CHUNK + 17, CHUNK - 5];
     for (index, length) in (10..).zip(lengths) {
         let sessions = sessions(if length == CHUNK - 5 { 80_000 } else { 10 });
@@ -82,7 +82,7 @@ fn damaged_sessions_are_seen_when_the_snapshot_is_opened() {
     assert!(matches!(store.read(5), Err(StorageError::Corruption { group: G, index: Some(5), .. })));
 }
 
-/// A state at index 40 that takes more than a chunk, or less, with so many sessions.
+/// Creates a state at index 40 with `values` values of about 70 kB, and `count` sessions.
 fn with_sessions(
     disk: &Disk,
     values: usize,
@@ -112,7 +112,7 @@ fn sessions_come_with_a_state_that_is_sent_as_a_stream() {
             (folder.snapshots(G).unwrap(), folder.state(G, R).unwrap())
         };
         let mut disk = disk;
-        // Broken off and killed again and again: within the sessions, and within what follows.
+        // Interrupt the transfer and crash repeatedly, both within the sessions and within the state.
         for bytes_max in [700_000, 900_000, 2_000_000, u64::MAX] {
             let mut source = source();
             let (snapshots, state) = open(&disk);
