@@ -1,12 +1,13 @@
-//! Which parts of a node threads share.
+//! Declares shared types `Send` and `Sync` explicitly, to reduce compile time.
 
-/// Says that threads may share values of a type, and has the compiler hold each of its fields to that, once.
+/// Implements `Send` and `Sync` for a struct, and checks once, at compile time, that each field is `Send` and
+/// `Sync`.
 ///
-/// Left to itself the compiler finds it out anew for every call of the API, of which there are a hundred, and goes
-/// through all that a node consists of each time: that is most of the time that the API takes to compile.
+/// Otherwise the compiler infers both traits again for each of the API's hundred or so calls, and traverses
+/// all of the node's types each time. That would account for most of the API's compile time.
 macro_rules! threads_share {
     ($type:ident { $($field:ident),+ $(,)? }) => {
-        // SAFETY: so may all its fields, or the check below does not compile; nor does it when it lacks a field.
+        // SAFETY: the check below compiles only if every field is listed, and is `Send` and `Sync`.
         #[allow(unsafe_code)]
         unsafe impl Send for $type {}
         // SAFETY: as above.

@@ -1,5 +1,5 @@
-//! What a node tells of itself and takes from its callers, as plain values: of the wire they know nothing, and no part
-//! of the node keeps its state in them.
+//! Plain request and status types of the node's interface. They are independent of the wire format, and no
+//! component keeps its state in them.
 
 use crate::RequestError;
 use bytes::Bytes;
@@ -20,41 +20,41 @@ use quorate_types::{
 };
 use std::{path::PathBuf, sync::Arc, time::SystemTime};
 
-/// A query that was answered.
+/// The result of a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Queried {
-    /// The index up to which the state it saw was applied.
+    /// The applied index of the state that the query read.
     pub applied: u64,
-    /// What it came to.
+    /// The plugin's reply, rejection or trap.
     pub outcome: Outcome,
-    /// The fuel it cost; a trap is charged the whole budget.
+    /// The fuel consumed. A trap is charged the whole budget.
     pub fuel: u64,
 }
 
-/// A group to be created.
+/// A request to create a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CreateGroup {
-    /// Its name.
     pub name: GroupName,
-    /// What it runs.
+    /// The plugin version that the group runs.
     pub plugin: PluginReference,
-    /// How many voters with data it has; none: three less the witnesses, or fewer when there are fewer nodes.
+    /// The number of data replicas. `None` means three minus the witnesses, or fewer if the cluster has fewer
+    /// nodes.
     pub replicas: Option<usize>,
-    /// The nodes that hold them; empty: the cluster chooses.
+    /// The nodes for the data replicas. If empty, the cluster chooses them.
     pub nodes: Vec<NodeId>,
-    /// How many witnesses it has beside them.
+    /// The number of witnesses, in addition to the data replicas.
     pub witnesses: usize,
-    /// The nodes that hold those; empty: the cluster chooses.
+    /// The nodes for the witnesses. If empty, the cluster chooses them.
     pub witness_nodes: Vec<NodeId>,
-    /// Its placement preferences. Naming any node also pins the group.
+    /// The group's placement preferences. Naming any node also pins the group.
     pub placement: GroupPlacement,
-    /// What the plugin may use in it.
+    /// The resource limits of the group's plugin.
     pub limits: GroupLimits,
     /// Whether the request omits `timer_retry_ms_max`, so that the plugin's preference applies.
     pub plugin_chooses_timer_retries: bool,
-    /// It freezes once so many commands have trapped in a row; 0: never.
+    /// The number of consecutive trapped commands that freezes the group. 0 disables freezing.
     pub freeze_after_traps: u32,
-    /// How its checkpoints are taken.
+    /// How the group takes checkpoints.
     pub checkpoints: CheckpointMode,
     /// Set for a sharded group. The other fields then apply to each range.
     pub sharding: Option<Sharding>,
@@ -64,13 +64,14 @@ pub struct CreateGroup {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sharding {
     pub partitioning: Partitioning,
-    /// The positions at which the second and later ranges start: ascending, and not empty.
+    /// The positions in the key space at which the second and later ranges start. They ascend, and none is
+    /// empty.
     pub borders: Vec<Bytes>,
     pub policy: RangePolicy,
 }
 
 impl Sharding {
-    /// The borders between this many equally wide ranges of a hashed group.
+    /// Returns the boundaries that divide the hash space into `ranges` equal ranges.
     #[must_use]
     pub fn hashed_borders(ranges: u32) -> Vec<Bytes> {
         let border = |place| ((u128::from(place) << u64::BITS) / u128::from(ranges)).to_be_bytes();
@@ -78,259 +79,254 @@ impl Sharding {
     }
 }
 
-/// A group as the catalog has it.
+/// A group's catalog record, with its status as known to this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupView {
-    /// Its number.
     pub id: GroupId,
-    /// Its name.
     pub name: GroupName,
-    /// What it runs.
+    /// The plugin version that the group runs.
     pub plugin: PluginReference,
-    /// The digest of what it runs.
+    /// The hash of the plugin's file.
     pub digest: PluginDigest,
-    /// Where its machines keep their state.
+    /// Whether the plugin is a store machine or a memory machine.
     pub kind: MachineKind,
-    /// The rules under which its plugin runs.
+    /// The version of the execution rules, such as fuel costs, under which the plugin runs.
     pub execution: ExecutionVersion,
-    /// The engine fingerprint that a node needs to hold a replica with data; none if any node can.
+    /// The engine fingerprint that a node needs to hold a data replica, or `None` if any node can.
     pub required_engine: Option<String>,
-    /// What the plugin may use in it.
+    /// The resource limits of the group's plugin.
     pub limits: GroupLimits,
-    /// How its checkpoints are taken.
+    /// How the group takes checkpoints.
     pub checkpoints: CheckpointMode,
-    /// Replicas that were found to be of no use, the newest last.
+    /// Alarms about replicas that were found to be faulty, oldest first.
     pub alarms: Vec<Alarm>,
-    /// Why no snapshot of it can be taken, if none can.
+    /// Set while a replica of the group cannot take snapshots.
     pub snapshot_failure: Option<SnapshotFailureView>,
-    /// What an operator should look at on the nodes that hold its members.
+    /// The alarms of the nodes that hold the group's members.
     pub node_alarms: Vec<(NodeId, String)>,
-    /// Whether it takes no commands and no queries for now.
+    /// Whether the group is paused, and refuses commands and queries.
     pub is_paused: bool,
-    /// Whether it is in service.
+    /// The group's lifecycle phase, which determines whether it is in service.
     pub phase: Phase,
-    /// Set if it was restored or forked.
+    /// The group's source, if it was restored or forked.
     pub origin: Option<Origin>,
     /// The number of recoveries from quorum loss.
     pub epoch: u64,
-    /// The time of its creation, in milliseconds since the Unix epoch.
+    /// The creation time, in milliseconds since the Unix epoch.
     pub created_ms: u64,
-    /// Its replicas and where they are, as of the last change that was brought about.
+    /// The group's replicas and their nodes, as of the last completed membership change.
     pub members: Vec<Member>,
-    /// Its placement preferences.
+    /// The group's placement preferences.
     pub placement: GroupPlacement,
-    /// How many changes of its members were asked for.
+    /// The number of membership changes requested so far.
     pub changes: u64,
-    /// The last of them, until it is brought about.
+    /// The membership change in progress, if any.
     pub change: Option<MembersChangeView>,
-    /// How many upgrades were asked for.
+    /// The number of upgrades requested so far.
     pub upgrades_asked: u64,
-    /// The last of them, the newest last.
+    /// The most recent upgrades, oldest first.
     pub upgrades: Vec<Upgrade>,
     /// The leader, as far as this node knows.
     pub leader: Option<NodeId>,
-    /// The replica on this node, when there is one.
+    /// The replica on this node, if any.
     pub local: Option<ReplicaView>,
     /// Set for a sharded group as a whole, which has neither members nor a leader.
     pub sharded: Option<Arc<ShardedGroup>>,
 }
 
-/// Why no snapshot of a replica can be taken: the log of its group grows until one can.
+/// A replica's failure to take snapshots. The group's log grows until a snapshot succeeds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotFailureView {
-    /// Its node.
+    /// The node that holds the replica.
     pub node: NodeId,
-    /// Its number.
     pub replica: ReplicaId,
-    /// What went wrong the last time, in the plugin's own words if it was the plugin's doing.
+    /// The most recent error. It is the plugin's own message if the plugin caused it.
     pub why: String,
-    /// When that was so for the first time, in milliseconds since the Unix epoch.
+    /// The time of the first failure, in milliseconds since the Unix epoch.
     pub since_ms: u64,
 }
 
-/// A change of a group's members that is under way.
+/// A membership change in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MembersChangeView {
-    /// The members from then on.
+    /// The members after the change.
     pub wanted: Vec<Member>,
-    /// When it was asked for, in milliseconds since the Unix epoch.
+    /// When the change was requested, in milliseconds since the Unix epoch.
     pub began_ms: u64,
 }
 
-/// What a replica is to its group at the moment.
+/// A replica's current Raft role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplicaRole {
-    /// It leads.
     Leader,
-    /// It follows.
     Follower,
-    /// It asks to lead.
+    /// Campaigns for leadership.
     Candidate,
-    /// It follows and does not vote.
+    /// Receives the log but does not vote.
     Learner,
-    /// It votes and holds no state.
+    /// Votes but holds no state.
     Witness,
 }
 
-/// One replica, seen from its own node.
+/// The status of a replica, as reported by its own node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaView {
-    /// Its group.
     pub group: GroupId,
-    /// Its number.
     pub replica: ReplicaId,
-    /// The node that holds it.
+    /// The node that holds the replica.
     pub node: NodeId,
-    /// Whether it works.
+    /// The replica's lifecycle state.
     pub state: ReplicaState,
-    /// Whether it sleeps: nothing happens in its group, which costs nothing until something does.
+    /// Whether the replica hibernates: its group is idle, and does no work until a request wakes it.
     pub asleep: bool,
-    /// What it is to its group.
     pub role: ReplicaRole,
-    /// The term it is in.
+    /// The replica's current Raft term.
     pub term: u64,
-    /// The leader of that term, when known.
+    /// The leader of the current term, if known.
     pub leader: Option<Member>,
-    /// The last committed index it knows of.
+    /// The highest index that the replica knows to be committed.
     pub commit: u64,
-    /// The last index it applied.
+    /// The index of the last applied entry.
     pub applied: u64,
-    /// The first index its log holds.
+    /// The first index in the replica's log.
     pub log_first: u64,
-    /// The last index its log holds.
+    /// The last index in the replica's log.
     pub log_last: u64,
-    /// How many bytes of data its log holds; known only where one group is described, since all of it is
-    /// read.
+    /// The size of the data in the log. Set only when a single group is described, because it requires
+    /// reading the whole log.
     pub log_bytes: Option<u64>,
-    /// Log lines of its plugin that were dropped since it was opened, because they were too many.
+    /// The number of plugin log lines dropped by rate limiting since the replica was opened.
     pub log_lines_dropped: u64,
-    /// Where something of replicas of its group is kept that were of no use; only where one group is
+    /// The directories with diagnostic data of this group's faulty replicas. Set only when a single group is
     /// described.
     pub evidence: Vec<PathBuf>,
-    /// The index of its newest snapshot or synced state; 0 when it has none.
+    /// The index of the newest snapshot or synced state, or 0 if there is none.
     pub snapshot_index: u64,
     /// The state's size at its last snapshot or measurement, in bytes.
     pub snapshot_bytes: u64,
-    /// The rolling digest over everything applied up to `applied`: equal on replicas that hold equal state.
+    /// The rolling digest of everything applied up to `applied`. Replicas with equal state have equal
+    /// digests.
     pub digest: Bytes,
-    /// Changes of leader the plugin of this replica was told of, the newest last; bounded.
+    /// The most recent leader changes that this replica's plugin was notified of, oldest first.
     pub leaders_seen: Vec<TermOfLeader>,
-    /// How many sessions are open.
+    /// The number of open sessions.
     pub sessions: u64,
-    /// Bytes of the answers that are kept for them.
+    /// The total size of the replies that the sessions retain, in bytes.
     pub sessions_reply_bytes: u64,
-    /// The retained events; none if the group does not retain events.
+    /// The retained events, or `None` if the group does not retain events.
     pub retained_events: Option<RetainedEventsView>,
     /// The number of retained idempotency keys.
     pub idempotency_keys: u64,
-    /// The size of those keys and their outcomes, in bytes.
+    /// The size of the idempotency keys and their outcomes, in bytes.
     pub idempotency_bytes: u64,
-    /// How many timers of its group are set and have not fired.
+    /// The number of timers that are set and have not fired.
     pub timers_pending: u64,
-    /// When the first of them is due, in milliseconds since the Unix epoch.
+    /// When the next timer is due, in milliseconds since the Unix epoch.
     pub timer_next_ms: Option<u64>,
     /// Timers whose last firing trapped.
     pub trapped_timers: Vec<TrappedTimer>,
-    /// How far every member is; only a leader knows.
+    /// The replication progress of each member. Only the leader knows it.
     pub members: Vec<MemberView>,
-    /// What a change of the members waits for; empty when none is under way, or this replica does not lead.
+    /// What blocks the current membership change. Empty if none is in progress, or this replica is not the
+    /// leader.
     pub change_waits_for: String,
-    /// The plugin that it runs, as of what it has applied; none while it is not open.
+    /// The plugin code in use as of the applied index, or `None` while the replica is not open.
     pub plugin: Option<CodeId>,
-    /// The version of the state, as that plugin numbers them.
+    /// The version of the state's format, as declared by the plugin.
     pub state_version: u32,
-    /// What an upgrade waits for; empty when none is under way, or this replica does not lead.
+    /// What blocks the current upgrade. Empty if none is in progress, or this replica is not the leader.
     pub upgrade_waits_for: String,
-    /// What is done about commands that trap.
+    /// The state of the protection that freezes the group after repeated traps.
     pub poison: Poison,
 }
 
 /// A member of a group, as the group's leader sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemberView {
-    /// The member.
     pub member: Member,
-    /// Whether it was heard of lately.
+    /// Whether the leader has had recent contact with the member.
     pub alive: bool,
-    /// Its log agrees with the leader's up to here.
+    /// The highest index up to which the member's log matches the leader's.
     pub matched: u64,
-    /// How many entries it lacks.
+    /// The number of entries by which the member trails the leader.
     pub lag: u64,
-    /// Whether it waits for a snapshot.
+    /// Whether the member is waiting for a snapshot.
     pub awaits_snapshot: bool,
-    /// How much the group prefers it as its leader.
+    /// The member's leader priority.
     pub priority: u32,
 }
 
-/// A leadership that was handed over, or was where it should be already.
+/// The result of a leadership transfer. `from` equals `to` if the target was already the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeadershipMoved {
-    /// The node that led.
+    /// The previous leader's node.
     pub from: NodeId,
-    /// The node that leads.
+    /// The new leader's node.
     pub to: NodeId,
-    /// In which term.
+    /// The new leader's term.
     pub term: u64,
 }
 
-/// A group that goes on with those that are left of it.
+/// The result of recovering a group with its surviving replicas after quorum loss.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupRecovered {
-    /// How many times it was recovered.
+    /// The number of recoveries of the group so far.
     pub epoch: u64,
-    /// Its members now.
+    /// The members after the recovery.
     pub members: Vec<Member>,
 }
 
-/// A node as the catalog has it.
+/// A node's catalog record, with its status as known to this node.
 #[derive(Clone, Debug)]
 pub struct NodeView {
-    /// Its number.
     pub id: NodeId,
-    /// Where it is reached.
+    /// The node's network address.
     pub address: String,
-    /// What its engine is and how it is set, without which replicas would differ.
+    /// Identifies the node's WebAssembly engine and those of its settings that must match for replicas to
+    /// agree.
     pub engine_fingerprint: String,
-    /// How many replicas the catalog has placed on it, without the catalog's own.
+    /// The number of replicas that the catalog has placed on the node, excluding the catalog's own.
     pub replicas: usize,
-    /// Whether this node has heard of it lately.
+    /// Whether this node has had recent contact with that node.
     pub reachable: bool,
-    /// When this node lost its connection to it. `None` if it is reachable, or has not been since this node started.
+    /// When this node lost its connection to that node. `None` if it is reachable, or has not been since this
+    /// node started.
     pub last_contact: Option<SystemTime>,
-    /// Whether it may be given replicas.
+    /// The node's status in the catalog, which determines whether it may receive replicas.
     pub status: quorate_catalog::NodeStatus,
-    /// Whether the placement driver is to move its replicas away.
+    /// Whether the placement driver should move the node's replicas away.
     pub is_drain_requested: bool,
-    /// Its effective labels.
+    /// The node's effective labels.
     pub labels: Labels,
-    /// Why it takes no part, as far as this node knows.
+    /// Why the node is not participating in the cluster, as far as this node knows.
     pub failure: Option<RequestError>,
-    /// What an operator should look at there, such as a wall clock that is wrong.
+    /// Problems that need an operator's attention, such as a wrong wall clock.
     pub alarms: Vec<String>,
-    /// Whether its wall clock is known to be wrong, so that it leads only what nobody else can.
+    /// Whether the node's wall clock is known to be wrong. It then leads only groups that no other node can
+    /// lead.
     pub is_clock_wrong: bool,
 }
 
-/// How this node is.
+/// The status of this node.
 #[derive(Clone, Debug)]
 pub struct NodeStatus {
     /// The cluster's name.
     pub cluster: String,
-    /// Its number.
     pub node: NodeId,
-    /// Where it is reached.
+    /// The node's network address.
     pub address: String,
-    /// The format of its data directory.
+    /// The format version of the data directory.
     pub data_format: u32,
-    /// Whether the catalog has it.
+    /// Whether the node is registered in the catalog.
     pub registered: bool,
-    /// Why it takes no part: its disk failed, or its data folder is lost. None: it does.
+    /// Why the node is not participating: its disk failed, or its data directory is lost. `None` if it
+    /// participates.
     pub failure: Option<RequestError>,
-    /// What an operator should look at, such as a wall clock that is wrong.
+    /// Problems that need an operator's attention, such as a wrong wall clock.
     pub alarms: Vec<String>,
     /// The leader of the catalog, as far as this node knows.
     pub catalog_leader: Option<NodeId>,
-    /// Every replica it holds, by group, the catalog's first.
+    /// The node's replicas, ordered by group, with the catalog's first.
     pub replicas: Vec<ReplicaView>,
 }
 

@@ -1,12 +1,12 @@
-//! Tells the failure of one group's data from a failure of the database.
+//! Distinguishes corruption of one group's data from a failure of the whole database.
 
 use crate::StorageError;
 use quorate_types::GroupId;
 use rocksdb::ErrorKind;
 use std::path::Path;
 
-/// A read of this group's data failed. When a block of a file is damaged, only groups with data in it are
-/// hurt.
+/// Converts the error of a read of this group's data. A corrupt block affects only the groups that have data
+/// in it, so it is reported as corruption of this group.
 pub(crate) fn read_failed(
     group: GroupId,
     index: Option<u64>,

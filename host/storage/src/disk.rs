@@ -1,4 +1,4 @@
-//! Files and folders that survive a power failure.
+//! File and directory operations that are durable across a power failure.
 
 use crate::StorageError;
 use std::{
@@ -8,24 +8,24 @@ use std::{
     path::Path,
 };
 
-/// Makes a file with what was written to it last, or the names in a folder.
+/// Makes a file's contents, or a directory's entries, durable (`fsync`).
 ///
-/// When that fails nobody may try it again: the system takes the pages that it could not write for written,
-/// and the next attempt would succeed. What they held has to be written anew, or thrown away.
+/// Never retry after a failure: the kernel marks the pages that it failed to write as clean, so the retry
+/// would falsely succeed. The data must be rewritten or discarded.
 pub(crate) fn sync(file: &File) -> io::Result<()> {
     #[cfg(test)]
     crate::testing::sync_may_fail(file)?;
     file.sync_all()
 }
 
-/// As [`sync`], but for the times of the file.
+/// Like [`sync`], but skips the file's timestamps (`fdatasync`).
 pub(crate) fn sync_data(file: &File) -> io::Result<()> {
     #[cfg(test)]
     crate::testing::sync_may_fail(file)?;
     file.sync_data()
 }
 
-/// Opens or creates a file whose writes bypass the system's cache, where its file system can do that.
+/// Opens or creates a file for direct I/O, if its file system supports that.
 pub(crate) fn open_direct(path: &Path) -> io::Result<File> {
     let file = File::options().write(true).create(true).truncate(false).open(path)?;
     #[cfg(target_os = "linux")]
@@ -36,8 +36,8 @@ pub(crate) fn open_direct(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// Writes to such a file. From the first write on that is not whole blocks of its disk, in the file and in memory, all go
-/// through the cache.
+/// Writes to a file from `open_direct`. If the offset, length or buffer is not aligned to the disk's block
+/// size, this and all later writes fall back to the page cache.
 pub(crate) fn write_direct(file: &File, bytes: &[u8], offset: u64) -> io::Result<()> {
     match file.write_all_at(bytes, offset) {
         Err(error) if error.kind() == ErrorKind::InvalidInput => {
@@ -48,14 +48,15 @@ pub(crate) fn write_direct(file: &File, bytes: &[u8], offset: u64) -> io::Result
     }
 }
 
-/// Reads a file without the pages that the system only takes for written, as it does after a [`sync`] that failed.
+/// Reads a file after evicting it from the page cache, which can hold data that never reached the disk after
+/// a failed [`sync`].
 pub(crate) fn read_from_disk(path: &Path) -> io::Result<Vec<u8>> {
     #[cfg(target_os = "linux")]
     rustix::fs::fadvise(File::open(path)?, 0, None, rustix::fs::Advice::DontNeed)?;
     fs::read(path)
 }
 
-/// Writes a file so that after a crash it holds either all of this or what it held before.
+/// Writes a file atomically: after a crash, it has either its new or its previous contents.
 pub(crate) fn write_file_atomically(path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
     let temporary = path.with_extension(TEMPORARY_EXTENSION);
     let mut file = File::create(&temporary).map_err(StorageError::io("create", &temporary))?;
@@ -69,12 +70,12 @@ pub(crate) fn write_file_atomically(path: &Path, bytes: &[u8]) -> Result<(), Sto
 /// The extension of a file while it is being written.
 pub(crate) const TEMPORARY_EXTENSION: &str = "tmp";
 
-/// Makes the names in a folder durable.
+/// Makes a directory's entries durable.
 pub(crate) fn sync_folder(path: &Path) -> Result<(), StorageError> {
     File::open(path).and_then(|folder| sync(&folder)).map_err(StorageError::io("sync the directory", path))
 }
 
-/// Creates a folder and those above it, durably. One that is there is no error.
+/// Durably creates a directory and its parents. Succeeds if it already exists.
 pub(crate) fn create_folder(path: &Path) -> Result<(), StorageError> {
     let mut folders = Vec::new();
     for folder in path.ancestors().filter(|folder| !folder.as_os_str().is_empty()) {
@@ -83,7 +84,7 @@ pub(crate) fn create_folder(path: &Path) -> Result<(), StorageError> {
             break;
         }
     }
-    // From above: a process that ended here before has left at most one whose name is not durable yet.
+    // Top down, so that a crash leaves at most one directory whose entry is not durable: the deepest one.
     folders.into_iter().rev().try_for_each(create_one)
 }
 
@@ -94,9 +95,10 @@ fn create_one(folder: &Path) -> Result<(), StorageError> {
         fs::create_dir_all(folder).map_err(StorageError::io("create the directory", folder))?;
     }
     let Some(parent) = folder.parent() else { return Ok(()) };
-    // An empty parent is the current folder.
+    // An empty parent is the current directory.
     match sync_folder(if parent.as_os_str().is_empty() { Path::new(".") } else { parent }) {
-        // Somebody else has created it: this node may not read the folder above, or that is of another kind.
+        // The directory was created externally: this node may not read its parent, or the parent's file
+        // system does not support syncing.
         Err(StorageError::Io { source, .. })
             if is_here && matches!(source.kind(), ErrorKind::PermissionDenied | ErrorKind::InvalidInput) =>
         {
@@ -106,7 +108,7 @@ fn create_one(folder: &Path) -> Result<(), StorageError> {
     }
 }
 
-/// Removes a folder and all that is in it. One that is not there is no error.
+/// Removes a directory and its contents. Succeeds if it does not exist.
 pub(crate) fn remove_folder(path: &Path) -> Result<(), StorageError> {
     match fs::remove_dir_all(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
@@ -114,7 +116,7 @@ pub(crate) fn remove_folder(path: &Path) -> Result<(), StorageError> {
     }
 }
 
-/// The names in a folder, in order.
+/// Returns the sorted names of a directory's entries.
 pub(crate) fn names(path: &Path) -> Result<Vec<String>, StorageError> {
     let mut names = Vec::new();
     for entry in fs::read_dir(path).map_err(StorageError::io("list the directory", path))? {

@@ -1,3 +1,5 @@
+//! Syncs large files incrementally while they are written, so that they do not delay the Raft log's syncs.
+
 use crate::disk::sync;
 use std::{
     fs::File,
@@ -7,21 +9,21 @@ use std::{
     thread,
 };
 
-/// The bytes that are written before a sync begins.
+/// The number of bytes written between background syncs.
 ///
-/// A small synced write that comes meanwhile, as the log's do, waits behind them: so they are few, and a disk
-/// that is told of one such piece at a time works nearly as fast as with all at once.
+/// A concurrent small synced write, such as the Raft log's, queues behind these bytes, so the value is small.
+/// Syncing chunks of this size is nearly as fast as syncing the whole file at once.
 pub(crate) const SYNCED_BYTES: u64 = 2 << 20;
 
-/// Syncs one file at a time in the background, on a thread of its own.
+/// Syncs one file at a time on a dedicated thread.
 #[derive(Debug, Default)]
 pub(crate) struct BackgroundSync {
-    /// The thread, from the first sync on.
+    /// Started by the first sync.
     thread: Option<SyncThread>,
     is_busy: bool,
 }
 
-/// The thread that syncs. It ends when this is dropped.
+/// The handle of the sync thread, which exits when this is dropped.
 #[derive(Debug)]
 struct SyncThread {
     files: SyncSender<File>,
@@ -49,7 +51,7 @@ fn ended() -> io::Error {
 }
 
 impl BackgroundSync {
-    /// Begins to sync this file, once the sync before is done.
+    /// Waits for the previous sync, and then starts syncing `file`.
     pub(crate) fn begin(&mut self, file: File) -> io::Result<()> {
         self.wait()?;
         let thread = match &mut self.thread {
@@ -61,7 +63,7 @@ impl BackgroundSync {
         Ok(())
     }
 
-    /// Waits for the sync that is under way.
+    /// Waits for the sync in progress, if any, and returns its result.
     pub(crate) fn wait(&mut self) -> io::Result<()> {
         if !mem::take(&mut self.is_busy) {
             return Ok(());
@@ -70,12 +72,11 @@ impl BackgroundSync {
     }
 }
 
-/// A large file that goes to the disk while it is being written.
+/// A large file that is synced while it is being written.
 ///
-/// Left to the end, the sync of a large file keeps the disk busy for seconds, and the synced writes of the
-/// log, for which clients wait, stand behind it; and whoever wrote the file waits for the disk when it could
-/// have worked beside it. So a thread syncs what is there while the next bytes come, and about twice
-/// [`SYNCED_BYTES`] are ever on their way.
+/// A single sync at the end would occupy the disk for seconds, and delay the Raft log's synced writes, for
+/// which clients wait. It would also leave the writer idle. Instead, a thread syncs the written data while
+/// more arrives, so at most about twice [`SYNC_INTERVAL_BYTES`] are unsynced.
 #[derive(Debug)]
 pub(crate) struct IncrementalSyncFile {
     file: File,
@@ -89,14 +90,14 @@ impl IncrementalSyncFile {
         Self { file, unsynced: 0, syncing: BackgroundSync::default(), has_failed: false }
     }
 
-    /// The file, to read, cut or turn it to another place. It is to be written to by
-    /// [`write_all`](Self::write_all) only.
+    /// The underlying file, for reading, truncating or seeking. Write only through
+    /// [`write_all`](Self::write_all).
     pub(crate) fn file(&mut self) -> &mut File {
         &mut self.file
     }
 
-    /// Whether a write or a sync has failed: it is not known what is on disk, and nothing more can be done
-    /// with the file.
+    /// Whether a write or a sync has failed. The contents on disk are then unknown, and all further
+    /// operations fail.
     pub(crate) fn has_failed(&self) -> bool {
         self.has_failed
     }
@@ -113,7 +114,7 @@ impl IncrementalSyncFile {
         })
     }
 
-    /// Makes all of it last.
+    /// Makes all written data durable.
     pub(crate) fn sync_all(&mut self) -> io::Result<()> {
         self.attempt(|this| {
             this.syncing.wait()?;

@@ -1,4 +1,5 @@
-//! RocksDB's format of write-ahead files and manifests: blocks of 32 KiB, in which records lie in pieces.
+//! Scans RocksDB's write-ahead log (WAL) and manifest files for damage. Both consist of 32 KiB blocks, in
+//! which each record is stored as one or more fragments.
 
 use crate::{StorageError, disk::names};
 use std::{
@@ -9,19 +10,20 @@ use std::{
 };
 
 const BLOCK_BYTES: usize = 32 << 10;
-/// The least that a disk writes, or does not write, as a whole.
+/// The smallest unit that a disk writes atomically.
 pub(crate) const SECTOR_BYTES: u64 = 512;
-/// The header of a piece: four bytes of checksum, two of length, one of kind.
+/// The size of a fragment's header: a 4-byte checksum, a 2-byte length and a 1-byte kind.
 pub(crate) const HEADER_BYTES: usize = 7;
-/// The kinds of pieces: a whole record, or one of the parts of a long one.
+/// The fragment kinds: a complete record, or the first, a middle or the last part of a long one.
 pub(crate) const FULL: u8 = 1;
 const FIRST: u8 = 2;
 const MIDDLE: u8 = 3;
 const LAST: u8 = 4;
-/// A record of a write-ahead file begins with the number of its first change, and how many changes it has.
+/// A WAL record starts with the sequence number of its first update (8 bytes) and the number of its updates
+/// (4 bytes).
 const BATCH_HEADER_BYTES: usize = 12;
 
-/// The write-ahead files of a database, the oldest first.
+/// Lists the WAL files of a database, oldest first.
 pub(crate) fn log_files(database: &Path) -> Result<Vec<PathBuf>, StorageError> {
     let number = |name: &String| name.strip_suffix(".log")?.parse::<u64>().ok();
     let mut logs: Vec<_> =
@@ -30,25 +32,25 @@ pub(crate) fn log_files(database: &Path) -> Result<Vec<PathBuf>, StorageError> {
     Ok(logs.into_iter().map(|(_, path)| path).collect())
 }
 
-/// The records of a file, as far as they are whole.
+/// The result of scanning a WAL or manifest file.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct LogFile {
-    /// The number of the first change in a write-ahead file.
+    /// The sequence number of the first update in a WAL file.
     pub(crate) first: Option<u64>,
-    /// The number that the change behind the last one before the damage had, or will have.
+    /// The sequence number that follows the last intact update before any damage.
     pub(crate) next: Option<u64>,
-    /// The first record that is not whole.
+    /// The first record that is incomplete or corrupt.
     pub(crate) broken: Option<BrokenRecord>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct BrokenRecord {
     pub(crate) offset: u64,
-    /// How many bytes follow from there on, but for zeros at the end of the file.
+    /// The number of bytes from `offset` to the end of the file, excluding trailing zeros.
     pub(crate) bytes: u64,
-    /// Whether a whole record stands behind it.
+    /// Whether an intact record follows this one.
     pub(crate) is_followed: bool,
-    /// Whether the file ends before it does, or has nothing but sectors of zeros from within it on.
+    /// Whether the file ends within this record, or has only zeroed sectors from within the record onward.
     pub(crate) is_cut_short: bool,
 }
 
@@ -70,7 +72,7 @@ impl LogFile {
     }
 }
 
-/// The length of a file without the zeros at its end.
+/// Returns the length of a file without its trailing zeros.
 fn bytes_before_zeros(file: &File) -> io::Result<u64> {
     let (mut end, mut block) = (file.metadata()?.len(), vec![0; BLOCK_BYTES]);
     while end > 0 {
@@ -84,14 +86,14 @@ fn bytes_before_zeros(file: &File) -> io::Result<u64> {
     Ok(0)
 }
 
-/// A piece that is what was written.
+/// A record fragment with a valid checksum.
 struct Piece<'a> {
     kind: u8,
     content: &'a [u8],
 }
 
 impl<'a> Piece<'a> {
-    /// Reads the piece with which these bytes begin, if there is one.
+    /// Parses the fragment at the start of `bytes`. Returns `None` if it is incomplete or corrupt.
     fn read(bytes: &'a [u8]) -> Option<Self> {
         let (&[a, b, c, d, low, high, kind], rest) = bytes.split_first_chunk::<HEADER_BYTES>()?;
         let content = rest.get(..usize::from(u16::from_le_bytes([low, high])))?;
@@ -104,15 +106,15 @@ impl<'a> Piece<'a> {
     }
 }
 
-/// The checksum of a piece, as it is stored.
+/// Computes a fragment's masked CRC-32C, as RocksDB stores it.
 fn checksum(kind: u8, content: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&[kind]), content).rotate_right(15).wrapping_add(0xa282_ead8)
 }
 
-/// A record of which pieces were read, but not the last.
+/// A record whose last fragment has not been read yet.
 struct OpenRecord {
     offset: u64,
-    /// The first bytes of its content.
+    /// The first bytes of the record, up to the size of a batch header.
     header: Vec<u8>,
 }
 
@@ -125,9 +127,10 @@ impl OpenRecord {
 
 #[derive(Default)]
 struct Reader {
-    /// The offset of the block in the file.
+    /// The file offset of the current block.
     offset: u64,
-    /// The length of the file without the zeros at its end, and without the sectors that have nothing else.
+    /// The length of the file without trailing zeros. `written_bytes` is this length rounded up to a sector,
+    /// at most to the end of the file.
     filled: u64,
     written: u64,
     open: Option<OpenRecord>,
@@ -138,7 +141,7 @@ impl Reader {
     fn take_block(&mut self, block: &[u8]) {
         let is_last = block.len() < BLOCK_BYTES;
         let mut at = 0;
-        // What is too short for a header is filled up, but not at the end of the file.
+        // A block remainder that is too short for a header is padding, except at the end of the file.
         while block.len() - at >= HEADER_BYTES || (is_last && at < block.len()) {
             let rest = &block[at..];
             let offset = self.offset + at as u64;
@@ -178,7 +181,7 @@ impl Reader {
                     self.open = Some(record);
                 }
             }
-            // Other pieces tell of the file itself.
+            // Other fragment kinds hold metadata about the file.
             _ => {}
         }
     }
@@ -197,7 +200,7 @@ impl Reader {
         }
     }
 
-    /// Notes a record that is not whole. Pieces of it that come later are no records of their own.
+    /// Records the first broken record. Its later fragments do not count as separate records.
     fn meet_broken(&mut self, offset: u64, is_cut_short: bool) {
         let offset = self.open.take().map_or(offset, |open| open.offset);
         let bytes = self.filled.saturating_sub(offset);
@@ -212,8 +215,8 @@ impl Reader {
     }
 }
 
-/// Whether a piece that is not whole has fewer bytes than it should. If what is there has the right checksum,
-/// with however many of the zeros at its end, only the length is wrong.
+/// Whether an invalid fragment is truncated. If the available bytes match the checksum, with any number of
+/// their trailing zeros, only the length field is corrupt.
 fn ends_early(bytes: &[u8]) -> bool {
     let Some((&[a, b, c, d, low, high, kind], content)) = bytes.split_first_chunk::<HEADER_BYTES>() else {
         return true;
@@ -224,14 +227,14 @@ fn ends_early(bytes: &[u8]) -> bool {
     content.len() < usize::from(u16::from_le_bytes([low, high])) && !(0..=zeros).any(has_checksum)
 }
 
-/// Finds where the next record begins behind a piece that is not whole.
+/// Returns the offset of the next record in the block after the invalid fragment at `broken`.
 fn next_record(block: &[u8], broken: usize) -> usize {
     let begins = |at: &usize| {
-        // Checksums take time, and most bytes are no kind of a piece.
+        // Check the kind first, because checksums are slow and most bytes are not a valid kind.
         matches!(block.get(at + 6), Some(&(FULL | FIRST))) && Piece::read(&block[*at..]).is_some()
     };
-    // Most often the length is right, and where it leads is looked at first: in the content of the piece
-    // could be records that somebody stored.
+    // Try the fragment's length first. It is usually intact, and a search could match record-like user data
+    // inside the fragment.
     let length =
         block.get(broken + 4..broken + 6).map_or(0, |length| u16::from_le_bytes([length[0], length[1]]));
     let end = broken + HEADER_BYTES + usize::from(length);

@@ -1,4 +1,4 @@
-//! Requests that are on their way through raft, and the traces that they belong to.
+//! Maps in-flight Raft requests to their trace contexts.
 
 use super::Traces;
 use quorate_consensus::RequestId;
@@ -14,7 +14,7 @@ use std::{
 #[derive(Default)]
 pub(super) struct FollowedRequests {
     contexts: Mutex<BTreeMap<RequestId, TraceContext>>,
-    /// As many as there are above, for those who need not lock it if there is none.
+    /// The number of entries in `contexts`, so that readers can skip the lock when it is empty.
     count: AtomicUsize,
 }
 
@@ -27,7 +27,7 @@ impl FollowedRequests {
         self.count.load(Ordering::Relaxed) == 0
     }
 
-    /// The trace of each of these requests; nothing at all if none is followed.
+    /// Returns the trace context of each request, or an empty vector if no request on this node is traced.
     pub(super) fn contexts(&self, requests: &[RequestId]) -> Vec<Option<TraceContext>> {
         if self.is_empty() || requests.is_empty() {
             return Vec::new();
@@ -37,7 +37,7 @@ impl FollowedRequests {
     }
 }
 
-/// A request that is known as part of a trace until this is dropped.
+/// A guard that associates a request with its trace until it is dropped.
 pub(crate) struct Followed {
     traces: Arc<Traces>,
     request: RequestId,

@@ -15,7 +15,7 @@ const THROTTLE_MAX: Duration = Duration::from_secs(300);
 pub(super) struct Backoff {
     /// Whether to send the same batch again.
     pub(super) retries: bool,
-    /// The pause before the next export, whichever batch it carries.
+    /// The delay before the next export, whether it is a retry or a new batch.
     pub(super) delay: Duration,
 }
 

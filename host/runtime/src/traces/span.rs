@@ -1,3 +1,5 @@
+//! Builds trace spans, and queues them for export when they end.
+
 use super::Traces;
 use bytes::Bytes;
 use quorate_proto::traces::{self as wire, KeyValue, SpanKind, Status, StatusCode, any_value::Value};
@@ -8,11 +10,11 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
-/// A part of the way of a request on this node. It ends when this is dropped.
+/// A timed operation within a trace. The span ends when it is dropped.
 pub struct Span {
     traces: Arc<Traces>,
     context: TraceContext,
-    /// What the collector is told; none: nothing.
+    /// The data to export, or `None` if the span is not recorded.
     recorded: Option<Box<wire::Span>>,
 }
 
@@ -22,12 +24,13 @@ impl fmt::Debug for Span {
     }
 }
 
-/// An id that nobody else has; none where the machine has no randomness, and then nothing is recorded.
+/// Returns a random nonzero ID, or `None` if the system provides no randomness. The span is then not
+/// recorded.
 pub(super) fn drawn() -> Option<u64> {
     getrandom::u64().ok().map(|number| number.max(1))
 }
 
-/// The first place of a new trace.
+/// Creates the root context of a new trace.
 pub(super) fn first() -> Option<TraceContext> {
     let trace = u128::from(drawn()?) << u64::BITS | u128::from(drawn()?);
     Some(TraceContext::first(trace, drawn()?))
@@ -38,14 +41,14 @@ fn nanoseconds(time: SystemTime) -> u64 {
     u64::try_from(since.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// Something that is known of a span or a process.
+/// Builds a string attribute of a span or a resource.
 pub(super) fn known(key: &str, value: impl Into<String>) -> KeyValue {
     let value = wire::AnyValue { value: Some(Value::StringValue(value.into())) };
     KeyValue { key: key.to_owned(), value: Some(value) }
 }
 
 impl Span {
-    /// One of a trace that is only passed on.
+    /// Creates a span that only propagates its context, and is not exported.
     pub(super) fn unrecorded(traces: Arc<Traces>, context: TraceContext) -> Self {
         Self { traces, context, recorded: None }
     }
@@ -72,20 +75,20 @@ impl Span {
         Self { traces, context, recorded: Some(Box::new(recorded)) }
     }
 
-    /// The place in the trace at which this is: what it causes belongs there.
+    /// This span's context, which is the parent of the operations that it causes.
     #[must_use]
     pub fn context(&self) -> &TraceContext {
         &self.context
     }
 
-    /// Tells something of it.
+    /// Adds an attribute to the span.
     pub fn note(&mut self, key: &str, value: impl fmt::Display) {
         if let Some(recorded) = &mut self.recorded {
             recorded.attributes.push(known(key, value.to_string()));
         }
     }
 
-    /// It has come to nothing.
+    /// Sets the span's status to an error with this message.
     pub fn fail(&mut self, why: &str) {
         if let Some(recorded) = &mut self.recorded {
             recorded.status = Some(Status { message: why.to_owned(), code: StatusCode::Error.into() });

@@ -1,4 +1,4 @@
-//! Whose version is tried next.
+//! Schedules verifications of plugin versions fairly among tenants.
 
 use std::{
     collections::BTreeSet,
@@ -10,13 +10,13 @@ use tokio::{
     time::timeout,
 };
 
-/// How many versions are tried on a node at a time.
+/// The maximum number of concurrent verifications on a node.
 const RUNS_MAX: usize = 1;
 
-/// Has tenants take turns. Each has one trial at a time, and those that wait run in the order in which they came:
-/// before a tenant has its next turn, all others that wait have had theirs.
+/// A FIFO queue with at most one verification per tenant. A tenant's next verification therefore runs only
+/// after those of all tenants that are already waiting.
 pub(crate) struct Trials {
-    /// The tenants that have one, running or not.
+    /// The tenants with a running or waiting verification.
     tenants: Mutex<BTreeSet<String>>,
     runs: Arc<Semaphore>,
 }
@@ -30,27 +30,27 @@ impl Trials {
         self.tenants.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Begins a trial for this tenant. None: it has one.
+    /// Reserves the tenant's slot. Returns `None` if the tenant already has a verification.
     pub(super) fn begin(self: &Arc<Self>, tenant: &str) -> Option<Trial> {
         let is_only_one = self.tenants().insert(tenant.to_owned());
         is_only_one.then(|| Trial { trials: self.clone(), tenant: tenant.to_owned() })
     }
 }
 
-/// The trial of a tenant, which has no other until this is dropped.
+/// A tenant's slot in the queue. The tenant cannot start another verification until this is dropped.
 pub(super) struct Trial {
     trials: Arc<Trials>,
     tenant: String,
 }
 
 impl Trial {
-    /// Waits for its turn, which lasts until what this returns is dropped. None: it did not come in time.
+    /// Waits for a permit to run the verification. Returns `None` on timeout.
     pub(super) async fn turn(&self, patience: Duration) -> Option<OwnedSemaphorePermit> {
         // The semaphore is never closed.
         timeout(patience, self.trials.runs.clone().acquire_owned()).await.ok()?.ok()
     }
 
-    /// Whether other tenants want a turn.
+    /// Whether other tenants hold a slot in the queue.
     pub(super) fn others_wait(&self) -> bool {
         self.trials.tenants().len() > 1
     }
@@ -68,7 +68,7 @@ mod tests {
     use futures::poll;
     use std::pin::pin;
 
-    /// Long enough for the slowest machine; nothing waits for it to pass.
+    /// Long enough for the slowest machine. No test waits for it to expire.
     const PATIENCE: Duration = Duration::from_secs(60);
 
     #[tokio::test]

@@ -19,7 +19,7 @@ pub(super) struct LiveSource {
 }
 
 impl LiveSource {
-    /// Waits for a message, and adds those that are ready. This method is cancellation safe.
+    /// Waits for a message, and returns it with any others that are ready. This method is cancellation safe.
     pub(super) async fn next(&mut self) -> Result<Vec<WatchMessage>, RequestError> {
         let mut messages = Vec::new();
         while messages.is_empty() {
@@ -32,7 +32,7 @@ impl LiveSource {
         self.ready(messages)
     }
 
-    /// Adds the messages that need no waiting.
+    /// Appends the messages that are available without waiting.
     pub(super) fn ready(
         &mut self,
         mut messages: Vec<WatchMessage>,

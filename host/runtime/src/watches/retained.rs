@@ -57,7 +57,7 @@ impl RetainedSource {
         self.has_skipped
     }
 
-    /// The cursor for a progress message.
+    /// Returns the cursor for a progress message, and clears `has_skipped`.
     pub(super) fn report_cursor(&mut self) -> Cursor {
         self.has_skipped = false;
         self.reader.cursor()
@@ -100,7 +100,7 @@ impl RetainedSource {
     }
 
     async fn read_in_background(&mut self) -> Result<Vec<WatchMessage>, RequestError> {
-        // The task advances a copy, so a cancelled call skips nothing.
+        // The task advances a copy of the reader, so a canceled call skips nothing.
         let (mut reader, point) = (self.reader.clone(), self.point()?);
         let reading = self.background.handle().spawn(async move { (reader.read(&point), reader) });
         let (page, reader) = reading.await.map_err(|_| watch_ended(self.group.id))?;
@@ -137,7 +137,7 @@ impl RetainedSource {
     }
 }
 
-/// Even an empty sleep waits for the timer's next tick.
+/// Sleeps unless the delay is zero, because even a zero sleep waits for the timer's next tick.
 async fn pause_for(pause: Duration) {
     if !pause.is_zero() {
         sleep(pause).await;

@@ -1,4 +1,4 @@
-//! What is kept of replicas that were of no use, for whoever looks into it.
+//! Preserves the snapshots of faulty replicas for diagnosis.
 
 use crate::{
     StorageError,
@@ -10,23 +10,25 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The folder in the data folder.
+/// The subdirectory of the data directory that holds the evidence.
 const EVIDENCE: &str = "evidence";
-/// The file that says what is wrong with the replica.
+/// The file that describes the replica's fault.
 const WHY: &str = "why.txt";
-/// The folder, beside what a replica had first, for what it had when it was given up again.
+/// The subdirectory for a replica's second set of evidence, if the replica is quarantined again.
 const AGAIN: &str = "again";
-/// Replicas of which something is kept, of all groups of the node; the oldest go first.
+/// The maximum number of replicas with evidence on a node, across all groups. The oldest are deleted first.
 pub const EVIDENCE_KEPT_MAX: usize = 8;
 
-/// The replica that a folder is about. Replicas are numbered in the order in which they were made.
+/// Parses a directory name of the form `GROUP-REPLICA`. The result sorts by age, because replica IDs
+/// increase.
 fn of(name: &str) -> Option<(ReplicaId, GroupId)> {
     let (group, replica) = name.split_once('-')?;
     Some((ReplicaId(replica.parse().ok()?), GroupId(group.parse().ok()?)))
 }
 
-/// Moves a folder aside, and removes what has become too much. A node that ends before the catalog knows of the broken
-/// replica gives it up again after its start: what it had first stays.
+/// Moves a replica's snapshot directory into the evidence directory, and deletes the oldest evidence beyond
+/// the limit. If the node stops before the catalog learns of the fault, the replica is quarantined again
+/// after the restart. The original evidence is then preserved.
 pub(super) fn keep(
     data: &Path,
     (group, replica): (GroupId, ReplicaId),
@@ -55,7 +57,7 @@ pub(super) fn keep(
     Ok(kept)
 }
 
-/// Finds the folders of a group's replicas.
+/// Lists the evidence directories of a group's replicas.
 pub(super) fn list(data: &Path, group: GroupId) -> Vec<PathBuf> {
     let all = data.join(EVIDENCE);
     let names = if all.is_dir() { names(&all).unwrap_or_default() } else { Vec::new() };

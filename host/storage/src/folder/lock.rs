@@ -1,3 +1,5 @@
+//! Locks a data directory against use by other processes.
+
 use crate::StorageError;
 use std::{
     fs::{self, File, OpenOptions, TryLockError},
@@ -6,11 +8,11 @@ use std::{
     process,
 };
 
-/// The file whose lock says that a process holds the folder.
+/// The name of the lock file.
 pub(super) const FILE: &str = "lock";
 
-/// Held as long as a data folder is; the operating system lets go of it when the process ends, however it
-/// ends.
+/// An exclusive lock on a data directory. The operating system releases it when the process exits, even after
+/// a crash.
 #[derive(Debug)]
 pub(crate) struct FolderLock {
     _file: File,
@@ -33,7 +35,8 @@ impl FolderLock {
             }
             Err(TryLockError::Error(source)) => return Err(StorageError::io("lock", &path)(source)),
         }
-        // Only for the message that another process gives.
+        // The process ID is only used in the error message of another process that finds the directory
+        // locked.
         file.set_len(0)
             .and_then(|()| file.rewind())
             .and_then(|()| writeln!(file, "{}", process::id()))

@@ -1,6 +1,6 @@
-//! The trail of refusals and failed logins, and of what was done without an entry of the catalog: two files for
-//! the refusals of those with a valid token, two for all others and two for what was done, so that none takes the
-//! room of another. The older of two goes when the newer is full.
+//! Stores this node's part of the audit log: refused requests, failed logins, and actions that have no
+//! catalog entry. Each category has its own pair of rotating files, so a flood in one cannot evict the
+//! records of another.
 
 use super::DataFolder;
 use crate::{StorageError, disk::create_folder};
@@ -14,22 +14,22 @@ use std::{
 };
 
 const FOLDER: &str = "refusals";
-/// A file is full with so many bytes.
+/// The size at which a file is rotated.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
-/// What a file has.
+/// A category of audit records, with its own files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RefusalsOf {
-    /// Refusals of those who have shown a valid token.
+    /// Refused requests of clients with a valid token.
     Known,
-    /// Those of all others.
+    /// Refused requests of all other clients.
     Unknown,
-    /// What was done by those who may, or failed.
+    /// Authorized actions, whether they succeeded or failed.
     Allowed,
 }
 
 impl RefusalsOf {
-    /// All of them.
+    /// All categories.
     pub const ALL: [Self; 3] = [Self::Known, Self::Unknown, Self::Allowed];
 
     fn names(self) -> [&'static str; 2] {
@@ -46,10 +46,10 @@ impl DataFolder {
         of.names().map(|name| self.path.join(FOLDER).join(name))
     }
 
-    /// Writes refusals down, behind all before. They are not synced: a power failure may take the last.
+    /// Appends records to the audit log. They are not synced, so a power failure can lose the newest ones.
     ///
     /// # Errors
-    /// When the disk does not take them.
+    /// If the records cannot be written.
     pub fn append_refusals(&self, of: RefusalsOf, refusals: &[Refusal]) -> Result<(), StorageError> {
         create_folder(&self.path.join(FOLDER))?;
         let [old, current] = self.refusal_files(of);
@@ -67,10 +67,10 @@ impl DataFolder {
         Ok(())
     }
 
-    /// What was written down, the latest last.
+    /// Reads the audit records of a category, oldest first.
     ///
     /// # Errors
-    /// When the disk cannot be read.
+    /// If the files cannot be read.
     pub fn refusals(&self, of: RefusalsOf) -> Result<Vec<Refusal>, StorageError> {
         let mut refusals = Vec::new();
         for path in self.refusal_files(of) {
@@ -79,10 +79,10 @@ impl DataFolder {
         Ok(refusals)
     }
 
-    /// Cuts off what a crash has left half written, so that what comes behind it can be read.
+    /// Truncates a record that a crash left half written, so that records appended later are readable.
     ///
     /// # Errors
-    /// When the disk cannot be read or written.
+    /// If the files cannot be read or written.
     pub fn mend_refusals(&self) -> Result<(), StorageError> {
         for of in RefusalsOf::ALL {
             let [_, current] = self.refusal_files(of);
@@ -97,19 +97,19 @@ impl DataFolder {
     }
 }
 
-/// Has something written behind what a file holds, and gives its length. When a full disk takes only a part of it, that
-/// part is cut off, since nothing behind half a refusal can be read.
+/// Appends to a file with `write`, and returns the new length. A partial write, as on a full disk, is
+/// truncated, because it would make all later records unreadable.
 fn append(file: &mut File, write: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<u64> {
     let before = file.metadata()?.len();
     if let Err(error) = write(file) {
-        // What cannot be cut off now is cut off at the next start.
+        // If this fails, the file is truncated at the next start.
         let _ = file.set_len(before);
         return Err(error);
     }
     Ok(file.metadata()?.len())
 }
 
-/// The refusals in a file, and how many of its bytes they are.
+/// Returns the valid records at the start of a file, and their total length in bytes.
 fn read(path: &Path) -> Result<(Vec<Refusal>, u64), StorageError> {
     let bytes = match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok((Vec::new(), 0)),
@@ -120,7 +120,7 @@ fn read(path: &Path) -> Result<(Vec<Refusal>, u64), StorageError> {
     while !rest.is_empty() {
         whole = rest.len();
         match wire::Refusal::decode_length_delimited(&mut rest) {
-            // Where the system has yet to write there are zeros.
+            // Blocks that were not written before a crash read as zeros, which decode as an empty record.
             Ok(refusal) if !refusal.method.is_empty() => refusals.push(from_wire(refusal)),
             _ => break,
         }

@@ -1,5 +1,5 @@
-//! What the cluster does with clients that show no token, as this node has last heard. A node that starts
-//! decides by it until it has read the catalog as it is now.
+//! Persists the last known policy for clients without a token. A starting node enforces it until it has
+//! caught up with the catalog.
 
 use super::DataFolder;
 use crate::{StorageError, disk::write_file_atomically};
@@ -7,15 +7,15 @@ use quorate_types::Security;
 use std::{fs, io};
 
 const FILE: &str = "security";
-/// Stands in the file until the node has heard of it.
+/// The file's content until the node has learned the policy.
 const UNHEARD: &str = "unheard";
 
 impl DataFolder {
-    /// What was kept; none: the node has yet to hear it. A folder without the file is one of a cluster that has
-    /// never asked for tokens.
+    /// Reads the stored policy, or `None` if the node has not learned it yet. A missing file means that the
+    /// cluster has never required tokens.
     ///
     /// # Errors
-    /// When the file cannot be read, or is not what this node wrote.
+    /// If the file cannot be read or is invalid.
     pub fn security(&self) -> Result<Option<Security>, StorageError> {
         let path = self.path.join(FILE);
         let text = match fs::read_to_string(&path) {
@@ -32,10 +32,10 @@ impl DataFolder {
         read.map(Some).ok_or(StorageError::DamagedIdentity { path, why })
     }
 
-    /// Keeps it; none: what the node has yet to hear.
+    /// Stores the policy. `None` records that the node has not learned it yet.
     ///
     /// # Errors
-    /// When the file cannot be written.
+    /// If the file cannot be written.
     pub fn keep_security(&self, security: Option<Security>) -> Result<(), StorageError> {
         let text = match security {
             Some(Security { changes, step }) => format!("{changes} {step}\n"),

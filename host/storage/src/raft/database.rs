@@ -1,4 +1,4 @@
-//! The database of logs, and what lies over it.
+//! The RocksDB database of Raft logs, and the in-memory overlay of newer changes in segments.
 
 use super::{KeyAndRecord, keys, recent::Recent};
 use crate::{
@@ -11,7 +11,8 @@ use std::{
     sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard},
 };
 
-/// Whoever reads looks at what is [recent](Self::recent) first: that is forgotten only once the database has it.
+/// Readers must check the [overlay](Self::overlay) first. Data is dropped from it only after the database has
+/// stored it.
 pub(super) struct RaftDatabase {
     pub(super) db: DB,
     pub(super) path: PathBuf,
@@ -48,7 +49,7 @@ impl RaftDatabase {
         self.db.write_opt(writes, &options).map_err(StorageError::database("be written", &self.path))
     }
 
-    /// The records whose keys begin with this byte.
+    /// Iterates over the records whose keys start with `tag`.
     pub(super) fn records(&self, tag: u8) -> impl Iterator<Item = Result<KeyAndRecord, StorageError>> + '_ {
         let mut options = ReadOptions::default();
         options.set_iterate_lower_bound([tag]);

@@ -1,3 +1,5 @@
+//! Implements the `History` port, through which a replica reads its committed log entries.
+
 use super::RaftStore;
 use crate::StorageError;
 use quorate_replica::{
@@ -13,7 +15,7 @@ use std::{
     },
 };
 
-/// The committed part of one group's log, read back.
+/// Reads the committed entries of one group's log.
 pub struct GroupHistory {
     store: Arc<RaftStore>,
     group: GroupId,
@@ -21,17 +23,17 @@ pub struct GroupHistory {
 }
 
 impl GroupHistory {
-    /// The log of this group, committed as far as its hard state says.
+    /// Opens a group's log, with the commit index of its stored hard state.
     ///
     /// # Errors
-    /// When this node does not hold the group, or its hard state is damaged.
+    /// If this node does not hold the group, or its hard state is damaged.
     pub fn open(store: Arc<RaftStore>, group: GroupId) -> Result<Self, StorageError> {
         let committed = AtomicU64::new(store.hard_state(group)?.commit);
         Ok(Self { store, group, committed })
     }
 
-    /// Entries up to this index are committed: to be told before they are applied, because the hard state on
-    /// disk may be older.
+    /// Advances the commit index. Call this before applying entries, because the stored hard state may lag
+    /// behind.
     pub fn committed(&self, index: u64) {
         self.committed.fetch_max(index, Ordering::AcqRel);
     }

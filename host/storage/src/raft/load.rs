@@ -1,34 +1,36 @@
+//! Loads and validates the Raft state of stored replicas.
+
 use super::{RaftStore, slots::Slot};
 use crate::{StorageError, damage::corruption};
 use quorate_consensus::{Configuration, HardState, LogEntry, LogIndex, LogPoint, RaftState};
 use quorate_types::{GroupId, PluginDigest, ReplicaId};
 use std::{collections::VecDeque, sync::PoisonError};
 
-/// The replicas that a node finds on its disk when it starts.
+/// The replicas that a node finds on disk at startup.
 #[derive(Debug, Default)]
 pub struct LoadedReplicas {
-    /// The replicas that can be driven, in the order of their groups.
+    /// The intact replicas, ordered by group.
     pub replicas: Vec<StoredReplica>,
-    /// Replicas that cannot be driven. They hurt no other.
+    /// The damaged replicas, which cannot run. They do not affect the others.
     pub damaged: Vec<DamagedReplica>,
 }
 
-/// A replica as it was found on disk.
+/// A replica's Raft state, as loaded from disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredReplica {
     pub group: GroupId,
     pub replica: ReplicaId,
     pub hard_state: HardState,
-    /// The log begins behind this point.
+    /// The log starts after this point.
     pub truncated: LogPoint,
     pub configuration: Configuration,
     /// The last entry, or `truncated` when the log is empty.
     pub last: LogPoint,
-    /// All entries, without their content.
+    /// The metadata of all entries, without their data.
     pub log: LogIndex,
-    /// The newest of the entries, without gaps, up to the last.
+    /// The newest entries: a contiguous suffix of the log.
     pub entries: Vec<LogEntry>,
-    /// The plugin of the group, where it was known.
+    /// The group's plugin, if known.
     pub plugin: Option<PluginDigest>,
 }
 
@@ -36,15 +38,15 @@ pub struct StoredReplica {
 #[derive(Debug)]
 pub struct DamagedReplica {
     pub group: GroupId,
-    /// The replica, if that much can be read.
+    /// The replica's ID, if it is readable.
     pub replica: Option<ReplicaId>,
-    /// The damage, and what to do about it.
+    /// Describes the damage and its remedy.
     pub error: StorageError,
 }
 
 impl StoredReplica {
-    /// Turns the replica into what raft takes up. How far its state has come is in another database: here,
-    /// nothing is applied.
+    /// Converts this into the state from which Raft starts. The applied index is 0, because it is stored in
+    /// the state database.
     #[must_use]
     pub fn into_raft_state(self) -> RaftState {
         let Self { group, replica, hard_state, truncated, configuration, log, entries, .. } = self;
@@ -64,10 +66,10 @@ impl StoredReplica {
 }
 
 impl RaftStore {
-    /// Reads every replica with all of its log, and checks it.
+    /// Loads every replica, and validates its whole log.
     ///
     /// # Errors
-    /// When the database fails; damage to a group is told of that group.
+    /// If the database fails. Damage to a single group is reported in the result instead.
     pub fn load(&self) -> Result<LoadedReplicas, StorageError> {
         let slots = self.replicas.read().unwrap_or_else(PoisonError::into_inner).clone();
         let mut loaded = LoadedReplicas::default();
@@ -87,10 +89,10 @@ impl RaftStore {
         Ok(loaded)
     }
 
-    /// Reads the replica of one group with all of its log, and checks it.
+    /// Loads one group's replica, and validates its whole log.
     ///
     /// # Errors
-    /// When this node does not hold the group, or what it holds is damaged.
+    /// If this node does not hold the group, or its data is damaged.
     pub fn load_replica(&self, group: GroupId) -> Result<StoredReplica, StorageError> {
         let held = self.held(group)?;
         let hard_state = self.hard_state(group)?;

@@ -1,3 +1,5 @@
+//! Stores plugin files in the Raft database, keyed by digest.
+
 use super::{
     RaftStore,
     database::RaftDatabase,
@@ -13,24 +15,23 @@ use quorate_types::PluginDigest;
 use rocksdb::{BottommostLevelCompaction, CompactOptions, ErrorKind, WriteBatch};
 use std::{collections::BTreeMap, sync::PoisonError};
 
-/// The largest plugin that is stored. What a node accepts is less, and its own to choose.
+/// The storage layer's size limit for a plugin. A node applies its own, lower limit to uploads.
 pub const PLUGIN_BYTES_MAX: u64 = 256 << 20;
 
-/// A plugin whose bytes this node holds.
+/// A plugin that is stored on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoredPlugin {
-    /// SHA-256 of its bytes.
+    /// The SHA-256 hash of the plugin's file.
     pub digest: PluginDigest,
-    /// How many there are.
+    /// The size of the plugin's file.
     pub bytes: u64,
 }
 
 impl RaftStore {
-    /// Stores a plugin; when this returns it survives a power failure. One that is held and whole is not
-    /// written again.
+    /// Stores a plugin durably. Does nothing if an intact copy is already stored.
     ///
     /// # Errors
-    /// When the bytes are not those of the digest, are too many, or the database fails.
+    /// If the bytes do not match the digest, the plugin is too large, or the database fails.
     pub fn put_plugin(&self, digest: PluginDigest, bytes: &Bytes) -> Result<(), StorageError> {
         let size = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
         if size > PLUGIN_BYTES_MAX {
@@ -57,10 +58,10 @@ impl RaftStore {
         Ok(())
     }
 
-    /// The bytes of a plugin, if this node holds them; checked.
+    /// Reads and verifies a plugin. Returns `None` if it is not stored on this node.
     ///
     /// # Errors
-    /// When they are damaged, or the database fails.
+    /// If the plugin is damaged, or the database fails.
     pub fn plugin(&self, digest: PluginDigest) -> Result<Option<Bytes>, StorageError> {
         let damaged = |what: String| StorageError::DamagedPlugin { digest, what };
         let key = digest.as_bytes();
@@ -84,24 +85,24 @@ impl RaftStore {
         Ok(Some(bytes))
     }
 
-    /// Whether this node holds the bytes of a plugin. They are not read for this.
+    /// Whether a plugin is stored on this node. Does not read or verify it.
     #[must_use]
     pub fn has_plugin(&self, digest: PluginDigest) -> bool {
         self.plugins.read().unwrap_or_else(PoisonError::into_inner).contains_key(&digest)
     }
 
-    /// The plugins whose bytes this node holds, in the order of their digests.
+    /// Lists the stored plugins, ordered by digest.
     #[must_use]
     pub fn plugins(&self) -> Vec<StoredPlugin> {
         let plugins = self.plugins.read().unwrap_or_else(PoisonError::into_inner);
         plugins.iter().map(|(digest, bytes)| StoredPlugin { digest: *digest, bytes: *bytes }).collect()
     }
 
-    /// Forgets the bytes of a plugin. One that is not held is no error. The disk has their room again after
-    /// [`free_removed_plugins`](Self::free_removed_plugins).
+    /// Removes a plugin, and succeeds if it is not stored.
+    /// [`free_removed_plugins`](Self::free_removed_plugins) reclaims its disk space.
     ///
     /// # Errors
-    /// When the database fails.
+    /// If the database fails.
     pub fn remove_plugin(&self, digest: PluginDigest) -> Result<(), StorageError> {
         let mut writes = WriteBatch::default();
         writes.delete_cf(self.database.family(keys::PLUGINS), digest.as_bytes());
@@ -111,8 +112,9 @@ impl RaftStore {
         Ok(())
     }
 
-    /// Gives the disk back the room of plugins that were removed, which the database does by itself only once others
-    /// come. A file that they share with plugins that stay may go later. Copies some of those, which takes a while.
+    /// Reclaims the disk space of removed plugins, which RocksDB would otherwise do only after further
+    /// plugins are written. A file that also holds live plugins may be freed later. This can be slow, because
+    /// it copies some live plugins.
     pub fn free_removed_plugins(&self) {
         let mut options = CompactOptions::default();
         options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
@@ -125,7 +127,7 @@ impl RaftStore {
     }
 }
 
-/// The plugins that a database has, with their sizes.
+/// Reads the digests and sizes of the plugins in the database.
 pub(super) fn read_plugins(database: &RaftDatabase) -> Result<BTreeMap<PluginDigest, u64>, StorageError> {
     let mut plugins = BTreeMap::new();
     for record in database.records(keys::PLUGIN) {
@@ -135,7 +137,7 @@ pub(super) fn read_plugins(database: &RaftDatabase) -> Result<BTreeMap<PluginDig
             Ok(bytes) => {
                 plugins.insert(digest, bytes);
             }
-            // The plugin is as if it were not there: it is fetched again when it is needed.
+            // Treat the plugin as absent, so that it is fetched again when needed.
             Err(what) => tracing::warn!(%digest, what, "plugin record is damaged"),
         }
     }

@@ -1,4 +1,4 @@
-//! What segments hold of each group, which counts before what the database has of it.
+//! The in-memory index of each group's data in log segments, which takes precedence over the database.
 
 use super::{
     segments::{Place, Segment},
@@ -19,7 +19,7 @@ pub(super) struct Recent {
     groups: BTreeMap<GroupId, RecentGroup>,
 }
 
-/// What is none here is as the database has it.
+/// One group's data in segments. For a field that is `None`, the database is current.
 #[derive(Default)]
 pub(super) struct RecentGroup {
     /// The newest segment with an update of the group.
@@ -35,21 +35,22 @@ pub(super) enum RecentReplica {
     Removed,
 }
 
-/// The end of a log.
+/// The suffix of a log that is stored in segments.
 #[derive(Default)]
 struct RecentLog {
-    /// The index of the first place. From there on entries in the database do not count.
+    /// The index of the first entry in `locations`. Database entries from this index onward are obsolete.
     first: u64,
     places: VecDeque<Place>,
     last_term: u64,
 }
 
-/// What the database must take before a segment can go.
+/// The data that the database must store before a segment can be freed.
 #[derive(Default)]
 pub(super) struct Needed {
-    /// The entries in it that a log still has.
+    /// The segment's entries that are still part of a log.
     pub(super) entries: Vec<(GroupId, u64, Place)>,
-    /// All else as it is now, and from where on the entries of the database do not count once it has those.
+    /// The current records of each group, and the index from which the database's entries are obsolete once
+    /// it has `entries`.
     pub(super) updates: Updates<'static>,
 }
 
@@ -58,12 +59,12 @@ impl RecentLog {
         Self { first, ..Self::default() }
     }
 
-    /// How many of its places are those of entries before this index.
+    /// Counts the locations of entries before `index`.
     fn before(&self, index: u64) -> usize {
         usize::try_from(index.saturating_sub(self.first)).unwrap_or(usize::MAX).min(self.places.len())
     }
 
-    /// Its places in this segment, which is the oldest.
+    /// Returns the locations in `segment`, which must be the oldest.
     fn in_oldest(&self, segment: u64) -> impl ExactSizeIterator<Item = &Place> {
         self.places.range(..self.places.partition_point(|place| place.segment.number <= segment))
     }
@@ -76,13 +77,13 @@ impl RecentLog {
 }
 
 impl RecentGroup {
-    /// The places of those entries from `first` up to `end` that are in segments.
+    /// Returns the locations of the entries in `first..end` that are in segments.
     pub(super) fn places(&self, first: u64, end: u64) -> Vec<Place> {
         let Some(log) = &self.log else { return Vec::new() };
         log.places.range(log.before(first)..log.before(end.max(first))).cloned().collect()
     }
 
-    /// The index from which on entries of the database do not count.
+    /// The index from which the database's entries are obsolete.
     pub(super) fn stored_end(&self) -> Option<u64> {
         self.log.as_ref().map(|log| log.first)
     }
@@ -153,7 +154,7 @@ impl Recent {
         self.groups.iter().map(|(group, recent)| (*group, recent))
     }
 
-    /// Takes a write of this segment, the records of whose entries begin at this offset.
+    /// Indexes a write to `segment`, whose entry records start at `next_offset`.
     pub(super) fn add(&mut self, segment: &Arc<Segment>, write: &SegmentWrite, mut next: u32) {
         for (group, update) in each_update(write) {
             let recent = self.groups.entry(group).or_default();
@@ -166,24 +167,26 @@ impl Recent {
         }
     }
 
-    /// How many entries all segments hold for their logs.
+    /// Counts the live entries in all segments.
     pub(super) fn entries(&self) -> usize {
         self.logs().map(|log| log.places.len()).sum()
     }
 
-    /// The bytes of the entries that this segment, which is the oldest, holds for their logs.
+    /// Returns the total size of the live entries in `segment`, which must be the oldest.
     pub(super) fn bytes_in_oldest(&self, segment: u64) -> u64 {
         self.logs().flat_map(|log| log.in_oldest(segment)).map(|place| u64::from(place.bytes)).sum()
     }
 
-    /// What the database must take so that this segment, which is the oldest, can go.
+    /// Collects the data that the database must store before `segment`, which must be the oldest, can be
+    /// freed.
     pub(super) fn needed(&self, segment: u64) -> Needed {
         let mut needed = Needed::default();
         self.groups().for_each(|(group, recent)| recent.add_needed(group, segment, &mut needed));
         needed
     }
 
-    /// Forgets the oldest segment: the database has what was [needed](Self::needed).
+    /// Drops the oldest segment from the index, after the database has stored its [live
+    /// data](Self::live_data).
     pub(super) fn forget(&mut self, segment: u64) {
         self.groups.retain(|_, recent| recent.segment > segment);
         for log in self.groups.values_mut().filter_map(|recent| recent.log.as_mut()) {

@@ -1,6 +1,7 @@
-//! Frees at once what the database has of a large log that is cut or removed.
+//! Immediately reclaims the database space of a large log that is compacted or removed.
 //!
-//! A purge would do the same, but on a quiet node none comes, and whoever removes such a log wants its room.
+//! A purge would do the same, but an idle node may never purge, and an operator who removes a large log
+//! expects the space back.
 
 use super::{
     database::RaftDatabase,
@@ -11,10 +12,11 @@ use super::{
 use crate::StorageError;
 use rocksdb::{FlushOptions, Range, WriteBatch};
 
-/// Less waits for the next purge: each release costs a flush.
+/// Smaller ranges wait for the next purge, because each reclamation costs a flush.
 const RELEASED_BYTES_MIN: u64 = SEGMENT_BYTES;
 
-/// Removes the entries that these updates leave without use. A segment must have the updates, and readers see them.
+/// Deletes large ranges of entries that `updates` made obsolete. The updates must already be in a segment,
+/// and visible to readers.
 pub(super) fn release(database: &RaftDatabase, updates: &Updates<'_>) -> Result<(), StorageError> {
     let (RaftDatabase { db, path, .. }, log) = (database, database.family(keys::LOG));
     for (group, update) in each_update(&updates.write) {
@@ -24,7 +26,7 @@ pub(super) fn release(database: &RaftDatabase, updates: &Updates<'_>) -> Result<
         if bytes >= RELEASED_BYTES_MIN {
             let mut batch = WriteBatch::default();
             batch.delete_range_cf(log, from, to);
-            // Compactions know only of what is flushed.
+            // Compactions see only flushed data.
             let mut flush = FlushOptions::default();
             flush.set_wait(false);
             let released = db.write(batch).and_then(|()| db.flush_cf_opt(log, &flush));

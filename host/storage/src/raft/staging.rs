@@ -1,4 +1,4 @@
-//! Turns a batch of changes into updates, checked against what is held.
+//! Validates a batch of changes against the stored replicas, and converts it into updates.
 
 use super::{
     RaftStore,
@@ -19,9 +19,9 @@ use std::{
 pub(super) struct Staging<'a> {
     store: &'a RaftStore,
     updates: Updates<'a>,
-    /// Replicas as they are once this is written; none for what is removed.
+    /// The state of each changed replica after this batch. `None` means removed.
     slots: BTreeMap<GroupId, Option<Slot>>,
-    /// Replicas that this batch removes: their tombstones are not on disk yet.
+    /// The replicas that this batch removes, whose tombstones are not on disk yet.
     removed: BTreeSet<(GroupId, ReplicaId)>,
 }
 
@@ -113,7 +113,7 @@ impl<'a> Staging<'a> {
         }) {
             return disorder(format!("{:?} does not follow {:?}", after.point(), before.point()));
         }
-        // The end of a range of keys is excluded, and this must be one.
+        // Key ranges have an exclusive end, so `u64::MAX` is reserved as the end of a whole log.
         if new_last.index == u64::MAX {
             return disorder(format!("invalid log index {}", u64::MAX));
         }
@@ -142,7 +142,7 @@ impl<'a> Staging<'a> {
             });
         }
         let facts = ReplicaFacts { truncated, configuration, ..ReplicaFacts::clone(&facts) };
-        // The last entry may be the one that was cut, and is then known by the point alone.
+        // If the last entry itself is compacted, the compaction point stands in for it.
         self.put_replica(group, facts, last.max(truncated), Update::Cut);
         Ok(())
     }
@@ -150,8 +150,8 @@ impl<'a> Staging<'a> {
     fn remove(&mut self, group: GroupId, replica: ReplicaId) {
         let here = match self.slot(group) {
             Some(Slot::Held(held)) => held.facts.replica == replica,
-            // A replica that cannot be read may be the one: no other could be created here as long as it
-            // stays.
+            // Assume that a replica with an unreadable ID is the requested one, because no other could be
+            // created while it remains.
             Some(Slot::Damaged { replica: known, .. }) => known.is_none_or(|known| known == replica),
             None => false,
         };

@@ -1,4 +1,4 @@
-//! What a batch comes to once it is checked, and how the database takes that.
+//! The updates that result from a validated batch, and their conversion to database writes.
 
 use super::{
     database::RaftDatabase,
@@ -12,12 +12,12 @@ use quorate_types::{GroupId, ReplicaId};
 use rocksdb::{ReadOptions, WriteBatch};
 use std::collections::BTreeMap;
 
-/// Updates in their order. Each sets something, whatever was there: so they may be made again over a database that
-/// already has later ones.
+/// An ordered list of updates. Each sets a value regardless of the previous one, so they can be replayed over
+/// a database that already has later updates.
 #[derive(Default)]
 pub(super) struct Updates<'a> {
     pub(super) write: SegmentWrite,
-    /// The entries of each update that appends.
+    /// The entries of each append update.
     pub(super) appended: Vec<(GroupId, &'a [LogEntry])>,
 }
 
@@ -26,10 +26,10 @@ impl<'a> Updates<'a> {
         self.write.updates.push(ReplicaUpdate { group: group.0, update: Some(update) });
     }
 
-    /// Adds entries that follow each other; at least one.
+    /// Adds an append of contiguous entries. Does nothing if `entries` is empty.
     pub(super) fn append(&mut self, group: GroupId, entries: &'a [LogEntry]) {
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return };
-        // The segment refuses a write with one that is too large for this.
+        // If an entry's size overflows, the segment writer refuses the whole write.
         let bytes = |entry| u32::try_from(entry_record_bytes(entry)).unwrap_or(u32::MAX);
         let record_bytes = entries.iter().map(bytes).collect();
         self.push(
@@ -43,7 +43,7 @@ impl<'a> Updates<'a> {
         self.appended.iter().flat_map(|(group, entries)| entries.iter().map(|entry| (*group, entry)))
     }
 
-    /// The same as writes to this database.
+    /// Converts the updates to a write batch for this database.
     pub(super) fn for_database(&self, database: &RaftDatabase) -> WriteBatch {
         let mut writes = DatabaseWrites { database, batch: WriteBatch::default(), highest: BTreeMap::new() };
         let mut appended = self.appended.iter();
@@ -62,7 +62,7 @@ pub(super) fn each_update(write: &SegmentWrite) -> impl Iterator<Item = (GroupId
     write.updates.iter().filter_map(|update| Some((GroupId(update.group), update.update.as_ref()?)))
 }
 
-/// The index before which an update removes the entries of its log, if it removes their beginning.
+/// If the update removes a prefix of its group's log, returns the exclusive end of that prefix.
 pub(super) fn removed_before(update: &Update) -> Option<u64> {
     match update {
         Update::Cut(replica) => Some(replica.truncated_index.saturating_add(1)),
@@ -74,7 +74,7 @@ pub(super) fn removed_before(update: &Update) -> Option<u64> {
 struct DatabaseWrites<'a> {
     database: &'a RaftDatabase,
     batch: WriteBatch,
-    /// The last index that the batch has put of each group.
+    /// The last index that this batch has written for each group.
     highest: BTreeMap<GroupId, u64>,
 }
 
@@ -112,7 +112,8 @@ impl DatabaseWrites<'_> {
         self.batch.put(key, seal_message(key, message));
     }
 
-    /// Removes the entries from `first` up to `end`, if there may be any: all later reads near a removed range pay for it.
+    /// Deletes the entries in `first..end`, but only if some may exist, because a range tombstone slows down
+    /// later reads near it.
     fn remove_entries(&mut self, group: GroupId, first: u64, end: u64) {
         let (log, from, to) =
             (self.database.family(keys::LOG), keys::entry(group, first), keys::entry(group, end));

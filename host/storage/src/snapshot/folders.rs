@@ -1,3 +1,5 @@
+//! Opens, closes and removes the snapshot directories of a node's groups.
+
 use super::{group_folder::GroupFolder, store::SnapshotStore};
 use crate::{
     StorageError,
@@ -14,9 +16,9 @@ use std::{
 /// The snapshots of all groups of a node.
 pub(crate) struct SnapshotFolders {
     path: PathBuf,
-    /// How many snapshots each group keeps.
+    /// The number of snapshots that each group retains.
     pub(crate) kept: Arc<AtomicUsize>,
-    /// The groups that were opened and not closed since.
+    /// The groups that are currently open.
     stores: Mutex<BTreeMap<GroupId, Weak<GroupFolder>>>,
     lock: Arc<FolderLock>,
 }
@@ -37,13 +39,13 @@ impl SnapshotFolders {
         Ok(Arc::new(SnapshotStore::new(store)))
     }
 
-    /// The groups that have a folder here.
+    /// Lists the groups that have a snapshot directory.
     pub(crate) fn groups(&self) -> Result<BTreeSet<GroupId>, StorageError> {
-        // A folder with another name was put here by somebody else, and is left alone.
+        // Entries with other names were created externally, and are left alone.
         Ok(names(&self.path)?.iter().filter_map(|name| name.parse().ok().map(GroupId)).collect())
     }
 
-    /// Closes the snapshots of a group, and gives their folder.
+    /// Invalidates the open handles to a group's snapshots, and returns the path of their directory.
     pub(crate) fn close(&self, group: GroupId) -> PathBuf {
         let mut stores = self.stores.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(store) = stores.remove(&group).and_then(|store| store.upgrade()) {

@@ -1,4 +1,4 @@
-//! The first snapshot of an imported group, written from untrusted bytes.
+//! Writes the first snapshot of an imported group from untrusted bytes.
 
 use super::{IncomingTables, SnapshotStore, manifest::Manifest};
 use crate::GroupState;
@@ -16,7 +16,7 @@ pub enum ImportFailure {
     /// The state is malformed, or exceeds the group's limits.
     #[error("{0}")]
     Invalid(String),
-    /// The node could not store it.
+    /// The node could not store the state.
     #[error(transparent)]
     Storage(#[from] HostFault),
 }
@@ -48,7 +48,7 @@ impl SnapshotImport {
     /// Starts an import. Only one may run per group at a time.
     ///
     /// # Errors
-    /// If the replica has a snapshot already.
+    /// If the replica already has a snapshot.
     pub fn begin(
         snapshots: Arc<SnapshotStore>,
         state: Arc<GroupState>,
@@ -66,10 +66,10 @@ impl SnapshotImport {
         })
     }
 
-    /// Appends the next bytes: plain pairs for a store machine, or saved bytes for a memory machine.
+    /// Appends the next bytes: key-value pairs for a store machine, or saved bytes for a memory machine.
     ///
     /// # Errors
-    /// If they are invalid or cannot be written.
+    /// If the bytes are invalid or cannot be written.
     pub fn write(&mut self, bytes: Bytes) -> Result<(), ImportFailure> {
         self.bytes = self.bytes.saturating_add(bytes.len() as u64);
         let max = self.snapshot_bytes_max;
@@ -109,7 +109,8 @@ impl Sink {
         let rows = self.header.point.tables.encode();
         let manifest = Manifest::of_stream(self.snapshots.group(), self.header.clone(), rows.len() as u64);
         let mut tables = self.snapshots.receive_stream(&self.state, &manifest.bytes)?;
-        // A transfer between nodes resumes, but a client may send other bytes the second time.
+        // Unlike a transfer between nodes, an import cannot resume, because the client may send different
+        // bytes the second time.
         if tables.received_bytes() != Some(0) {
             return Err(HostFault::because("an earlier upload was interrupted; begin the import again"));
         }
@@ -118,7 +119,7 @@ impl Sink {
         Ok(Target::Tables(Box::new(tables)))
     }
 
-    /// Writes pieces of the snapshot. The very first piece calls `open`.
+    /// Writes chunks of the snapshot. The first chunk triggers `open`.
     fn write(
         &mut self,
         pieces: &[Bytes],
@@ -139,9 +140,10 @@ impl Sink {
             Target::File(file) => file.finish().map(drop),
             Target::Tables(tables) => {
                 tables.finish()?;
-                // Opening a received snapshot makes it the replica's own.
+                // Opening a received snapshot marks it as the replica's own.
                 self.snapshots.open(self.header.point.index)?;
-                // Only this handle knows the tables. If it cannot ingest them, the replica reads them when it opens.
+                // Only this handle knows the staged table files. If it cannot ingest them, the replica reads
+                // them when it opens.
                 self.state.take_in(&self.header.point).map(drop)
             }
         }

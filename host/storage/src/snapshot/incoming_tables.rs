@@ -1,3 +1,5 @@
+//! Receives the streamed state of a store machine directly into RocksDB table files.
+
 use super::{
     group_folder::{GroupFolder, check_tables, read_manifest},
     manifest::{Form, Manifest, TableFiles},
@@ -23,22 +25,22 @@ use std::{
     sync::Arc,
 };
 
-/// The key in the envelope of the progress.
+/// The checksum key of the progress record.
 const KEY: &[u8] = b"quorate received tables";
-/// The key in the envelope of the sessions.
+/// The checksum key of the sessions file.
 const SESSIONS_KEY: &[u8] = b"quorate received sessions";
 
-/// The state of a store machine that a peer sends as a stream. It is written once: into table files that the
-/// database takes in as they are, and that are this replica's snapshot afterwards.
+/// A store machine's state that is being received from a peer as a stream. It is written only once, into
+/// table files that the database ingests unchanged, and that then serve as this replica's snapshot.
 ///
-/// Dropped before it is finished, it keeps the tables it has, and
-/// [`SnapshotStore::receive_stream`](crate::SnapshotStore::receive_stream) goes on behind them, also after a
-/// restart.
+/// If this is dropped before it is finished, the completed table files are retained.
+/// [`SnapshotStore::receive_stream`](crate::SnapshotStore::receive_stream) then resumes after them, even
+/// after a restart.
 pub struct IncomingTables {
     store: Arc<GroupFolder>,
     state: Arc<GroupState>,
     header: SnapshotHeader,
-    /// The transfer; none when this very state is here already.
+    /// `None` if a snapshot with the same header is already stored.
     transfer: Option<Transfer>,
 }
 
@@ -46,15 +48,16 @@ struct Transfer {
     folder: PathBuf,
     decoder: StreamDecoder,
     writer: TableWriter<StreamMark>,
-    /// Tables from before this transfer, and where all are.
+    /// The table files completed by earlier transfers, and the state incarnation that all the files belong
+    /// to.
     tables: TableFiles,
     sessions: IncomingSessions,
 }
 
-/// The sessions, which come first and have a file of their own.
+/// The host's tables, such as sessions, which precede the stream and are stored in a separate file.
 struct IncomingSessions {
     bytes: BytesMut,
-    /// The number of bytes that there are to be.
+    /// The expected size in bytes.
     total: usize,
 }
 
@@ -90,24 +93,24 @@ impl IncomingTables {
         }
     }
 
-    /// The header of the state.
+    /// The header of the snapshot being received.
     #[must_use]
     pub fn header(&self) -> &SnapshotHeader {
         &self.header
     }
 
-    /// Bytes of the stream that are here: the offset of the first one that is wanted. None when all of it is
-    /// here.
+    /// The number of bytes received so far, which is the offset of the next write. `None` if the snapshot is
+    /// already stored.
     #[must_use]
     pub fn received_bytes(&self) -> Option<u64> {
         self.transfer.as_ref().map(Transfer::received)
     }
 
-    /// Takes the bytes from this offset on, which must be [`received_bytes`](Self::received_bytes).
+    /// Appends `bytes` at `offset`, which must equal [`received_bytes`](Self::received_bytes).
     ///
     /// # Errors
-    /// When they are others than the next ones, cannot be written, or are damaged: what is here is then
-    /// thrown away.
+    /// If the offset is wrong, or the bytes cannot be written. Also if they are corrupt, in which case all
+    /// received data is discarded.
     pub fn write(&mut self, offset: u64, bytes: &Bytes) -> Result<(), StorageError> {
         let Some(transfer) = &mut self.transfer else { return Ok(()) };
         let expected = transfer.received();
@@ -133,10 +136,10 @@ impl IncomingTables {
         }
     }
 
-    /// All bytes are here: makes the state durable, then visible.
+    /// Makes the fully received state durable, and then installs it as a snapshot.
     ///
     /// # Errors
-    /// When bytes are missing (what is here stays), or when it cannot be placed.
+    /// If bytes are missing (the received data is then retained), or the snapshot cannot be installed.
     pub fn finish(mut self) -> Result<SnapshotInfo, StorageError> {
         let Some(transfer) = &mut self.transfer else {
             let index = self.header.point.index;
@@ -171,11 +174,12 @@ impl IncomingTables {
         Ok(info)
     }
 
-    /// Throws away what came, as it is not what was sent: the next transfer begins anew.
+    /// Discards the corrupt received data, so that the next transfer starts over. Returns the error to
+    /// report.
     fn throw_away(&mut self, what: String) -> StorageError {
         let damaged = self.damaged(what);
         if let Some(Transfer { folder, writer, .. }) = &mut self.transfer {
-            // The outcome does not matter any more.
+            // The result is irrelevant, because the files are deleted next.
             let _ = writer.close();
             if let Err(error) = remove_folder(folder) {
                 return error;
@@ -190,7 +194,7 @@ impl IncomingTables {
 }
 
 impl Transfer {
-    /// Goes on with what an earlier transfer left, or begins anew.
+    /// Resumes an earlier transfer of the same snapshot, or starts a new one.
     fn begin(store: &GroupFolder, state: &GroupState, manifest: &Manifest) -> Result<Self, StorageError> {
         let folder = store.incoming_folder(manifest)?;
         let incarnation = state.incarnation_for(manifest.index())?;
@@ -226,7 +230,8 @@ impl Transfer {
         self.decoder.received().saturating_add(self.sessions.bytes.len() as u64)
     }
 
-    /// Takes off what is of sessions. They are on disk before anything of the stream is.
+    /// Splits the session data off the front of `bytes`. It is made durable before any of the stream is
+    /// written.
     fn take_sessions(&mut self, bytes: &mut Bytes) -> Result<(), StorageError> {
         let Self { sessions, folder, .. } = self;
         if sessions.are_here() {
@@ -241,7 +246,8 @@ impl Transfer {
     }
 }
 
-/// The sessions beside table files, of which there are so many bytes. None when they are not whole.
+/// Reads the sessions file next to the table files. Returns `None` unless it is intact and holds `total`
+/// bytes.
 pub(super) fn read_sessions(folder: &Path, total: usize) -> Option<BytesMut> {
     if total == 0 {
         return Some(BytesMut::new());
@@ -263,7 +269,7 @@ fn progress(tables: &TableFiles, mark: &StreamMark) -> Vec<u8> {
     seal(KEY, &[&message.encode_to_vec()])
 }
 
-/// How far an earlier transfer came, if that is of use.
+/// Reads an earlier transfer's progress. Returns `None` if that transfer cannot be resumed.
 fn read_progress(folder: &Path, incarnation: u64) -> Option<(TableFiles, StreamMark)> {
     let record = fs::read(folder.join(PROGRESS)).ok()?;
     let message = ReceivedTables::decode(unseal(KEY, &record).ok()?).ok()?;
@@ -273,7 +279,7 @@ fn read_progress(folder: &Path, incarnation: u64) -> Option<(TableFiles, StreamM
     is_of_use.then_some((tables, StreamMark { offset, pairs, checksum, last_key }))
 }
 
-/// Removes what a transfer left behind its last whole table.
+/// Removes the files that an earlier transfer wrote after its last complete table.
 fn remove_unfinished(folder: &Path, tables: usize) -> Result<(), StorageError> {
     let whole: Vec<String> = (0..tables).map(table).collect();
     for name in names(folder)? {
@@ -288,7 +294,7 @@ fn remove_unfinished(folder: &Path, tables: usize) -> Result<(), StorageError> {
 impl Drop for IncomingTables {
     fn drop(&mut self) {
         if let Some(transfer) = self.transfer.take() {
-            // Waits for the table that is being written: the next transfer goes on behind it.
+            // This waits for the table being written, so that the next transfer can resume after it.
             drop(transfer);
             self.store.lock().receiving = false;
         }

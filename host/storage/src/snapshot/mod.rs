@@ -1,16 +1,16 @@
-//! Snapshots as files.
+//! Stores snapshots as files, and sends them to and receives them from peers.
 //!
 //! ```text
 //! snapshots/<group>/
-//!   <index>-<generation>/   one that is whole: `manifest` and `data`, or table files that a state came in as
-//!   taking-<number>/        one that is being written
-//!   incoming-<index>-<term>/ one that a peer is sending; kept when the transfer breaks, so that it can be resumed
-//!   removed-<number>/       one that is being removed
-//!   reading-<number>/       a database made of table files, to read them
+//!   <index>-<generation>/     complete: `manifest`, and `data` or the table files of a received state
+//!   taking-<number>/          being written
+//!   incoming-<index>-<term>/  being received; retained after an interruption, so that the transfer can resume
+//!   removed-<number>/         being removed
+//!   reading-<number>/         a temporary database through which table files are read
 //! ```
 //!
-//! One that is written or received is made durable under its temporary name, then renamed, then its parent is
-//! synced.
+//! A new snapshot is made durable under its temporary name and then renamed, after which its parent directory
+//! is synced.
 
 mod folders;
 #[cfg(any(test, fuzzing))]

@@ -1,18 +1,18 @@
-//! The folders in which a group's snapshots are, and their names.
+//! The names of snapshot directories and of the files in them.
 
 use std::path::{Path, PathBuf};
 
 pub(super) const MANIFEST: &str = "manifest";
 pub(super) const DATA: &str = "data";
-/// The progress of a stream whose pairs are being written to table files.
+/// The file that records the progress of an incoming transfer.
 pub(super) const PROGRESS: &str = "progress";
-/// The sessions of the group, beside table files.
+/// The file that holds the host's tables, such as sessions, next to a snapshot's table files.
 pub(super) const SESSIONS: &str = "sessions";
 
-/// A folder among a group's snapshots, as its name says.
+/// The kind of a snapshot directory, as encoded in its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SnapshotDir {
-    /// A whole snapshot. Of two at the same index the later generation counts.
+    /// A complete snapshot. If two have the same index, the later generation wins.
     Finished { index: u64, generation: u64 },
     /// A snapshot that is being written.
     Taking { number: u64 },
@@ -20,7 +20,7 @@ pub(super) enum SnapshotDir {
     Incoming { index: u64, term: u64 },
     /// A snapshot that is being removed.
     Removed { number: u64 },
-    /// A database made of a snapshot, to read it.
+    /// A temporary database through which a snapshot's table files are read.
     Reading { number: u64 },
 }
 
@@ -46,7 +46,7 @@ impl SnapshotDir {
 
     pub(super) fn path(self, group: &Path) -> PathBuf {
         group.join(match self {
-            // Padded, so that a listing is in order.
+            // Zero-padded, so that a directory listing is ordered by index.
             Self::Finished { index, generation } => format!("{index:020}-{generation}"),
             Self::Taking { number } => format!("taking-{number}"),
             Self::Incoming { index, term } => format!("incoming-{index}-{term}"),

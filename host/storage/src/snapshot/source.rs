@@ -1,3 +1,5 @@
+//! Reads a snapshot's data file at arbitrary offsets, for sending to a peer.
+
 use super::{
     group_folder::{GroupFolder, damaged},
     manifest::{Chunk, Manifest},
@@ -14,14 +16,15 @@ use std::{
     sync::Arc,
 };
 
-/// The data of a snapshot, from any place on, for a peer. No byte is given out before its chunk was checked.
+/// Random access to a snapshot's data, for sending to a peer. Each chunk is verified before any of its bytes
+/// are returned.
 ///
-/// The reading goes on while the snapshot is removed.
+/// Reading continues to work if the snapshot is removed.
 pub struct SnapshotFile {
     manifest: Arc<Manifest>,
     path: PathBuf,
     file: File,
-    /// The chunk that was read last, so that small reads do not check it over and over.
+    /// The most recently read chunk, cached so that small reads do not verify it repeatedly.
     last: Option<(Chunk, Bytes)>,
 }
 
@@ -45,16 +48,17 @@ impl SnapshotFile {
         self.manifest.bytes.clone()
     }
 
-    /// The size of the data.
+    /// The size of the snapshot's data file.
     #[must_use]
     pub fn total_bytes(&self) -> u64 {
         self.manifest.info.bytes
     }
 
-    /// Up to `bytes_max` bytes from `offset` on; at least one, unless the end is reached or `bytes_max` is 0.
+    /// Reads up to `bytes_max` bytes at `offset`. Returns at least one byte, unless the end is reached or
+    /// `bytes_max` is 0.
     ///
     /// # Errors
-    /// When the data cannot be read, or is damaged.
+    /// If the data cannot be read, or is damaged.
     pub fn read_at(&mut self, offset: u64, bytes_max: usize) -> Result<Bytes, StorageError> {
         let Some(chunk) = self.manifest.chunk_at(offset) else { return Ok(Bytes::new()) };
         let bytes = self.chunk(chunk)?;

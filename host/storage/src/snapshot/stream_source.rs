@@ -1,3 +1,5 @@
+//! Sends a store machine's state to a peer without writing a snapshot first.
+
 use super::{
     group_folder::GroupFolder,
     manifest::{Manifest, SNAPSHOT_CHUNK_BYTES},
@@ -7,13 +9,13 @@ use bytes::Bytes;
 use quorate_replica::{StoreStream, ports::HostFault};
 use std::fmt;
 
-/// The state of a store machine on its way to a peer, read from a view while it is sent.
+/// A store machine's state that is read from a view while it is sent to a peer.
 ///
-/// A state that fits into a chunk is sent like a snapshot in a file, which is what the receiver makes of it:
-/// table files of that size would only be small files.
+/// A state that fits into one chunk is sent, and stored by the receiver, as a file-based snapshot. Table
+/// files would have no benefit at that size.
 pub struct StreamSource {
     manifest: Bytes,
-    /// Sessions, which come before a stream.
+    /// The encoded host tables, such as sessions, which precede a stream.
     sessions: Bytes,
     content: Content,
 }
@@ -46,7 +48,7 @@ impl StreamSource {
             }
             small.extend_from_slice(&part);
         }
-        // Sessions are at the end, as in a file.
+        // The session data comes last, as in a snapshot file.
         small.extend_from_slice(&sessions);
         let checksums = small.chunks(bytes_max.max(1)).map(crc32c::crc32c).collect();
         let bytes = small.len() as u64;
@@ -60,7 +62,7 @@ impl StreamSource {
         self.manifest.clone()
     }
 
-    /// The size of the data; none when that shows at the end only.
+    /// The size of the data, or `None` for a stream, whose size is only known at its end.
     #[must_use]
     pub fn total_bytes(&self) -> Option<u64> {
         match &self.content {
@@ -69,10 +71,10 @@ impl StreamSource {
         }
     }
 
-    /// Up to `bytes_max` bytes from `offset` on; none at the end.
+    /// Reads up to `bytes_max` bytes at `offset`. Returns no bytes at the end.
     ///
     /// # Errors
-    /// When the state cannot be read.
+    /// If the state cannot be read.
     pub fn read_at(&mut self, offset: u64, bytes_max: usize) -> Result<Bytes, HostFault> {
         match &mut self.content {
             Content::Stream(stream) => match offset.checked_sub(self.sessions.len() as u64) {

@@ -1,4 +1,4 @@
-//! A consumer of a sharded group is a consumer of the same name in each range.
+//! Manages the consumers of sharded groups. Each is stored as a consumer of the same name in every range.
 
 use super::wire;
 use crate::{Deadline, RequestError, watches::Watches};
@@ -18,9 +18,9 @@ const RANGES_IN_FLIGHT_MAX: usize = 32;
 /// The consumers of a sharded group.
 #[derive(Debug)]
 pub struct ShardedConsumers {
-    /// The consumers of any range, by name.
+    /// The consumers that exist in at least one range, by name.
     pub consumers: BTreeMap<String, ShardedConsumer>,
-    /// The position after the newest event of each range; none without retention.
+    /// The position after the newest event of each range, or `None` without retention.
     pub newest: Option<ShardedCursor>,
 }
 
@@ -31,9 +31,9 @@ pub struct ShardedConsumer {
     pub cursor: ShardedCursor,
     /// The number of unacknowledged events.
     pub pending_events: u64,
-    /// The storage that they hold, in bytes.
+    /// The size of the unacknowledged events, in bytes.
     pub pending_bytes: u64,
-    /// The time of the oldest of them, in milliseconds since the Unix epoch.
+    /// The time of the oldest unacknowledged event, in milliseconds since the Unix epoch.
     pub oldest_pending_ms: Option<u64>,
 }
 
@@ -53,8 +53,9 @@ impl Watches {
         change: ConsumerChange,
         deadline: Deadline,
     ) -> Result<bool, RequestError> {
-        // A first slice in flight brings a deleted consumer back at its target. The source answers only once that slice
-        // is settled, so a second visit finds the copy.
+        // The first slice of a split or merge carries a copy of the consumers, and can recreate a deleted one
+        // in the target range. The source replies only once that slice is settled, so a second visit deletes
+        // the copy.
         let visits = if change == ConsumerChange::Delete { 2 } else { 1 };
         let (mut visited, mut has_changed) = (BTreeSet::new(), false);
         // A split may copy its source's consumers just before they change, so this repeats until no range is new.
@@ -144,7 +145,7 @@ impl Watches {
         Ok(all)
     }
 
-    /// Returns the reply of each range that still exists.
+    /// Sends each range its request, and returns the replies of the ranges that still exist.
     async fn call_each(
         &self,
         requests: Vec<(GroupId, Request)>,

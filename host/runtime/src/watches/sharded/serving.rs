@@ -28,7 +28,7 @@ struct Feed {
     watch: Watch,
     /// The newest round whose linearizable read has finished.
     confirmed: u64,
-    /// The newest round of which all events were sent.
+    /// The newest round whose events have all been sent.
     completed: u64,
 }
 
@@ -108,7 +108,8 @@ impl Watches {
         Ok(watch)
     }
 
-    /// Waits while the range sends the first slice of a resharding, which has a copy of its consumers.
+    /// Waits while the first slice of a split or merge is in flight from this range. That slice has a copy of
+    /// its consumers.
     async fn first_slice_settled(&self, range: GroupId, deadline: Deadline) -> Result<(), RequestError> {
         let outgoing = |point: &AppliedPoint| Some(point.range.as_ref()?.outgoing.as_ref()?.id.number);
         while outgoing(&*self.point(range)?) == Some(1) {
@@ -126,7 +127,7 @@ impl Watches {
 }
 
 impl Feed {
-    /// Waits for the next page. A further request replaces this one.
+    /// Waits for the next page. A newer request supersedes this one.
     async fn read(
         &mut self,
         mut request: v1::EventsRequest,

@@ -25,7 +25,7 @@ const WRITES_MAX: usize = 4;
 const ENTRIES_PER_WRITE_MAX: usize = 3;
 const ENTRY_BYTES_MAX: usize = 2_500;
 
-// The first byte of an input.
+// The kinds of damage, selected by the first byte of an input.
 const TRUNCATE: u8 = 0;
 const LOSE_SECTORS: u8 = 1;
 const FLIP_BITS: u8 = 2;
@@ -73,7 +73,7 @@ fn stamped(segment: u64, content: &[u8]) -> Vec<u8> {
     blocks.finish(<[u8]>::to_vec)
 }
 
-/// Replays one write with an arbitrary length and message, behind valid stamps and checksums.
+/// Replays one write that has an arbitrary length and message, but valid stamps and checksums.
 fn replay_forged(segment: &Arc<Segment>, length: [u8; 4], message: &[u8]) -> bool {
     let key = segment.key(0);
     let changes = seal(&key, &[message]);
@@ -102,11 +102,12 @@ struct Written {
     /// The arguments that replay must pass to its callback.
     expected: (SegmentWrite, u32),
     entries: Vec<(LogEntry, Place)>,
-    /// The byte range of its sectors, without padding.
+    /// The byte range of the write's sectors, without padding.
     sectors: Range<usize>,
 }
 
-/// Makes a write per line and an entry per comma-separated field. A field's first byte is its repeat count.
+/// Performs one write per line of `text`, with one entry per comma-separated field. A field's first byte is
+/// its repeat count.
 fn write_all(segment: &Arc<Segment>, text: &[u8]) -> Vec<Written> {
     fs::write(&segment.path, &*RECYCLED).expect("a temporary file");
     let mut writer = SegmentWriter::begin(segment.clone()).expect("the file exists");
@@ -140,7 +141,7 @@ fn write_all(segment: &Arc<Segment>, text: &[u8]) -> Vec<Written> {
 fn replay_damaged(segment: &Arc<Segment>, text: &[u8], damage: u8, position: usize, argument: u8) -> bool {
     let written = write_all(segment, text);
     let mut file = fs::read(&segment.path).expect("the file exists");
-    // `None`: replay must fail.
+    // The number of writes that must survive, or `None` if replay must fail.
     let survivors = match damage {
         TRUNCATE => {
             file.truncate(position);

@@ -1,7 +1,7 @@
-//! Reads a segment when the node starts, and tells an unfinished last write from damage.
+//! Replays a segment at startup, and distinguishes a torn final write from corruption.
 //!
-//! Each write is synced before the next begins. So at most the very last one can be unfinished, and nobody was promised
-//! anything of it.
+//! Each write is synced before the next one starts. Only the last write can therefore be torn, and it was
+//! never acknowledged.
 
 use super::{
     HEAD_BYTES, Segment,
@@ -12,16 +12,16 @@ use prost::Message;
 use quorate_proto::storage::v1::{SegmentWrite, replica_update::Update};
 use std::{io::ErrorKind, ops::Range};
 
-/// How a segment ends.
+/// The state in which replay found the end of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::raft) enum Replayed {
-    /// The next segment follows it.
+    /// The segment has an end marker, so the next segment exists.
     Ended,
-    /// Its next write is to begin at this byte.
+    /// The segment is still open, and its next write starts at `offset`.
     Open { offset: u64 },
 }
 
-/// A whole write.
+/// A complete write that was read from a segment.
 struct Found {
     write: SegmentWrite,
     /// The offset of the first entry's record.
@@ -29,10 +29,10 @@ struct Found {
     bytes: usize,
 }
 
-/// Hands over each whole write of a segment, with the offset of its first entry's record.
+/// Calls `on_write` with each complete write of a segment, and the offset of its first entry's record.
 ///
 /// # Errors
-/// When the file is missing, or something else than its last write or an entry is not what was written.
+/// If the file is missing or corrupt. A torn last write is skipped, and entry records are not validated here.
 pub(in crate::raft) fn replay(
     segment: &Segment,
     mut take: impl FnMut(&SegmentWrite, u32),
@@ -63,7 +63,7 @@ pub(in crate::raft) fn replay(
     Ok(Replayed::Open { offset: offset as u64 })
 }
 
-/// The write that begins at this byte; none if any of its sectors was never written.
+/// Parses the write that starts at `offset`. Returns `None` if any of its sectors was never written.
 fn write_at(segment: &Segment, file: &[u8], offset: usize) -> Result<Option<Found>, String> {
     let is_written = |bytes: usize| {
         let sectors = file.get(offset..offset + bytes).map(|sectors| sectors.chunks(SECTOR_BYTES));

@@ -1,4 +1,4 @@
-//! Writes to the newest segment.
+//! Appends synced writes to the newest log segment, with direct I/O.
 
 use super::{
     HEAD_BYTES, SEGMENT_BYTES, Segment,
@@ -17,18 +17,18 @@ use prost::Message;
 use quorate_proto::storage::v1::SegmentWrite;
 use std::{fs::File, sync::Arc};
 
-/// The sync of a file that has grown also waits for its new length and blocks to be recorded. So a small write that makes
-/// it longer brings so many zeros, over which the next ones go.
+/// Syncing a file that has grown also waits for its metadata. A small write that extends the file therefore
+/// appends this many zeros, which later writes overwrite.
 const ZEROS_BYTES: usize = 512 << 10;
-/// Larger writes bring none: to write their bytes twice costs more than it saves.
+/// Larger writes do not preallocate, because writing their bytes twice costs more than it saves.
 const SMALL_WRITE_BYTES_MAX: usize = 32 << 10;
-/// Places in a segment are counted in 32 bits.
+/// The size limit of a write. Offsets within a segment must fit into 32 bits.
 const WRITE_BYTES_MAX: usize = 2 << 30;
 
 pub(in crate::raft) struct SegmentWriter {
     segment: Arc<Segment>,
     file: File,
-    /// The byte at which the next write begins.
+    /// The file offset of the next write.
     offset: u64,
     /// The length of the file.
     length: u64,
@@ -36,7 +36,7 @@ pub(in crate::raft) struct SegmentWriter {
 }
 
 impl SegmentWriter {
-    /// Begins a segment, in a file that an earlier one may have left.
+    /// Starts a segment, possibly in a file reused from an earlier one.
     pub(in crate::raft) fn begin(segment: Arc<Segment>) -> Result<Self, StorageError> {
         let open = || {
             let file = open_direct(&segment.path)?;
@@ -49,8 +49,9 @@ impl SegmentWriter {
         Ok(Self { segment, file, offset: 0, length, sectors: Sectors::default() })
     }
 
-    /// Goes on behind the last whole write of a segment, and syncs that: the process that made it may have ended first.
-    /// What follows is cut off, since the sectors of an unfinished write would pass for those of the next one.
+    /// Reopens a segment after its last complete write, and syncs it, because the previous process may not
+    /// have. The rest is truncated, because the sectors of a torn write could be mistaken for those of the
+    /// next one.
     pub(in crate::raft) fn resume(segment: Arc<Segment>, offset: u64) -> Result<Self, StorageError> {
         let open = || {
             let file = open_direct(&segment.path)?;
@@ -69,13 +70,14 @@ impl SegmentWriter {
         self.offset >= SEGMENT_BYTES
     }
 
-    /// Writes that nothing more follows in this segment.
+    /// Seals the segment by writing its end marker.
     pub(in crate::raft) fn end(&mut self) -> Result<(), StorageError> {
         let write = SegmentWrite { is_last: true, ..SegmentWrite::default() };
         self.write(&Updates { write, ..Updates::default() }).map(|_| ())
     }
 
-    /// Writes and syncs. Gives the offset of the first entry's record, which the others follow.
+    /// Writes and syncs the updates. Returns the offset of the first entry's record, which the other entries
+    /// follow.
     pub(in crate::raft) fn write(&mut self, updates: &Updates<'_>) -> Result<u32, StorageError> {
         let key = self.segment.key(self.offset);
         let changes = seal(&key, &[&updates.write.encode_to_vec()]);

@@ -1,3 +1,5 @@
+//! Tests that corruption in the Raft database is detected, and confined to the affected group.
+
 use super::*;
 use crate::{
     StorageError,
@@ -9,7 +11,7 @@ use std::fs;
 
 const OTHER: GroupId = GroupId(8);
 
-/// All of which the database holds.
+/// Creates two groups whose logs are entirely in the database.
 fn two_groups(disk: &Disk) -> Arc<RaftStore> {
     let raft = filled(created(disk, &[G, OTHER]));
     purge_all(&raft);
@@ -30,7 +32,7 @@ fn put_entry_record(raft: &RaftStore, index: u64, record: &[u8]) {
     raft.database.db.put_cf(raft.database.family(keys::LOG), keys::entry(G, index), record).unwrap();
 }
 
-/// That `G` is damaged at this index, and the other group is not.
+/// Asserts that `G` is damaged at this index, and that the other group is intact.
 fn assert_damaged(raft: &RaftStore, index: Option<u64>) {
     let loaded = raft.load().unwrap();
     let [damaged] = &loaded.damaged[..] else { panic!("{loaded:?}") };
@@ -119,7 +121,7 @@ fn a_damaged_last_entry_hurts_only_its_group() {
     drop(raft);
     let raft = disk.open().raft();
     assert_damaged(&raft, Some(9));
-    // What is there cannot be trusted, and nothing is written over it.
+    // The damaged log cannot be trusted, so writes to it are refused.
     let error = append(&raft, G, entries([10], 1)).unwrap_err();
     assert!(matches!(error, StorageError::Corruption { group: G, index: Some(9), .. }), "{error}");
     append(&raft, OTHER, entries([10], 1)).unwrap();
@@ -213,7 +215,7 @@ fn a_damaged_write_ahead_file_is_never_taken_for_a_shorter_log() {
                 assert!(matches!(error, StorageError::DamagedDatabase { .. }), "{offset}: {error}");
                 refused += 1;
             }
-            // Bytes that nothing depends on.
+            // The flipped byte was unused.
             Ok(folder) => assert_eq!(all(&folder.raft(), G), entries(2..=9, 1), "{offset}"),
         }
     }

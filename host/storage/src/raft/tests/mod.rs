@@ -1,3 +1,5 @@
+//! Shared helpers for the tests of the Raft store.
+
 mod damage;
 mod log;
 mod model;
@@ -13,7 +15,7 @@ use quorate_consensus::{LogEntry, LogPoint};
 use quorate_types::GroupId;
 use std::sync::Arc;
 
-/// Entries of one term with these indexes.
+/// Builds entries of one term with these indexes.
 fn entries(indexes: impl IntoIterator<Item = u64>, term: u64) -> Vec<LogEntry> {
     let entry =
         |index| LogEntry { index, term, data: Bytes::from(vec![1, 1, u8::try_from(index % 200).unwrap()]) };
@@ -24,19 +26,19 @@ fn at(index: u64, term: u64) -> LogPoint {
     LogPoint { index, term }
 }
 
-/// An entry of term 2 with so many bytes, none of them zero.
+/// Builds an entry of term 2 with a payload of `bytes` nonzero bytes.
 fn large(index: u64, bytes: usize) -> LogEntry {
     let content = Numbers(index).bytes(bytes.min(1_000)).into_iter().map(|byte| byte | 1).collect::<Vec<_>>();
     let data = [&[1, 1], &content.repeat(bytes.div_ceil(1_000))[..bytes]].concat();
     LogEntry { index, term: 2, data: data.into() }
 }
 
-/// Ends the newest segment, as if it were full.
+/// Seals the newest segment and starts the next, as if it were full.
 fn begin_segment(raft: &RaftStore) {
     raft.segments.lock().unwrap().as_mut().unwrap().begin_next().unwrap();
 }
 
-/// Has the database hold all that was written.
+/// Moves everything written so far from the segments into the database.
 fn purge_all(raft: &RaftStore) {
     begin_segment(raft);
     raft.segments.lock().unwrap().as_ref().unwrap().purge().all().unwrap();
@@ -47,7 +49,8 @@ fn created(disk: &Disk, groups: &[GroupId]) -> Arc<RaftStore> {
     created_as_it_is(disk, groups)
 }
 
-/// The same in a folder that may be of format 1, whose writes go to the database.
+/// Creates the groups without joining a cluster. A new directory then has format 1, and writes go directly to
+/// the database.
 fn created_as_it_is(disk: &Disk, groups: &[GroupId]) -> Arc<RaftStore> {
     let raft = disk.open().raft();
     let mut batch = RaftBatch::new();

@@ -1,3 +1,5 @@
+//! Tests of storing, removing and verifying plugins.
+
 use super::*;
 use crate::{
     StorageError,
@@ -7,7 +9,7 @@ use crate::{
 use quorate_types::PluginDigest;
 use std::fs;
 
-/// Large enough for a file of its own.
+/// Returns a plugin that is large enough for a RocksDB blob file.
 fn plugin() -> (PluginDigest, Bytes) {
     let bytes = Bytes::from(Numbers(5).bytes(200_000));
     (PluginDigest::of(&bytes), bytes)
@@ -67,7 +69,7 @@ fn the_file_of_a_removed_plugin_is_gone() {
     assert_eq!(blobs(), 1);
     raft.remove_plugin(digest).unwrap();
     raft.free_removed_plugins();
-    // Files that no longer belong to the database are removed at the latest when it is opened.
+    // RocksDB deletes obsolete files at the latest when the database is opened.
     drop(raft);
     drop(disk.open());
     assert_eq!(blobs(), 0);

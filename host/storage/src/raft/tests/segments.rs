@@ -1,4 +1,4 @@
-//! What power failures and disks leave of segments, and what purges do.
+//! Tests of log segments under power failures, disk corruption and purges.
 
 use super::*;
 use crate::{
@@ -34,17 +34,17 @@ fn cut(raft: &RaftStore, group: GroupId, point: LogPoint) {
     raft.write(batch).unwrap();
 }
 
-/// A write that was made last: the file before it, and its sectors that differ since.
+/// A store's most recent write, with the segment's earlier contents and the sectors that the write changed.
 struct LastWrite {
     raft: Arc<RaftStore>,
-    /// The log without it.
+    /// The log before the write.
     kept: Vec<LogEntry>,
     before: Vec<u8>,
     sectors: Vec<usize>,
 }
 
 impl LastWrite {
-    /// Of an entry of so many bytes, in a file that another segment had if that is asked for.
+    /// Writes an entry of `bytes` bytes, into a reused segment file if `is_reused` is set.
     fn of(disk: &Disk, bytes: usize, is_reused: bool) -> Self {
         let raft = created(disk, &[G, OTHER]);
         if is_reused {
@@ -69,7 +69,8 @@ impl LastWrite {
         Self { raft, kept, before, sectors }
     }
 
-    /// That a disk opens without the write, takes a shorter one in its place, and still has that later.
+    /// Asserts that the disk opens without this write, accepts a shorter one instead, and retains that after
+    /// reopening.
     fn assert_left_out(&self, disk: &Disk, how: &str) {
         let raft = disk.try_open().unwrap_or_else(|error| panic!("{how}: {error}")).raft();
         assert_eq!((all(&raft, G), raft.hard_state(G).unwrap().term), (self.kept.clone(), 1), "{how}");
@@ -137,7 +138,7 @@ fn a_flipped_byte_never_shortens_a_log_and_in_an_entry_hurts_only_its_group() {
             }
             Err(error) => panic!("{offset}: {error}"),
         };
-        // The entry stays as damaged as it is when it moves.
+        // A purge preserves the entry's damage.
         for _ in ["in the segment", "in the database"] {
             assert!(raft.load_replica(OTHER).is_ok(), "{offset}");
             match raft.load_replica(G) {
@@ -164,7 +165,7 @@ fn a_sector_that_went_missing_before_the_last_write_is_refused() {
     }
 }
 
-/// A store with three segments, of which none is purged.
+/// Creates a store with three unpurged segments.
 fn three_segments(disk: &Disk) -> Arc<RaftStore> {
     let raft = created(disk, &[G]);
     append(&raft, G, vec![large(2, 1_500_000)]).unwrap();
@@ -197,7 +198,7 @@ fn a_segment_that_is_missing_or_has_lost_its_end_is_refused() {
 
 #[test]
 fn a_sync_that_fails_ends_all_writes_and_loses_none_before_it() {
-    // Those of the folder, of the segment's end, and of the write.
+    // Fail the sync of the directory, of the end marker, and of the write itself.
     for succeed in 0..3 {
         let disk = Disk::new();
         let raft = created(&disk, &[G]);
@@ -231,7 +232,7 @@ fn a_start_syncs_what_a_killed_process_may_have_written_last() {
 fn a_large_log_that_is_cut_or_removed_leaves_the_database_without_a_purge() {
     let disk = Disk::new();
     let raft = created(&disk, &[G, OTHER]);
-    // The database compresses what repeats.
+    // Use random data, because the database would compress repetitive data.
     let random = |index| LogEntry {
         index,
         term: 2,

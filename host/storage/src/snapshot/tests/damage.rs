@@ -1,8 +1,10 @@
+//! Tests that corrupt snapshot data and manifests are detected.
+
 use super::*;
 use crate::testing::flip;
 use std::fs;
 
-/// The folder of the only finished snapshot.
+/// Returns the directory of the only finished snapshot.
 fn finished(disk: &Disk) -> PathBuf {
     let names = names(disk);
     assert_eq!(names.len(), 1);

@@ -1,3 +1,5 @@
+//! Tests of the lifecycle of local snapshots: writing, reading, retention and removal.
+
 use super::*;
 use crate::StorageOptions;
 use std::fs;
@@ -99,7 +101,8 @@ fn the_newest_are_kept() {
     }
     assert_eq!(indexes(&store), [7, 8]);
     drop((folder, store));
-    // Whatever is asked for: the one that a machine was loaded from must outlive the next one.
+    // At least two are retained, because the snapshot that a machine was loaded from must outlive the next
+    // one.
     for (kept, left) in [(0, &[8, 9][..]), (1, &[9, 10]), (3, &[9, 10, 11])] {
         let options = StorageOptions { snapshots_kept: kept, ..StorageOptions::default() };
         let folder = DataFolder::open_with(disk.path(), crate::testing::identity(), &options).unwrap();
@@ -170,7 +173,7 @@ fn half_removed_ones_are_removed_when_opened() {
     fs::write(group_folder(&disk).join("removed-900").join("data"), "x").unwrap();
     let (_folder, store) = snapshots(&disk);
     assert_eq!(names(&disk).len(), 1);
-    // Generations go on behind every number that was ever used.
+    // Generation numbers continue after the highest number in any directory name.
     take(&store, 5, b"again");
     assert!(names(&disk)[0].ends_with("-903"), "{:?}", names(&disk));
 }

@@ -1,8 +1,8 @@
-//! Snapshots that were received, until raft has said what it thinks of them.
+//! Tests of received snapshots that Raft has not accepted or declined yet.
 
 use super::*;
 
-/// Has a store receive the snapshot at this index from another node.
+/// Transfers a snapshot at this index from another node to `store`.
 fn receive(store: &SnapshotStore, index: u64) -> Result<SnapshotInfo, StorageError> {
     let disk = Disk::new();
     let (_folder, peer) = snapshots(&disk);

@@ -1,4 +1,4 @@
-//! States that are sent without being written, and are written once where they come in.
+//! Tests of streamed states, which the sender never writes to disk, and the receiver writes only once.
 
 use super::*;
 use crate::{
@@ -17,7 +17,7 @@ fn header(index: u64) -> SnapshotHeader {
     SnapshotHeader { kind: MachineKind::Store, ..super::header(index) }
 }
 
-/// A node with a state, or without one.
+/// One node's data directory, snapshot store and state.
 struct Node {
     folder: DataFolder,
     store: Arc<SnapshotStore>,
@@ -47,7 +47,8 @@ impl Node {
         self.state.view().unwrap().scan(&ScanRange::everything()).unwrap()
     }
 
-    /// Reads the snapshot at this index, as a replica does that has nothing else.
+    /// Loads the state by reading the snapshot at this index, as a replica does when it cannot ingest the
+    /// table files.
     fn load_snapshot(&self, index: u64) {
         let (_, mut source) = self.store.open(index).unwrap();
         let mut decoder = quorate_replica::StreamDecoder::default();
@@ -63,14 +64,14 @@ impl Node {
     }
 }
 
-/// A few mebibytes, in values that do not compress.
+/// Builds a few MiB of pairs with incompressible values.
 fn pairs(seed: u64) -> Pairs {
     let mut numbers = Numbers(seed);
     let value = Bytes::from(numbers.bytes(70_000));
     (0..60).map(|key| (format!("key-{key:03}").into(), value.slice(key * 7..))).collect()
 }
 
-/// A state at index 40, with the disk it is on.
+/// Creates a node with a state at index 40, and returns it with its disk.
 fn sender() -> (Disk, Node) {
     let disk = Disk::new();
     let node = Node::on(&disk);
@@ -78,7 +79,7 @@ fn sender() -> (Disk, Node) {
     (disk, node)
 }
 
-/// Sends up to so many bytes, and says whether that was all.
+/// Sends about `bytes` bytes, and returns whether the stream has ended.
 fn send(source: &mut StreamSource, incoming: &mut IncomingTables, bytes: u64) -> bool {
     let Some(begun) = incoming.received_bytes() else { return true };
     let mut offset = begun;
@@ -167,7 +168,7 @@ fn a_transfer_that_broke_goes_on_behind_the_last_table() {
     let mut to = Node::on(&disk);
     let mut resumed = Vec::new();
     let mut disks = vec![disk];
-    // Broken off, then the node killed, then broken off again.
+    // Interrupt the transfer three times, and crash the node after the second.
     for is_killed in [false, true, false] {
         let mut source = from.source(40);
         let mut incoming = to.store.receive_stream(&to.state, &source.manifest()).unwrap();
