@@ -158,7 +158,7 @@ mod tests {
 
     /// Whether the kernel supports per-thread time slices (Linux 6.12 or later).
     fn may_choose() -> bool {
-        let release = fs::read_to_string("/proc/sys/kernel/osrelease").expect("the system says its version");
+        let release = fs::read_to_string("/proc/sys/kernel/osrelease").expect("the kernel version is readable");
         let mut numbers = release.split(['.', '-']).map_while(|number| number.parse::<u32>().ok());
         (numbers.next(), numbers.next()) >= (Some(6), Some(12))
     }
@@ -184,15 +184,15 @@ mod tests {
         };
         let (short, started, lowered, lowest) = thread::spawn(|| {
             take_short_turns();
-            let (short, started) = (turn(), thread::spawn(turn).join().expect("it does not panic"));
+            let (short, started) = (turn(), thread::spawn(turn).join().expect("no panic"));
             lower_priority(None, Priority::Lower);
             let lowered = turn();
             lower_priority(None, Priority::Lowest);
             (short, started, lowered, turn())
         })
         .join()
-        .expect("it does not panic");
+        .expect("no panic");
         assert_eq!([short, started, lowered], [Some(turns::SHORT_NS), Some(usual), Some(usual)]);
-        assert!(lowest > Some(usual), "whoever wakes takes the core from it: {lowest:?}");
+        assert!(lowest > Some(usual), "the lowest priority must have the longest slice: {lowest:?}");
     }
 }

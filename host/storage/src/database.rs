@@ -185,7 +185,7 @@ pub(crate) fn family_options(content: Content, cache: &Cache) -> Options {
         .expect("RocksDB has this option");
     let buffer_bytes =
         if matches!(content, Content::Store) { STATE_BUFFER_BYTES } else { OTHER_BUFFER_BYTES };
-    let buffers = |bytes: usize| i32::try_from(bytes / buffer_bytes).expect("a few dozen");
+    let buffers = |bytes: usize| i32::try_from(bytes / buffer_bytes).expect("the memtable count is small");
     options.set_write_buffer_size(buffer_bytes);
     options.set_max_write_buffer_number(buffers(BUFFERS_BYTES_MAX));
     options.set_level_zero_file_num_compaction_trigger(buffers(UNMERGED_BYTES));

@@ -74,7 +74,7 @@ mod tests {
                 damaged[byte] ^= 1 << bit;
                 assert!(unseal(b"key", &damaged).is_err(), "bit {bit} of byte {byte}");
             }
-            assert!(unseal(b"key", &record[..byte]).is_err(), "cut at {byte}");
+            assert!(unseal(b"key", &record[..byte]).is_err(), "truncated at {byte}");
         }
     }
 

@@ -75,19 +75,19 @@ mod tests {
     async fn a_tenant_that_tries_one_version_after_the_other_lets_others_have_their_turn() {
         let trials = Arc::new(Trials::new());
         let begin = |tenant| trials.begin(tenant);
-        let first = begin("busy").expect("it has none");
-        let running = first.turn(PATIENCE).await.expect("nobody else wants one");
-        assert!(begin("busy").is_none() && !first.others_wait(), "it has one");
-        let other = begin("other").expect("it has none");
+        let first = begin("busy").expect("the tenant's slot is free");
+        let running = first.turn(PATIENCE).await.expect("the queue is empty");
+        assert!(begin("busy").is_none() && !first.others_wait(), "a tenant has only one slot");
+        let other = begin("other").expect("the tenant's slot is free");
         let mut others_turn = pin!(other.turn(PATIENCE));
         assert!(poll!(others_turn.as_mut()).is_pending() && first.others_wait());
 
         drop((first, running));
-        let second = begin("busy").expect("the first is over");
+        let second = begin("busy").expect("the first verification has finished");
         let mut next_turn = pin!(second.turn(PATIENCE));
-        assert!(poll!(next_turn.as_mut()).is_pending(), "the other one has waited longer");
-        let running = others_turn.await.expect("it is its turn");
-        assert!(poll!(next_turn.as_mut()).is_pending(), "one at a time");
+        assert!(poll!(next_turn.as_mut()).is_pending(), "the other tenant has waited longer");
+        let running = others_turn.await.expect("the other tenant is next");
+        assert!(poll!(next_turn.as_mut()).is_pending(), "only one verification runs at a time");
         drop(running);
         assert!(next_turn.await.is_some());
     }
@@ -95,8 +95,8 @@ mod tests {
     #[tokio::test]
     async fn a_trial_whose_turn_does_not_come_in_time_is_given_up() {
         let trials = Arc::new(Trials::new());
-        let [running, waiting] = ["busy", "other"].map(|tenant| trials.begin(tenant).expect("it has none"));
-        let _turn = running.turn(PATIENCE).await.expect("nobody else wants one");
+        let [running, waiting] = ["busy", "other"].map(|tenant| trials.begin(tenant).expect("the tenant's slot is free"));
+        let _turn = running.turn(PATIENCE).await.expect("the queue is empty");
         assert!(waiting.turn(Duration::from_millis(1)).await.is_none());
         drop(waiting);
         assert!(trials.begin("other").is_some());

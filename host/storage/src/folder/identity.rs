@@ -120,7 +120,7 @@ impl Found {
             FORMAT_WITHOUT_CLUSTER => None,
             _ => {
                 let member_of = read_cluster(lines.next(), lines.next());
-                Some(member_of.ok_or_else(|| damaged("the cluster ID or the list of founders is invalid"))?)
+                Some(member_of.ok_or_else(|| damaged("the cluster ID or the list of initial nodes is invalid"))?)
             }
         };
         if lines.next().is_some() || !text.ends_with('\n') {

@@ -33,13 +33,13 @@ mod tests {
         let open = |node| {
             DataFolder::open(path.path(), NodeIdentity { cluster: "c".to_owned(), node: NodeId(node) })
         };
-        open(1).expect("new").renumber(NodeId(1_001)).expect("it has not joined");
+        open(1).expect("new").renumber(NodeId(1_001)).expect("the directory has not joined a cluster");
         assert!(matches!(open(1), Err(StorageError::OtherNode { found: NodeId(1_001), .. })));
 
         let folder = open(1_001).expect("renumbered");
         let founders = [(NodeId(2), folder.id())].into();
         folder.join(&ClusterIdentity { id: ClusterId::of("c", &founders), founders }).expect("written");
-        folder.renumber(NodeId(2_001)).expect_err("it has joined");
+        folder.renumber(NodeId(2_001)).expect_err("the directory has joined a cluster");
         drop(folder);
         open(1_001).expect("unchanged");
     }

@@ -47,11 +47,11 @@ fn a_folder_belongs_to_a_cluster_for_good() {
         let disk = Disk::new();
         assert_eq!(disk.open().cluster(), None);
         let before = fs::read_to_string(identity_file(&disk)).unwrap();
-        assert!(before.contains("\nformat = 1\n"), "an older version still opens it: {before}");
+        assert!(before.contains("\nformat = 1\n"), "older releases must still be able to open the directory: {before}");
         assert!(!disk.path().join("raft/segments").exists());
         disk.open().join(&cluster).unwrap();
         let after = fs::read_to_string(identity_file(&disk)).unwrap();
-        assert!(after.contains("\nformat = 3\n"), "an older version would miss its segments: {after}");
+        assert!(after.contains("\nformat = 3\n"), "older releases would ignore the log segments: {after}");
         let folder = disk.open();
         assert_eq!(folder.cluster(), Some(cluster.clone()));
         folder.join(&cluster).unwrap();
@@ -369,10 +369,10 @@ fn what_is_left_of_broken_replicas_is_moved_aside_and_bounded() {
     let kept = folder.keep_evidence(G, ReplicaId(1), "it has diverged").unwrap();
     assert_eq!(fs::read_to_string(kept.join("why.txt")).unwrap(), "it has diverged\n");
     assert_eq!(fs::read_dir(&kept).unwrap().count(), 2, "the snapshot and the reason");
-    assert!(store.begin(&header).is_err(), "whoever holds them finds them gone");
-    assert!(folder.snapshots(G).unwrap().list().is_empty(), "a new replica finds none");
+    assert!(store.begin(&header).is_err(), "open handles are invalidated");
+    assert!(folder.snapshots(G).unwrap().list().is_empty(), "a new replica starts without snapshots");
     folder.keep_evidence(G, ReplicaId(1), "it has no snapshots").unwrap();
-    assert_eq!(fs::read_dir(&kept).unwrap().count(), 3, "what it had first stays");
+    assert_eq!(fs::read_dir(&kept).unwrap().count(), 3, "the original evidence is preserved");
     assert_eq!(fs::read_to_string(kept.join("why.txt")).unwrap(), "it has diverged\n");
     assert_eq!(folder.evidence(G), [kept]);
     assert_eq!(folder.evidence(GroupId(99)), Vec::<PathBuf>::new());

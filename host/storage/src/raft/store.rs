@@ -87,7 +87,7 @@ impl RaftStore {
     /// fails, in which case the node should stop, because the contents on disk are unknown.
     pub fn write(&self, batch: RaftBatch) -> Result<(), StorageError> {
         let refused = self.write_but_refused(batch, |_| false)?;
-        debug_assert!(refused.is_empty(), "none may be refused");
+        debug_assert!(refused.is_empty(), "no group is skipped in an atomic write");
         Ok(())
     }
 

@@ -33,7 +33,7 @@ pub fn run(input: &[u8]) -> bool {
     let Ok(manifest) = Manifest::read(GROUP, seal(KEY, &[input]).into()) else { return false };
     let header = &manifest.info.header;
     for point in header.tail.iter().map(|tail| &tail.saved).chain([&header.point]) {
-        assert_eq!(AppliedPoint::decode(&point.encode()).expect("it was just encoded"), *point);
+        assert_eq!(AppliedPoint::decode(&point.encode()).expect("the point was just encoded"), *point);
     }
     // Every byte of the data must be covered by exactly one checksum.
     let (mut offset, mut checksums) = (0, Vec::new());

@@ -56,7 +56,7 @@ impl SnapshotImport {
         limits: &GroupLimits,
     ) -> Result<Self, ImportFailure> {
         if !snapshots.list().is_empty() {
-            return Err(ImportFailure::Invalid("the group has received a state already".to_owned()));
+            return Err(ImportFailure::Invalid("the group has already received a state".to_owned()));
         }
         Ok(Self {
             framer: (header.kind == MachineKind::Store).then(|| PairFramer::within(limits)),

@@ -106,12 +106,12 @@ impl SegmentWriter {
             .map_err(StorageError::io("write", &self.segment.path))?;
 
         let start =
-            usize::try_from(self.offset).expect("a segment ends with its first write beyond some MiB");
+            usize::try_from(self.offset).expect("a segment is only a few MiB before its last write");
         (self.offset, self.length) = (end, self.length.max(end + zeros as u64));
         Ok(short(sectors::content_before(start) + before_entries))
     }
 }
 
 fn short(bytes: usize) -> u32 {
-    u32::try_from(bytes).expect("a write is limited")
+    u32::try_from(bytes).expect("the size of a write is limited")
 }

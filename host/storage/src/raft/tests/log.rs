@@ -35,7 +35,7 @@ fn the_size_of_a_log_is_that_of_the_entries_it_still_has() {
     assert_eq!(raft.log_bytes(G).unwrap(), 8 * 3);
     cut(&raft, G, at(5, 1)).unwrap();
     append(&raft, G, entries(8..=8, 2)).unwrap();
-    assert_eq!(raft.log_bytes(G).unwrap(), 3 * 3, "6 and 7, and another 8");
+    assert_eq!(raft.log_bytes(G).unwrap(), 3 * 3, "entries 6 and 7, and the replaced entry 8");
     assert!(matches!(raft.log_bytes(GroupId(9)), Err(StorageError::NoReplica { .. })));
 }
 

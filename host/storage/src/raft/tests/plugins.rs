@@ -121,7 +121,7 @@ fn damage_in_the_file_of_a_large_plugin_is_seen() {
     raft.put_plugin(digest, &bytes).unwrap();
     raft.database.db.flush_cf(raft.database.family(keys::PLUGINS)).unwrap();
     drop(raft);
-    let [blob] = &files(&disk.path().join("raft"), ".blob")[..] else { panic!("one file of its own") };
+    let [blob] = &files(&disk.path().join("raft"), ".blob")[..] else { panic!("expected exactly one blob file") };
     let length = usize::try_from(fs::metadata(blob).unwrap().len()).unwrap();
     flip(blob, length / 2);
     let raft = disk.open().raft();

@@ -84,7 +84,7 @@ fn a_last_write_that_was_whole_and_is_damaged_is_refused() {
     for bytes in [100, 3_000, 40_000] {
         let disk = Disk::new();
         let (_raft, before, after) = last_write(&disk, bytes);
-        assert!(length(&log(&disk)) > after + BLOCK, "zeros behind it are no sign that it is unfinished");
+        assert!(length(&log(&disk)) > after + BLOCK, "the write is followed by zeros, which must not make it look torn");
         for offset in (before..after).step_by(bytes / 8).chain(before..before + 7) {
             let damaged = disk.crash();
             flip(&log(&damaged), usize::try_from(offset).unwrap());

@@ -139,7 +139,7 @@ fn what_a_failed_sync_covered_is_asked_for_again() {
         let (_folder, store) = snapshots(&disk);
         disk.fail_sync(succeed);
         let Err(error) = transfer(&store) else {
-            assert!(succeed > 5, "syncs of the manifest, the data and their folders");
+            assert!(succeed > 5, "the manifest, the data and their directories must all be synced");
             break;
         };
         if error.to_string().contains("/data") {

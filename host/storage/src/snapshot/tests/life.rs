@@ -109,7 +109,7 @@ fn the_newest_are_kept() {
         let store = folder.snapshots(G).unwrap();
         let next = *left.last().unwrap();
         take(&store, next, b"content");
-        assert_eq!(indexes(&store), left, "{kept} were asked for");
+        assert_eq!(indexes(&store), left, "snapshots_kept = {kept}");
         assert_eq!(names(&disk).len(), left.len());
     }
 }

@@ -38,7 +38,7 @@ fn one_that_raft_has_no_use_for_leaves_nothing() {
     assert_eq!(names(&disk).len(), 1);
     store.remove_unused(9).unwrap();
     store.remove_unused(5).unwrap();
-    assert_eq!(indexes(&store), [5], "that one was taken here");
+    assert_eq!(indexes(&store), [5], "a local snapshot is never removed as unused");
 }
 
 #[test]
@@ -46,7 +46,7 @@ fn one_that_is_loaded_is_this_replicas_own() {
     let disk = Disk::new();
     let (_folder, store) = snapshots(&disk);
     receive(&store, 9).unwrap();
-    assert_eq!(store.newest().unwrap(), None, "raft has not taken it");
+    assert_eq!(store.newest().unwrap(), None, "Raft has not accepted the snapshot yet");
     store.open(9).unwrap();
     assert_eq!(store.newest().unwrap().unwrap().header, header(9));
     receive(&store, 9).unwrap();
@@ -92,7 +92,7 @@ fn one_that_raft_may_not_take_makes_no_other_superfluous() {
     receive(&store, 9).unwrap();
     assert_eq!(indexes(&store), [5, 6, 8, 9]);
     store.open(9).unwrap();
-    assert_eq!(indexes(&store), [6, 9], "as many are kept as ever");
+    assert_eq!(indexes(&store), [6, 9], "the usual number of snapshots is retained");
     assert_eq!(names(&disk).len(), 2);
 }
 

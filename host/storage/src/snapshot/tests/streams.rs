@@ -109,11 +109,11 @@ fn a_state_comes_in_as_it_was_sent_and_stays_as_a_snapshot() {
     to.load(3, &vec![("before".into(), "it".into())]);
     let info = receive(&from, &to);
     assert_eq!(info.header, header(40));
-    assert_eq!(to.store.newest().unwrap(), None, "raft has not taken it");
-    assert_eq!(to.pairs().len(), 1, "nor has the state");
+    assert_eq!(to.store.newest().unwrap(), None, "Raft has not accepted the snapshot yet");
+    assert_eq!(to.pairs().len(), 1, "the state has not ingested the snapshot yet");
 
     to.store.open(40).unwrap();
-    assert!(!to.state.take_in(&point(39)).unwrap(), "of another place");
+    assert!(!to.state.take_in(&point(39)).unwrap(), "the index does not match");
     let info = receive(&from, &to);
     assert!(to.store.newest().unwrap().is_some());
     assert_eq!(info.bytes, to.store.newest_bytes().unwrap().unwrap());
@@ -136,7 +136,7 @@ fn a_state_comes_in_as_it_was_sent_and_stays_as_a_snapshot() {
     })
     .flatten()
     .collect();
-    assert!(content == sent, "it reads like what was sent");
+    assert!(content == sent, "the snapshot reads back as the stream that was sent");
     assert_eq!(content.len() as u64, info.bytes);
     assert!(names(&disk).iter().all(|name| !name.starts_with("reading")), "{:?}", names(&disk));
 }
@@ -156,7 +156,7 @@ fn a_state_that_came_in_survives_a_crash_with_its_snapshot() {
     assert!(after.pairs() == pairs(1));
 
     assert_eq!(before.state.applied().unwrap(), None);
-    assert!(!before.state.take_in(&point(40)).unwrap(), "the tables may be damaged by now: they are read");
+    assert!(!before.state.take_in(&point(40)).unwrap(), "after a restart, the tables may be damaged, so they must be read instead of ingested");
     before.load_snapshot(40);
     assert!(before.pairs() == pairs(1));
     assert_eq!(before.state.applied().unwrap(), Some(point(40)));
@@ -208,7 +208,7 @@ fn a_transfer_of_another_state_begins_anew() {
     let mut incoming = to.store.receive_stream(&to.state, &source.manifest()).unwrap();
     assert_eq!(incoming.received_bytes(), Some(0));
     assert!(send(&mut source, &mut incoming, u64::MAX / 2));
-    assert_eq!(names(&disk).len(), 1, "what came of the other is gone");
+    assert_eq!(names(&disk).len(), 1, "the earlier transfer's files are removed");
     incoming.finish().unwrap();
     assert!(to.state.take_in(&point(41)).unwrap());
     assert!(to.pairs() == pairs(2));
@@ -228,7 +228,7 @@ fn a_state_that_is_damaged_on_its_way_is_thrown_away() {
     let mut next = offset + part.len() as u64;
     while damaged.is_ok() {
         let part = source.read_at(next, 100_000).unwrap();
-        assert!(!part.is_empty(), "it was never noticed");
+        assert!(!part.is_empty(), "the damage was never detected");
         damaged = incoming.write(next, &part);
         next += part.len() as u64;
     }
@@ -248,7 +248,7 @@ fn a_state_without_its_end_is_not_taken() {
     assert!(matches!(incoming.finish(), Err(StorageError::SnapshotDamaged { .. })));
     assert!(indexes(&to.store).is_empty());
     let incoming = to.store.receive_stream(&to.state, &source.manifest()).unwrap();
-    assert!(incoming.received_bytes().unwrap() > 0, "what came stays");
+    assert!(incoming.received_bytes().unwrap() > 0, "the received data is retained");
 }
 
 #[test]
@@ -284,7 +284,7 @@ fn a_damaged_table_is_noticed_by_whoever_reads_it() {
     drop(to);
     std::fs::remove_file(table).unwrap();
     let to = Node::on(&disk);
-    assert!(indexes(&to.store).is_empty(), "it is not whole");
+    assert!(indexes(&to.store).is_empty(), "a snapshot with a missing table is ignored");
 }
 
 #[test]
