@@ -1,4 +1,4 @@
-//! What replicas have noted of their states, on its way to those who lead their groups.
+//! Sends attestations (the state digests that replicas have recorded) to the leaders of their groups.
 
 use crate::{CallError, PeersHandle};
 use quorate_proto::peer::v1::{self, AttestRequest};
@@ -6,10 +6,10 @@ use quorate_types::{Attestation, GroupId, NodeId, ReplicaId};
 use std::time::Duration;
 
 impl PeersHandle {
-    /// Tells a node what replicas of this one have noted. It is sent once.
+    /// Sends the attestations of local replicas to `node`, without retrying.
     ///
     /// # Errors
-    /// When the node cannot be reached or does not answer in time.
+    /// If the node is unreachable, or does not reply within `timeout`.
     pub async fn attest(
         &self,
         node: NodeId,
@@ -40,7 +40,7 @@ fn to_wire(attestation: &Attestation) -> v1::Attestation {
     v1::Attestation { group: group.0, replica: replica.0, index, digest: digest.to_vec().into() }
 }
 
-/// Reads an attestation; none when its digest is none.
+/// Decodes an attestation. Returns `None` if its digest has the wrong length.
 pub(crate) fn from_wire(attestation: &v1::Attestation) -> Option<Attestation> {
     Some(Attestation {
         group: GroupId(attestation.group),

@@ -1,4 +1,4 @@
-//! Changes of the catalog on their way to the node that leads the system group.
+//! Forwards catalog changes to the catalog leader.
 
 use crate::{CallError, CatalogAnswer, PeersHandle, connection::Target};
 use bytes::Bytes;
@@ -10,10 +10,10 @@ use quorate_types::NodeId;
 use std::time::Duration;
 
 impl PeersHandle {
-    /// Asks a node to make a change of the catalog. It is sent once: see [`CallError::outcome_unknown`].
+    /// Asks `node` to make a catalog change, without retrying. See [`CallError::outcome_unknown`].
     ///
     /// # Errors
-    /// When the node cannot be reached or does not answer in time.
+    /// If the command is too large, or the node is unreachable or does not reply within `timeout`.
     pub async fn change_catalog(
         &self,
         node: NodeId,

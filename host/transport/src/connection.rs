@@ -1,5 +1,5 @@
-//! Opens connections. Every lane and every transfer has its own, since streams that share one also share its
-//! flow control, and would wait for each other.
+//! Opens connections to peers. Each lane and each transfer has its own connection, because streams on one
+//! connection share its flow control and would block each other.
 
 use crate::{AddressError, CallError, HelloRefused, InlineTask, PeersConfig, hello::refusal_in};
 use hyper::rt::Executor;
@@ -15,10 +15,10 @@ use tonic::{
 
 pub(crate) type Client = PeerClient<Channel>;
 
-/// Whether a node can be looked for there.
+/// Validates a node's address.
 ///
 /// # Errors
-/// When it is not of the form `host:port`.
+/// If the address is not of the form `host:port`.
 pub fn check_address(address: &str) -> Result<(), AddressError> {
     let refuse = |cause: String| AddressError { address: address.chars().take(200).collect(), cause };
     let uri: Uri = format!("http://{address}").parse().map_err(|error| refuse(format!("{error}")))?;
@@ -34,7 +34,8 @@ pub fn check_address(address: &str) -> Result<(), AddressError> {
     Ok(())
 }
 
-/// Starts the tasks of a connection, so that whoever has a small message can write it at once.
+/// Spawns a connection's tasks as `InlineTask`s, so that a thread that sends a small message can write it
+/// itself.
 #[derive(Clone)]
 struct Inline(Handle);
 
@@ -44,7 +45,7 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Inline {
     }
 }
 
-/// A node and where it was last known to be.
+/// A peer and its last known address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Target {
     pub(crate) node: NodeId,
@@ -77,7 +78,8 @@ impl Target {
             .max_encoding_message_size(frame_bytes_max))
     }
 
-    /// Over TLS another node says who it is by its certificate, before it could refuse the call.
+    /// Converts a connection failure into an error. With TLS, the certificate reveals that a different node
+    /// is at the address, before that node could refuse the call.
     fn not_connected(&self, error: &(dyn Error + 'static)) -> CallError {
         match OtherNode::of(error) {
             Some(OtherNode(node)) => CallError::Refused {
@@ -97,11 +99,12 @@ impl Target {
         CallError::Connect { node: self.node, address: self.address.clone(), cause }
     }
 
-    /// Whether whoever answers there is to be spoken to.
+    /// Returns an error if `admission`, this node's decision about the peer that answered, forbids
+    /// communicating with it.
     pub(crate) fn admitted(&self, greeting: &Greeting, admission: Admission) -> Result<(), CallError> {
         let (node, address) = (self.node, self.address.clone());
         Err(match admission {
-            // This node looked for the other one.
+            // An unknown peer is acceptable, because this node initiated the connection.
             Admission::Welcome | Admission::Unknown => return Ok(()),
             Admission::OtherFolder => CallError::OtherFolder { node, address },
             Admission::OtherCluster => CallError::OtherCluster { node, address, cluster: greeting.cluster },
@@ -111,7 +114,7 @@ impl Target {
         })
     }
 
-    /// Turns the status that ended a call to this node into an error.
+    /// Converts the gRPC status of a failed call to this peer into an error.
     pub(crate) fn ended(&self, status: &Status) -> CallError {
         match refusal_in(status) {
             Some(refused) => CallError::Refused { node: self.node, address: self.address.clone(), refused },
@@ -124,7 +127,7 @@ impl Target {
     }
 }
 
-/// Describes a status, with the cause that tonic keeps beside it.
+/// Formats a status together with its root cause, which tonic's message omits.
 pub(crate) fn describe(status: &Status) -> String {
     match status.source() {
         Some(source) => format!("{}: {}", status.message(), innermost(source)),
@@ -132,7 +135,8 @@ pub(crate) fn describe(status: &Status) -> String {
     }
 }
 
-/// The error that says what really happened: those of tonic and hyper only say where.
+/// Returns the message of the innermost error. The outer errors of tonic and hyper only identify the failed
+/// layer.
 fn innermost(error: &dyn Error) -> String {
     let mut error = error;
     while let Some(source) = error.source() {

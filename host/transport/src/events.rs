@@ -9,14 +9,15 @@ use quorate_proto::peer::v1::{EventsFrame, EventsReply, EventsRequest};
 use quorate_types::NodeId;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Further streams use a new connection. This is well below the server's limit, at which they would wait.
+/// The number of event streams per connection, after which a new connection is opened. It is well below the
+/// server's limit, at which streams would block.
 const STREAMS_PER_CONNECTION_MAX: usize = 1_024;
 
 /// The requests of one stream.
 pub type EventsRequests = BoxStream<'static, EventsRequest>;
 /// The replies of one stream.
 pub type EventsReplies = BoxStream<'static, EventsReply>;
-/// The connection for new streams. They can share it, because a reply is sent only on request.
+/// The cached connection for new event streams. They can share it, because a reply is sent only on request.
 pub(crate) type EventsConnection = Mutex<Option<Arc<(Target, Client)>>>;
 
 impl PeersHandle {
@@ -52,7 +53,8 @@ impl PeersHandle {
     }
 }
 
-/// Hides the boxed stream's lifetime, with which the compiler cannot prove that the call's future is `Send`.
+/// Hides the boxed stream's lifetime, which would keep the compiler from proving that the call's future is
+/// `Send`.
 struct Frames(BoxStream<'static, EventsFrame>);
 
 impl futures::Stream for Frames {

@@ -1,3 +1,6 @@
+//! Defines `PeerInbound`, through which the transport delivers the messages and calls of peers to the local
+//! node.
+
 use crate::{
     EventsReplies, EventsRequests, Lane, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, Troubles,
 };
@@ -7,132 +10,135 @@ use quorate_types::{
     Admission, Attestation, Greeting, Met, NodeId, NodeReport, PluginDigest, Survey, TenantShares, TenantUses,
 };
 
-/// A plugin's bytes as another node pushes them. The bytes are those of the digest.
+/// A plugin that a peer has pushed. Its bytes have been verified against the digest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PluginUpload {
-    /// SHA-256 of the bytes.
+    /// The SHA-256 hash of `bytes`.
     pub digest: PluginDigest,
-    /// `tenant/name@version`, or empty where the sender does not know it. For logs; not checked.
+    /// `tenant/name@version`, or empty if the sender does not know it. It is only logged, and not validated.
     pub reference: String,
     pub bytes: Bytes,
 }
 
-/// Why a node does not take a plugin.
+/// The reason that a node refuses a plugin.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UploadRefusal {
-    /// Too many plugins arrive there at once.
+    /// The node is receiving too many plugins concurrently.
     #[error("the node has reached its limit of concurrent plugin transfers; try again later")]
     Busy,
-    /// More bytes than the node takes.
+    /// The plugin exceeds the node's size limit.
     #[error("the plugin exceeds the node's size limit: {0}")]
     TooLarge(String),
-    /// Not the announced bytes.
+    /// The bytes do not match the announced size or digest.
     #[error("the plugin was damaged in transit: {0}")]
     Damaged(String),
-    /// No plugin that the node can run.
+    /// The node cannot run the plugin.
     #[error("the node cannot run this plugin: {0}")]
     Invalid(String),
-    /// The node's own failure.
+    /// The receiving node failed to store the plugin.
     #[error("the node could not store the plugin: {0}")]
     Storage(String),
-    /// The sender's stream was not of the agreed form.
+    /// The sender's stream violated the protocol.
     #[error("protocol error in the plugin transfer: {0}")]
     Protocol(String),
 }
 
-/// The answer of a node to a change of the catalog that was forwarded to it.
+/// A node's response to a forwarded catalog change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CatalogAnswer {
-    /// The change was committed and applied; what it came to, which may be a refusal of the catalog's own.
+    /// The change was committed and applied. Holds the encoded outcome, which may be a rejection by the
+    /// catalog.
     Changed(Bytes),
-    /// The node does not lead the system group. Nothing was changed.
+    /// The node is not the catalog leader. Nothing was changed.
     NotLeader {
-        /// The leader and its address, if the node knows.
+        /// The leader and its address, if known.
         leader: Option<(NodeId, String)>,
     },
     /// The node could not make the change.
     Refused {
-        /// A reason of `quorate_proto::reason`.
+        /// A reason code from `quorate_proto::reason`.
         reason: String,
         message: String,
-        /// Whether the change may have been made, or may yet be made, all the same.
+        /// Whether the change may have been applied, or may still be applied, despite the error.
         outcome_unknown: bool,
     },
 }
 
-/// The node that peer streams belong to.
+/// The callbacks through which the transport calls the local node.
 #[tonic::async_trait]
 pub trait PeerInbound: Send + Sync + 'static {
-    /// Takes messages from another node, in the order of its lane. Called on a network thread: must not
-    /// block; what does not fit into the shard's inbox is dropped, since raft repeats it.
+    /// Delivers Raft messages from a peer, in the order of their lane. Runs on a network thread, and must not
+    /// block. Messages that do not fit into the Raft worker's inbox are dropped, because Raft retransmits
+    /// them.
     fn receive(&self, from: NodeId, lane: Lane, messages: Vec<RaftMessage>);
 
-    /// Messages to that node were lost. Called on a network thread: must not block.
+    /// Reports that messages to `node` were lost. Runs on a network thread, and must not block.
     fn unreachable(&self, node: NodeId);
 
-    /// Whether this node hears another one that greets so. Asked before anything is taken from it or sent to
-    /// it, and again with every envelope, since more may be known by then. Called on a network thread: must
-    /// not block.
+    /// Decides whether to communicate with the peer that sent `handshake`. Called before anything is
+    /// exchanged with the peer, and again for every envelope, because the decision can change. Runs on a
+    /// network thread, and must not block.
     fn admits(&self, greeting: &Greeting) -> Admission {
         let _ = greeting;
         Admission::Welcome
     }
 
-    /// Another node, which was admitted, has hung up. Called on a network thread: must not block.
+    /// Reports that an admitted peer has closed its control lane. Runs on a network thread, and must not
+    /// block.
     fn left(&self, greeting: &Greeting) {
         let _ = greeting;
     }
 
-    /// Another node, perhaps a stranger, asks to which cluster this one belongs. None: the node has yet to
-    /// start. Called on a network thread: must not block.
+    /// Tells a peer, which may be unknown, which cluster this node belongs to. Returns `None` if this node
+    /// has not started yet. Runs on a network thread, and must not block.
     fn meet(&self, greeting: &Greeting) -> Option<Met>;
 
-    /// Another node, which is admitted, says where it is reached. Called on a network thread: must not block.
+    /// Reports the address that an admitted peer advertises. Runs on a network thread, and must not block.
     fn greeted(&self, by: NodeId, address: &str) {
         let _ = (by, address);
     }
 
-    /// Another node, which is admitted, says where clients reach it; empty: where other nodes do. Called on a
-    /// network thread: must not block.
+    /// Reports the address at which an admitted peer serves clients. It is empty if clients use the peer
+    /// address. Runs on a network thread, and must not block.
     fn serves_clients(&self, node: NodeId, address: &str) {
         let _ = (node, address);
     }
 
-    /// Another node of the cluster does not listen to this one any more, and never will: it knows this node
-    /// with another data folder than it lives in, or as removed, or it hears another process in its place.
+    /// Reports that a peer in this cluster has permanently refused this node, because this node is registered
+    /// with a different data directory, was removed, or is a duplicate of a running process.
     fn disowned(&self, by: NodeId, why: Admission) {
         let _ = (by, why);
     }
 
-    /// A snapshot is offered. Called on a thread that may block.
+    /// Starts receiving an offered snapshot. May block.
     ///
-    /// At most one receiver for a replica is alive at a time; a receiver that is dropped before `finish`
-    /// keeps what it has, so that the transfer can be resumed.
+    /// At most one receiver exists per replica at a time. A receiver that is dropped before `finish` keeps
+    /// its data, so that the transfer can resume.
     ///
     /// # Errors
-    /// Says why the snapshot is not wanted or cannot be stored.
+    /// If the snapshot is not wanted or cannot be stored.
     fn begin_snapshot(
         &self,
         from: NodeId,
         offer: SnapshotOffer,
     ) -> Result<Box<dyn SnapshotReceiver>, SnapshotRefusal>;
 
-    /// Stores a plugin so that it survives a crash, and makes it ready to run if that is wanted.
+    /// Checks that this node can run a pushed plugin, and stores it durably.
     async fn store_plugin(&self, from: NodeId, plugin: PluginUpload) -> Result<(), UploadRefusal>;
 
-    /// A plugin's bytes, `None` if this node does not hold them. An error is this node's own failure.
+    /// Returns a plugin's bytes, or `None` if this node does not have it. An error indicates a local failure.
     async fn load_plugin(&self, digest: PluginDigest) -> Result<Option<Bytes>, String>;
 
-    /// Takes what replicas of that node have noted of their states. Must not block.
+    /// Delivers the state digests that the replicas on node `from` have recorded. Must not block.
     fn attested(&self, from: NodeId, attestations: Vec<Attestation>);
 
-    /// Takes what is wrong with that node, in the place of what it told before. Must not block.
+    /// Delivers a peer's current problems, which replace those that it reported before. Must not block.
     fn troubled(&self, from: NodeId, troubles: Troubles) {
         let _ = (from, troubles);
     }
 
-    /// Takes what tenants use on that node, if it says so, and tells what they may use there; none: this node
-    /// does not lead the catalog. Must not block.
+    /// Records the tenants' usage on node `from`, if given, and returns their quota shares for that node.
+    /// Returns `None` if this node is not the catalog leader. Must not block.
     fn share_quotas(&self, from: NodeId, uses: Option<TenantUses>) -> Option<TenantShares> {
         let _ = (from, uses);
         None
@@ -156,7 +162,7 @@ pub trait PeerInbound: Send + Sync + 'static {
         None
     }
 
-    /// Makes a change of the catalog, if this node leads the system group. Must not forward it further.
+    /// Makes a catalog change if this node is the catalog leader. Must not forward the change again.
     async fn change_catalog(
         &self,
         from: NodeId,

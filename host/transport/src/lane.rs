@@ -1,13 +1,15 @@
+//! Defines the kinds of lanes (the connections that carry Raft messages), and assigns groups to append lanes.
+
 use quorate_proto::peer::v1::LaneKind;
 use quorate_types::GroupId;
 use std::fmt;
 
-/// A kind of connection between two nodes.
+/// The kind of a connection that carries Raft messages between two nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Lane {
-    /// Votes, heartbeats, reads: small, and never behind an append.
+    /// Carries small messages (votes, heartbeats and reads), so that they never queue behind an append.
     Control,
-    /// Appends and everything large.
+    /// Carries appends and all other large messages.
     Append,
 }
 
@@ -37,11 +39,12 @@ impl fmt::Display for Lane {
     }
 }
 
-/// Chooses among `lanes` append lanes the one that a group's messages take: always the same, so that they
-/// stay in order.
+/// Returns the index of a group's append lane, out of `lanes`. A group always uses the same lane, which keeps
+/// its messages in order.
 pub(crate) fn append_lane(group: GroupId, lanes: usize) -> usize {
-    // Ids are given out in sequence, and groups of one tenant tend to lie apart by a constant; the golden
-    // ratio spreads any such stride. Shards are assigned in the same way, so a shard's messages share a lane.
+    // Group IDs are sequential, and those of one tenant often have a constant stride. Fibonacci hashing
+    // spreads any such stride. Groups are assigned to Raft workers in the same way, so a worker's messages
+    // tend to share a lane.
     const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
     let mixed = group.0.wrapping_mul(GOLDEN_RATIO) >> 32;
     let lanes = u64::try_from(lanes.max(1)).unwrap_or(1);

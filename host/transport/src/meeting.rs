@@ -1,4 +1,5 @@
-//! Asks a node to which cluster it belongs. Strangers may ask too: it is how a node comes to belong to one.
+//! Asks a peer which cluster it belongs to. Unknown nodes may ask too, because this is how a node bootstraps
+//! or joins a cluster.
 
 use crate::{
     CallError, PeersHandle,
@@ -10,14 +11,15 @@ use quorate_types::{Acquaintance, ClusterIdentity, FolderId, Met, NodeId};
 use std::time::Duration;
 use tonic::Code;
 
-/// Founders of a cluster that are taken from another node.
+/// The maximum number of initial nodes that is accepted in a reply.
 const FOUNDERS_MAX: usize = 1_000;
 
 impl PeersHandle {
-    /// Asks the node at this address to which cluster it belongs. None: it runs a version that cannot say.
+    /// Asks the node at `address` which cluster it belongs to. Returns `None` if its release does not
+    /// implement the call.
     ///
     /// # Errors
-    /// When it cannot be reached, does not answer in time, or is another node.
+    /// If the node is unreachable, does not reply within `timeout`, or has a different node ID.
     pub async fn meet(
         &self,
         node: NodeId,

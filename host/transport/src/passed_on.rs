@@ -1,4 +1,5 @@
-//! Calls of clients that one node makes at another, which alone can answer them: where they come from.
+//! Identifies the forwarding node and the original client when a node forwards a client's call to the only
+//! node that can serve it.
 
 use crate::PeersHandle;
 use prost::Message;
@@ -8,14 +9,16 @@ use quorate_types::{Greeting, NodeId};
 use std::net::SocketAddr;
 
 impl PeersHandle {
-    /// What this node shows to another one with a call that a client has made from there.
+    /// Encodes the metadata for forwarding a call to node `to`: this node's handshake, and the client's
+    /// address `from`.
     #[must_use]
     pub fn pass_on(&self, to: NodeId, from: SocketAddr) -> Vec<u8> {
         PassedOn { hello: Some(self.inner.identity.hello(to)), from: from.to_string() }.encode_to_vec()
     }
 
-    /// The node that shows this over a connection, and where the client has called from. None: it is no such
-    /// thing, or whoever shows it has not proved to be a node as far as nodes have to.
+    /// Decodes forwarding metadata into the forwarding node's identity and the client's address. Returns
+    /// `None` if the metadata is invalid, or if node certificates are required and `connection` lacks the
+    /// right one.
     #[must_use]
     pub fn passed_on(&self, shown: &[u8], connection: &ConnectionInfo) -> Option<(Greeting, SocketAddr)> {
         let PassedOn { hello, from } = PassedOn::decode(shown).ok()?;

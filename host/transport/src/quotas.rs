@@ -1,5 +1,4 @@
-//! What tenants use on a node, on its way to the node that leads the catalog, and what they may use there, on
-//! its way back.
+//! Reports the tenants' usage on this node to the catalog leader, which replies with their quota shares.
 
 use crate::{
     CallError, PeersHandle,
@@ -14,11 +13,11 @@ use quorate_types::{
 use std::{sync::PoisonError, time::Duration};
 
 impl PeersHandle {
-    /// Tells the node that leads the catalog what tenants use on this one, and asks what they may use here.
-    /// Without `uses` it only asks what all tenants use.
+    /// Reports the tenants' local usage to `node`, the catalog leader, and returns their quota shares for
+    /// this node. If `usage` is `None`, only queries the cluster-wide usage.
     ///
     /// # Errors
-    /// When the node cannot be reached, does not answer in time, or does not lead the catalog.
+    /// If the node is unreachable, does not reply within `timeout`, or is not the catalog leader.
     pub async fn share_quotas(
         &self,
         node: NodeId,
@@ -54,7 +53,8 @@ impl PeersHandle {
 }
 
 impl Inner {
-    /// The connection of the call before, if it was to the same place. Only one that answers is given back.
+    /// Takes the cached connection if it leads to `target`. The caller puts it back only after a successful
+    /// call.
     fn quotas_client(&self, target: &Target) -> Option<Client> {
         let kept = self.quotas.lock().unwrap_or_else(PoisonError::into_inner).take();
         kept.filter(|(place, _)| place == target).map(|(_, client)| client)
@@ -79,7 +79,8 @@ fn to_wire(tenant: &str, TenantUse { rates, stored, held }: &TenantUse) -> v1::T
     }
 }
 
-/// What a node says that is used there; none: it only asks. A tenant whose name is none is passed over.
+/// Decodes the usage that a node reports, skipping invalid tenant names. Returns `None` if the request is
+/// only a query.
 pub(crate) fn uses(request: ShareQuotasRequest) -> Option<TenantUses> {
     let one = |one: Option<v1::RateUse>| {
         let v1::RateUse { used, is_short } = one.unwrap_or_default();

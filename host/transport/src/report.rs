@@ -1,4 +1,4 @@
-//! The placement driver's surveys, and the nodes' reports.
+//! Sends the placement driver's surveys to nodes, and encodes and decodes their reports.
 
 use crate::{CallError, PeersHandle};
 use quorate_proto::peer::v1::{self, Hello, ReportReply, ReportRequest};
@@ -9,10 +9,11 @@ use quorate_types::{
 use std::{sync::PoisonError, time::Duration};
 
 impl PeersHandle {
-    /// Asks a node for its report. The connection is reused until a call fails or the node's address changes.
+    /// Requests a node's report. The connection is reused until a call fails or the node's address changes.
     ///
     /// # Errors
-    /// If the node is unreachable, or does not reply within `timeout`. It may have started the transfers anyway.
+    /// If the node is unreachable, or does not reply within `timeout`. It may have started the survey's
+    /// leadership transfers anyway.
     pub async fn survey(
         &self,
         node: NodeId,

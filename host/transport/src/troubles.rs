@@ -1,42 +1,42 @@
-//! What is wrong with a node and with the groups that it leads, on its way to the others.
+//! Reports to peers the problems of this node, and of the groups that it leads.
 
 use crate::{CallError, PeersHandle};
 use quorate_proto::peer::v1::{self, TroublesRequest, node_failure::Kind};
 use quorate_types::{GroupId, NodeId, ReplicaId};
 use std::time::Duration;
 
-/// What is wrong with a node. Nothing, most of the time.
+/// A node's current problems. Usually empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Troubles {
-    /// The reason why it takes no part, if it takes none.
+    /// Why the node is unavailable, or `None` if it is available.
     pub failure: Option<NodeFailure>,
-    /// Groups led by it of which no snapshot can be taken.
+    /// The groups that the node leads and whose snapshots fail.
     pub snapshots: Vec<SnapshotFailure>,
 }
 
-/// Why a node takes no part.
+/// The reason that a node is unavailable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NodeFailure {
-    /// Its disk has no room.
+    /// The disk is full.
     DiskFull(String),
-    /// Its disk cannot be used for another reason.
+    /// The disk is unusable for another reason.
     DiskFailed(String),
-    /// Its disk finishes no write, and may go on.
+    /// Disk writes are not completing. The disk may recover.
     DiskStalled,
 }
 
-/// Why no snapshot of a replica can be taken.
+/// Describes a replica that cannot take a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotFailure {
     pub group: GroupId,
     pub replica: ReplicaId,
     pub why: String,
-    /// In milliseconds since the Unix epoch.
+    /// When the failures began, in milliseconds since the Unix epoch.
     pub since_ms: u64,
 }
 
 impl Troubles {
-    /// Whether nothing is wrong.
+    /// Returns whether there are no problems.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
@@ -62,7 +62,7 @@ impl Troubles {
             let (kind, why) = match failure {
                 NodeFailure::DiskFull(why) => (Kind::DiskFull, why),
                 NodeFailure::DiskFailed(why) => (Kind::DiskFailed, why),
-                // For nodes that know no stalled disks.
+                // The text is for older nodes, which do not know this kind.
                 NodeFailure::DiskStalled => (Kind::DiskStalled, "disk writes are stalled".to_owned()),
             };
             v1::NodeFailure { kind: kind.into(), why }
@@ -78,10 +78,10 @@ impl Troubles {
 }
 
 impl PeersHandle {
-    /// Tells a node what is wrong with this one.
+    /// Sends this node's problems to `node`.
     ///
     /// # Errors
-    /// When the node cannot be reached, does not answer in time, or is of a version that does not listen.
+    /// If the node is unreachable, does not reply within `timeout`, or runs a release without this call.
     pub async fn tell_troubles(
         &self,
         node: NodeId,

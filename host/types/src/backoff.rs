@@ -1,12 +1,12 @@
-//! Waits between attempts that fail: of a client that looks for a node, and of a node that looks for another.
+//! Computes the delays between retries, for clients and for connections between nodes.
 
 use std::{
     hash::{BuildHasher, Hasher, RandomState},
     time::Duration,
 };
 
-/// Waits that double from one attempt to the next, each spread over its upper half so that those that failed
-/// at once do not come back in step.
+/// Exponential backoff with jitter. Each delay is drawn from the upper half of its range, so that callers
+/// that failed together do not retry in lockstep.
 #[derive(Debug)]
 pub struct Backoff {
     shortest: Duration,
@@ -15,18 +15,18 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// Waits from the shortest up to the longest.
+    /// Creates a backoff whose range doubles from `min` up to `max`.
     #[must_use]
     pub fn new(shortest: Duration, longest: Duration) -> Self {
         Self { shortest, longest: longest.max(shortest), next: shortest }
     }
 
-    /// An attempt succeeded: the next wait is the shortest again.
+    /// Returns to the minimum delay. Call it after a success.
     pub fn reset(&mut self) {
         self.next = self.shortest;
     }
 
-    /// How long to wait before the next attempt.
+    /// Returns the delay before the next attempt, and doubles the range for the one after.
     #[must_use]
     pub fn wait(&mut self) -> Duration {
         self.wait_with(RandomState::new().build_hasher().finish())

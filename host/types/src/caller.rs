@@ -17,7 +17,7 @@ struct Identity {
 }
 
 impl Caller {
-    /// A caller with a token's tenant, name and role.
+    /// Creates a caller from a token's tenant, name and role.
     #[must_use]
     pub fn new(tenant: Option<&str>, name: &str, role: &str) -> Self {
         Self(Arc::new(Identity { tenant: tenant.map(Into::into), name: name.into(), role: role.into() }))
@@ -29,7 +29,7 @@ impl Caller {
         self.0.tenant.as_deref()
     }
 
-    /// The token's name.
+    /// Returns the token's name.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.0.name

@@ -1,4 +1,4 @@
-//! Names of consumers.
+//! Defines the validated name of an event consumer.
 
 use std::{fmt, str::FromStr, sync::Arc};
 
@@ -6,7 +6,7 @@ use std::{fmt, str::FromStr, sync::Arc};
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConsumerName(Arc<str>);
 
-/// A text that is not a [`ConsumerName`].
+/// The input is not a valid [`ConsumerName`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "a consumer name has 1 to {} lowercase letters, digits, hyphens or underscores",
@@ -18,7 +18,6 @@ impl ConsumerName {
     /// The maximum length of a name.
     pub const BYTES_MAX: usize = 63;
 
-    /// The name as text.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0

@@ -1,24 +1,25 @@
+//! Defines the content hash that identifies a plugin.
+
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::{Digest, Sha256};
 use std::{fmt, str::FromStr};
 
-/// The SHA-256 of a plugin's bytes: what a plugin is known by wherever bytes are fetched or compared.
+/// The SHA-256 hash of a plugin's bytes. It identifies the plugin wherever its bytes are fetched or compared.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PluginDigest([u8; 32]);
 
-/// A text or byte string that is no digest.
+/// The input is not a valid SHA-256 digest.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid SHA-256 digest: expected 64 hexadecimal digits (32 bytes)")]
 pub struct PluginDigestError;
 
 impl PluginDigest {
-    /// The digest of these bytes.
+    /// Computes the digest of `bytes`.
     #[must_use]
     pub fn of(bytes: &[u8]) -> Self {
         Self(Sha256::digest(bytes).into())
     }
 
-    /// The 32 bytes.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8; 32] {
         &self.0

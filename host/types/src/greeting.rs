@@ -1,71 +1,71 @@
-//! What nodes say of themselves to each other, and what they think of that.
+//! Defines how nodes identify themselves to each other, and the decision whether to admit a peer.
 
 use crate::{ClusterId, ClusterIdentity, FolderId, Level, NodeId};
 use std::collections::BTreeSet;
 
-/// What a node says of itself before anything else.
+/// The identity that a node presents at the start of every call to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Greeting {
-    /// The node.
     pub node: NodeId,
-    /// The data folder it lives in.
+    /// The ID of the node's data directory.
     pub folder: FolderId,
-    /// The cluster it belongs to; none: it belongs to none yet, or to one that has no id.
+    /// The node's cluster. `None` if it has not joined one yet, or if its cluster has no ID.
     pub cluster: Option<ClusterId>,
-    /// How much it can read.
+    /// The highest level that the node supports.
     pub reads: Level,
-    /// Another number in every run of its process; 0: it does not say.
+    /// Identifies the node's process: the value changes at every restart. 0 if the node does not report it.
     pub run: u64,
 }
 
-/// The opinion that a node has of another one.
+/// A node's decision whether to communicate with a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Admission {
-    /// The node listens to the other one.
+    /// The peer is admitted.
     Welcome,
-    /// The node does not know the other one.
+    /// The peer's node ID is unknown.
     Unknown,
-    /// The node knows the other one with another data folder: what was promised from that one is lost.
+    /// The peer is registered with a different data directory, so it has lost its Raft votes and log.
     OtherFolder,
-    /// The other one belongs to another cluster.
+    /// The peer belongs to a different cluster.
     OtherCluster,
-    /// The other one was removed from the cluster.
+    /// The peer was removed from the cluster.
     Removed,
-    /// Another run of the other one was heard just now, and may not be over.
+    /// Another process with the peer's node ID was in contact recently, and may still be running.
     OtherRun,
-    /// Another run of the other one goes on: its data folder was copied, and runs twice.
+    /// Another process with the peer's node ID is still running, so the peer uses a copy of its data
+    /// directory.
     RunsTwice,
-    /// The other one cannot read what the cluster says and writes.
+    /// The peer's release does not support the cluster's level.
     Behind {
-        /// What it would have to read.
+        /// The level that the peer must support.
         level: Level,
     },
 }
 
-/// The answer of a node that was asked to which cluster it belongs.
+/// A node's reply when it is asked which cluster it belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Met {
-    /// The data folder it lives in.
+    /// The ID of the replying node's data directory.
     pub folder: FolderId,
-    /// The nodes that its configuration lists.
+    /// The nodes listed in the replying node's configuration.
     pub listed: BTreeSet<NodeId>,
-    /// Whether it belongs to a cluster.
+    /// Whether the replying node belongs to a cluster.
     pub is_member: bool,
-    /// That cluster, if it has an id.
+    /// The replying node's cluster, if it has an ID.
     pub cluster: Option<ClusterIdentity>,
-    /// What that cluster knows of whoever asks.
+    /// Whether the asking node is registered in the replying node's cluster.
     pub knows: Acquaintance,
 }
 
-/// What a cluster knows of a node.
+/// Whether a node is registered in a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acquaintance {
-    /// It has never heard of a node of this number.
+    /// The cluster has no record of the node ID.
     None,
-    /// It knows the node with this data folder.
+    /// The node is registered with the data directory that it presented.
     Known,
-    /// It knows the node with another data folder.
+    /// The node is registered with a different data directory.
     OtherFolder,
-    /// The node was removed.
+    /// The node was removed from the cluster.
     Removed,
 }

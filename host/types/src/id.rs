@@ -1,5 +1,5 @@
-//! Numbers that name things. All but those of data folders are given out by the catalog, start at 1 and are
-//! never used again.
+//! Defines the numeric IDs. Except for data directory IDs, the catalog assigns them, starting at 1, and never
+//! reuses them.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -26,25 +26,25 @@ macro_rules! id {
 }
 
 id!(
-    /// One host process with its data folder.
+    /// Identifies a node: one server process with its data directory.
     NodeId
 );
 id!(
-    /// One Raft group.
+    /// Identifies a Raft group.
     GroupId
 );
 id!(
-    /// One group's copy on one node. Raft knows members by this number, so that a replica that is placed
-    /// again on a node is a new member and never taken for the one that lost its disk.
+    /// Identifies one replica of a group. Raft uses it as the member ID, so a replica that is re-created on
+    /// the same node is a new member, and is never mistaken for its predecessor that lost its data.
     ReplicaId
 );
 id!(
-    /// One token, by which clients say who they are.
+    /// Identifies a client's authentication token.
     TokenId
 );
 
-/// Which data folder a node lives in: drawn at random when the folder is made. A node that comes back under
-/// its number with another one has lost what it promised to the others.
+/// Identifies a data directory, and is chosen at random when the directory is created. A node that returns
+/// with the same node ID but another directory ID has lost its Raft votes and log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FolderId(pub u64);
 
@@ -55,10 +55,10 @@ impl fmt::Display for FolderId {
 }
 
 impl GroupId {
-    /// The system group, which runs the catalog.
+    /// The built-in group that runs the catalog.
     pub const CATALOG: Self = Self(0);
 
-    /// Whether this is the system group.
+    /// Returns whether this is the catalog's group.
     #[must_use]
     pub fn is_catalog(self) -> bool {
         self == Self::CATALOG

@@ -1,13 +1,16 @@
+//! Defines the kinds of state machines, and the checkpoint modes of memory machines.
+
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Where a machine keeps its state, which decides how its instances live and how it is snapshotted.
+/// Where a state machine keeps its state. This determines the lifetime of its instances, and how its
+/// snapshots are taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MachineKind {
-    /// State in linear memory; exports `snapshot`.
+    /// The state is in the plugin's linear memory. The plugin exports `snapshot`.
     Memory,
-    /// State in the host's ordered store; imports `store`.
+    /// The state is in the host's ordered key-value store. The plugin imports `store`.
     Store,
 }
 
@@ -20,15 +23,15 @@ impl fmt::Display for MachineKind {
     }
 }
 
-/// How the checkpoints of a group with a memory machine are taken. A store machine never waits for its
-/// snapshots.
+/// How a memory machine takes checkpoints. It does not apply to store machines, whose snapshots never block
+/// commands.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum CheckpointMode {
     /// Commands wait while the machine saves and loads.
     #[default]
     Inline,
-    /// Another instance saves and loads while commands go on, and then takes over. Takes more memory.
+    /// A second instance saves and loads while commands continue, and then takes over. This uses more memory.
     Background,
 }
 

@@ -1,30 +1,32 @@
+//! Defines the cluster's protocol versions, and the features that each one adds.
+
 use std::fmt;
 
-/// How much a node can read of what others say and write. Each level has all of the one before.
+/// A version of the peer protocol and of the stored formats. Each level includes all lower ones.
 ///
-/// All replicas have to make the same of a log. So what a level adds is written once the catalog says that
-/// every node reads it, and not before.
+/// All replicas must interpret a log identically, so a level's features are used only after the catalog has
+/// recorded that every node supports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Level(pub u32);
 
 impl Level {
-    /// As in the first release, which does not say its level.
+    /// The level of the first release, whose nodes do not report a level.
     pub const FIRST: Self = Self(1);
-    /// The cluster has an id, nodes are removed, several may have been at one address, and another version
-    /// takes the whole state over or none of it.
+    /// The cluster has an ID, nodes can be removed, several nodes can have had the same address, and a plugin
+    /// upgrade migrates the state atomically.
     pub const NAMED: Self = Self(2);
-    /// There are tenants, tokens and quotas.
+    /// Adds tenants, tokens and quotas.
     pub const TENANTS: Self = Self(3);
-    /// Tenants have quotas of what they use in a second.
+    /// Tenants can have rate limits (quotas per second).
     pub const RATES: Self = Self(4);
-    /// Tenants have weights and quotas of what they store, and groups may be full.
+    /// Tenants have weights and storage quotas, and groups can be marked as full.
     pub const FULL: Self = Self(5);
-    /// Tokens get other roles, nodes note that clients may be asked for tokens, and who changes something without
-    /// one is named by its address.
+    /// A token's role can be changed, nodes record on disk that tokens may become required, and a catalog
+    /// change without a token is attributed to the client's address.
     pub const NOTED: Self = Self(6);
-    /// Tenants have quotas of what they hold on each node.
+    /// Tenants have quotas on the resources that they hold on each node.
     pub const PER_NODE: Self = Self(7);
-    /// One of those quotas is of the memory of plugins.
+    /// The per-node quotas include plugin memory.
     pub const MEMORY: Self = Self(8);
     /// Groups have execution versions, and are reconfigured by log entries.
     pub const EXECUTION: Self = Self(9);
@@ -47,16 +49,17 @@ impl Level {
     pub const RELEASE_0_4: Self = Self(17);
     /// The highest level that this release supports.
     pub const READ: Self = Self::RELEASE_0_4;
-    /// The highest level that an existing cluster reaches by itself. Higher ones wait for `quorate cluster finalize`.
+    /// The highest level that an existing cluster reaches automatically. Higher levels require
+    /// `quorate cluster finalize`.
     pub const AUTOMATIC_MAX: Self = Self::MEMORY;
 
-    /// A level as it stands in messages: 0, where it is not said, is the first.
+    /// Decodes a level from a message. An unset field (0) means the first level.
     #[must_use]
     pub fn from_wire(level: u32) -> Self {
         Self(level).max(Self::FIRST)
     }
 
-    /// The other way round.
+    /// Encodes the level for a message. The first level is encoded as 0.
     #[must_use]
     pub fn to_wire(self) -> u32 {
         if self == Self::FIRST { 0 } else { self.0 }

@@ -1,31 +1,32 @@
+//! Defines the resource limits of a group, with their defaults and allowed ranges.
+
 use crate::Level;
 use std::ops::RangeInclusive;
 
-/// A limit outside of what a cluster allows.
+/// A limit's value is outside its allowed range.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the limit {name} is {value}, and must be from {min} to {max}")]
 pub struct LimitError {
     pub name: &'static str,
-    /// What was asked for.
+    /// The requested value.
     pub value: u64,
-    /// The least it may be.
+    /// The lowest allowed value.
     pub min: u64,
-    /// The most it may be.
+    /// The highest allowed value.
     pub max: u64,
 }
 
-/// The most a group may be given of `table_elements_max`: what an engine sets aside for each table, and so
-/// the same on every node.
+/// The upper bound of `table_elements_max`. The engine reserves this many elements for each table, so it must
+/// be equal on all nodes.
 pub const TABLE_ELEMENTS_MAX: u32 = 100_000;
-/// The most a group may be given of `command_bytes_max`. The log and the ways between nodes are laid out for
-/// it.
+/// The upper bound of `command_bytes_max`. The log and the transport are sized for it.
 pub const COMMAND_BYTES_MAX: u32 = 16 << 20;
 
 const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
 
-/// What the page of limits says of one.
+/// One row of the table in `docs/reference/limits.md`.
 #[cfg(test)]
 struct LimitRow {
     name: &'static str,
@@ -36,9 +37,10 @@ struct LimitRow {
 }
 
 macro_rules! limits {
-    // `$d` is a dollar sign, for the macro within.
+    // `$d` is a literal dollar sign, which the nested macro needs.
     (($d:tt) $($(#[doc = $meaning:literal])+ $name:ident: $min:expr, $default:expr, $max:expr;)*) => {
-        /// What a plugin of this group may use. Replicated with the group: outcomes depend on it.
+        /// The resources that a group's plugin may use. They are replicated with the group, because outcomes
+        /// depend on them.
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub struct GroupLimits {
             $($(#[doc = $meaning])+ pub $name: u64,)*
@@ -53,8 +55,8 @@ macro_rules! limits {
             max: $max,
         }),*];
 
-        /// Calls a macro with the names of all limits of a group, separated by commas: whoever writes them in
-        /// another form cannot leave one out.
+        /// Invokes a macro with the comma-separated names of all group limits, so that a conversion to
+        /// another format cannot omit any.
         #[macro_export]
         macro_rules! with_group_limits {
             ($d callback:ident) => { $d callback! { $($name),* } };
@@ -67,10 +69,10 @@ macro_rules! limits {
         }
 
         impl GroupLimits {
-            /// The name of every limit, with what it may be.
+            /// The name and allowed range of every limit.
             pub const BOUNDS: &[(&str, RangeInclusive<u64>)] = &[$((stringify!($name), $min..=$max)),*];
 
-            /// The value of a limit; none if there is no limit of this name.
+            /// Returns the value of the limit `name`, or `None` if there is no such limit.
             #[must_use]
             pub fn get(&self, name: &str) -> Option<u64> {
                 match name {
@@ -86,7 +88,7 @@ macro_rules! limits {
                 }
             }
 
-            /// Checks every limit against the least and the most it may be.
+            /// Checks that every limit is within its allowed range.
             pub fn validate(&self) -> Result<(), LimitError> {
                 $(if !($min..=$max).contains(&self.$name) {
                     return Err(LimitError {
@@ -101,7 +103,7 @@ macro_rules! limits {
 
 limits! {
     ($)
-    // name: least, default, most;
+    // name: minimum, default, maximum;
     /// Fuel for one command.
     fuel_per_command: 10_000, 200_000_000, 100_000_000_000;
     /// Fuel for one query.
@@ -174,8 +176,8 @@ limits! {
 }
 
 impl GroupLimits {
-    /// These limits, with the highest allowed sizes of keys and values and number of timers. A state can exceed such a
-    /// limit, because lowering it removes nothing.
+    /// Returns these limits with the key size, value size and timer count raised to their upper bounds. An
+    /// existing state can exceed those three limits, because lowering them removes no data.
     #[must_use]
     pub fn admitting_any_state(&self) -> Self {
         let mut limits = self.clone();
@@ -190,7 +192,7 @@ impl GroupLimits {
     /// The default of `timer_retry_ms_max` for a plugin that requests timer retries.
     pub const REQUESTED_TIMER_RETRY_MS: u64 = 60_000;
 
-    /// The level that a node needs to understand the limit with this name.
+    /// Returns the level that a node needs to understand the limit `name`.
     #[must_use]
     pub fn level_of(name: &str) -> Level {
         match name {
@@ -204,7 +206,7 @@ impl GroupLimits {
         }
     }
 
-    /// The level that a node needs to understand every limit that differs from its default.
+    /// Returns the level that a node needs to understand every limit that differs from its default.
     #[must_use]
     pub fn level(&self) -> Level {
         let defaults = Self::default();
@@ -228,7 +230,7 @@ mod tests {
         }
     }
 
-    /// A number as people read it: `4 MiB`, `60,000`.
+    /// Formats a limit's value for the documentation, such as `4 MiB` or `60,000`.
     fn shown(name: &str, number: u64) -> String {
         let units = [(GIB, "GiB"), (MIB, "MiB"), (KIB, "KiB")];
         let unit = units.into_iter().find(|(size, _)| number >= *size && number.is_multiple_of(*size));

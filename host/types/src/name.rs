@@ -1,51 +1,48 @@
-//! Names people give: `tenant/name` for groups and plugins, `tenant/name@version` for one version of a
-//! plugin.
+//! Parses and validates user-chosen names: `tenant/name` for groups and plugins, and `tenant/name@version`
+//! for a plugin version.
 //!
-//! A part is 1 to 63 characters of `a-z`, `0-9` and `-`, and begins and ends with a letter or a digit, as a
-//! DNS label does (RFC 1123), so that it can stand in a host name, a metric's label and a file name
-//! unescaped.
+//! Each part has 1 to 63 characters of `a-z`, `0-9` and `-`, and begins and ends with a letter or digit, like
+//! a DNS label (RFC 1123). It therefore needs no escaping in a host name, a metric label or a file name.
 
 use crate::GroupId;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::{borrow::Borrow, fmt, str::FromStr, sync::Arc};
 
-/// The longest a tenant's, group's or plugin's part of a name may be, in bytes.
+/// The maximum length of the tenant, group or plugin part of a name, in bytes.
 pub const NAME_PART_BYTES_MAX: usize = 63;
-/// The longest a version may be, in bytes.
+/// The maximum length of a plugin version, in bytes.
 pub const VERSION_BYTES_MAX: usize = 63;
 
-/// Why a text is not a name.
+/// The reason that a name is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
-    /// Not of the form that is asked for.
+    /// The name does not have the expected form, such as `tenant/name`.
     #[error("invalid name {text:?}: expected {form}")]
     Form {
-        /// What was given.
+        /// The input, with tokens masked and long text truncated.
         text: String,
-        /// What was expected.
+        /// The expected form.
         form: &'static str,
     },
-    /// A part holds something else than a name may.
+    /// A part of the name has an invalid length or character.
     #[error(
         "invalid name {part:?}: expected 1 to {NAME_PART_BYTES_MAX} characters of a-z, 0-9 and '-', \
          beginning and ending with a letter or digit"
     )]
     Part {
-        /// The part.
         part: String,
     },
-    /// A version that is none.
+    /// The plugin version has an invalid length or character.
     #[error(
         "invalid version {version:?}: expected 1 to {VERSION_BYTES_MAX} characters of A-Z, a-z, 0-9, '.', '-' and '+', \
          beginning with a letter or digit"
     )]
     Version {
-        /// The version.
         version: String,
     },
 }
 
-/// Long input is cut before it stands in an error, which travels to clients and logs.
+/// Masks tokens in the input and truncates it, because errors reach clients and logs.
 fn shortened(text: &str) -> String {
     const CHARACTERS_MAX: usize = 80;
     let text = crate::mask_tokens(text);
@@ -95,19 +92,20 @@ macro_rules! two_part_name {
         $(#[$doc])*
         #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub struct $name {
-            // Shared by all copies: a node with thousands of groups has many of each.
+            // Clones share the strings, because a node with thousands of groups holds many copies of each
+            // name.
             tenant: Arc<str>,
             name: Arc<str>,
         }
 
         impl $name {
-            /// The tenant's part.
+            /// Returns the part before the slash.
             #[must_use]
             pub fn tenant(&self) -> &str {
                 &self.tenant
             }
 
-            /// The part after the tenant's.
+            /// Returns the part after the slash.
             #[must_use]
             pub fn name(&self) -> &str {
                 &self.name
@@ -139,7 +137,7 @@ const DETACHED_MARK: char = '~';
 /// Precedes the ID in the name of a range.
 const RANGE_MARK: char = ':';
 
-/// Splits off the ID after `mark`, if it is spelled canonically.
+/// Splits off the ID after `separator`, if it is written canonically.
 fn split_id(text: &str, mark: char) -> (&str, Option<GroupId>) {
     let split = text.split_once(mark).and_then(|(rest, digits)| {
         let is_canonical = digits == "0" || !digits.starts_with(['0', '+']);
@@ -149,20 +147,21 @@ fn split_id(text: &str, mark: char) -> (&str, Option<GroupId>) {
 }
 
 impl GroupName {
-    /// The name of range `id` of this sharded group.
+    /// Returns the name of range `id` of this sharded group.
     #[must_use]
     pub fn range(&self, id: GroupId) -> Self {
         let Self { tenant, name } = self.logical();
         Self { tenant, name: format!("{name}{RANGE_MARK}{id}").into() }
     }
 
-    /// The group ID, if this is the name of a range.
+    /// Returns the group ID, if this is the name of a range.
     #[must_use]
     pub fn range_id(&self) -> Option<GroupId> {
         split_id(split_id(&self.name, DETACHED_MARK).0, RANGE_MARK).1
     }
 
-    /// The name without any ID: for a range, the name of its sharded group. Plugins only see this form.
+    /// Returns the name without any ID suffix. For a range, that is the name of its sharded group. Plugins
+    /// see only this form.
     #[must_use]
     pub fn logical(&self) -> Self {
         match self.name.split_once([RANGE_MARK, DETACHED_MARK]) {
@@ -171,20 +170,20 @@ impl GroupName {
         }
     }
 
-    /// The name of group `id` while it is detached from this name.
+    /// Returns the name that group `id` has while it is detached from this name.
     #[must_use]
     pub fn detached(&self, id: GroupId) -> Self {
         let Self { tenant, name } = self.base();
         Self { tenant, name: format!("{name}{DETACHED_MARK}{id}").into() }
     }
 
-    /// The group ID, if this is the name of a detached group.
+    /// Returns the group ID, if this is the name of a detached group.
     #[must_use]
     pub fn detached_id(&self) -> Option<GroupId> {
         self.name.split_once(DETACHED_MARK)?.1.parse().ok().map(GroupId)
     }
 
-    /// The name without the ID of a detached group.
+    /// Returns the name without the `~ID` suffix of a detached group.
     #[must_use]
     pub fn base(&self) -> Self {
         match self.name.split_once(DETACHED_MARK) {
@@ -216,12 +215,11 @@ impl FromStr for PluginName {
     }
 }
 
-/// A tenant: the first part of the names of its groups and plugins.
+/// A tenant's name, which is the first part of the names of its groups and plugins.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TenantName(Arc<str>);
 
 impl TenantName {
-    /// The name.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
@@ -276,9 +274,7 @@ impl fmt::Display for PluginVersion {
 /// `tenant/name@version`: one published plugin, whose bytes never change.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PluginReference {
-    /// Which plugin.
     pub name: PluginName,
-    /// Which version of it.
     pub version: PluginVersion,
 }
 

@@ -17,10 +17,10 @@ pub enum InvalidPlacement {
     /// Replicas would be evicted from a disk that still receives replicas.
     #[error("disk_fill_percent ({fill}) must be less than disk_evict_percent ({evict})")]
     DiskLimits { fill: u32, evict: u32 },
-    /// A spread has this many keys.
+    /// The spread has too many label keys. Holds their number.
     #[error("the spread has {0} label keys, but at most {max} are allowed", max = SPREAD_KEYS_MAX)]
     SpreadTooLong(usize),
-    /// A spread repeats this key.
+    /// The spread contains this label key twice.
     #[error("the spread has the label key {0} twice")]
     SpreadRepeats(LabelKey),
 }
@@ -35,7 +35,7 @@ macro_rules! settings_edit {
         }
 
         impl PlacementSettingsEdit {
-            /// The settings after this update, or the reason why they would be invalid.
+            /// Returns the settings after this update, or the reason that they would be invalid.
             pub fn applied_to(self, before: PlacementSettings) -> Result<PlacementSettings, InvalidPlacement> {
                 let after = PlacementSettings {
                     mode: self.mode.unwrap_or(before.mode),
@@ -103,7 +103,7 @@ pub struct GroupPlacementEdit {
 }
 
 impl GroupPlacementEdit {
-    /// The preferences after this update, or the reason why they would be invalid.
+    /// Returns the preferences after this update, or the reason that they would be invalid.
     pub fn applied_to(&self, before: &GroupPlacement) -> Result<GroupPlacement, InvalidPlacement> {
         let after = GroupPlacement {
             spread: self.spread.as_ref().or(before.spread.as_ref()).cloned(),

@@ -1,12 +1,14 @@
+//! Defines the position of a command in its group's log.
+
 use serde::{Deserialize, Serialize};
 
-/// Where a command stands in its group's log, the same on every replica.
+/// A command's position in its group's log. It is the same on every replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Position {
-    /// The index of the entry.
+    /// The index of the log entry.
     pub index: u64,
-    /// The command's place in the entry, from 0.
+    /// The command's zero-based index within the entry.
     pub ordinal: u32,
-    /// Milliseconds since the Unix epoch as the leader stamped them; never less than at an earlier position.
+    /// The leader's timestamp, in milliseconds since the Unix epoch. It never decreases along the log.
     pub time_ms: u64,
 }

@@ -1,14 +1,14 @@
-//! The replicated state of a range: the positions that it owns, and the slices that it gives and takes.
+//! The replicated state of a range: the positions that it owns, and the slices that it releases and adopts.
 
 use crate::{Bounds, GroupId, Partitioning};
 use bytes::Bytes;
 
-/// Identifies a slice. Later slices have greater IDs, so a range can ignore late orders.
+/// Identifies a slice. Later slices have greater IDs, so a range can ignore outdated control entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SliceId {
-    /// The number that the catalog gave the resharding, from 1.
+    /// The sequence number that the catalog assigned to the resharding, starting at 1.
     pub resharding: u64,
-    /// The number of the slice within the resharding, from 1.
+    /// The slice's sequence number within the resharding, starting at 1.
     pub number: u64,
 }
 
@@ -44,7 +44,7 @@ pub enum Verdict {
     Refused(String),
 }
 
-/// Why a resharding stopped before its goal. The texts are not compared between replicas.
+/// The reason that a resharding stopped early. Its texts are not compared between replicas.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReshardingFailure {
     /// The plugin does not export `resharding`, returned an error, trapped, or broke the contract.
@@ -62,16 +62,16 @@ pub enum ReshardingFailure {
     Refused(String),
 }
 
-/// The progress of the latest resharding of which a range was the source.
+/// The progress of the latest resharding in which this range was the source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReshardingProgress {
     /// The number of the resharding; 0 if there was none.
     pub resharding: u64,
-    /// The slices that the target has adopted.
+    /// The number of slices that the target has adopted.
     pub slices: u64,
-    /// The total of their [`Slice::state_bytes`].
+    /// The total [`Slice::state_bytes`] of the adopted slices.
     pub bytes: u64,
-    /// A failure closes the resharding.
+    /// The failure that ended the resharding, if any.
     pub failure: Option<ReshardingFailure>,
 }
 
@@ -88,8 +88,8 @@ pub struct RangeState {
     pub partitioning: Partitioning,
     /// The positions that the range serves. They exclude the outgoing slice.
     pub bounds: Bounds,
-    /// Rises with every change of the bounds, and past the generation of each adopted slice. Of two claims to a
-    /// position, the one with the higher generation is newer.
+    /// Increases with every change of the bounds, and exceeds the generation of each adopted slice. If two
+    /// ranges claim a position, the claim with the higher generation is newer.
     pub generation: u64,
     /// The recovery epoch for which the bounds are valid. In a later epoch, the range is *fenced* and serves nothing.
     pub epoch: u64,
@@ -100,22 +100,23 @@ pub struct RangeState {
     /// The index at which the latest resharding or recovery ended. A size that was measured earlier is outdated.
     pub resized_at: u64,
     pub progress: ReshardingProgress,
-    /// The slice that is released and not yet settled.
+    /// The slice that has been released, and whose verdict has not been applied yet.
     pub outgoing: Option<Slice>,
-    /// The slice of which only the first parts have arrived, and their length in bytes.
+    /// The partially received slice, and the number of bytes received so far.
     pub incoming: Option<(SliceId, u64)>,
     /// The latest slice on which this range decided as the target.
     pub last_verdict: Option<(SliceId, Verdict)>,
 }
 
 impl RangeState {
-    /// The state of a new range.
+    /// Returns the state of a new range.
     #[must_use]
     pub fn new(partitioning: Partitioning, bounds: Bounds) -> Self {
         Self { partitioning, generation: u64::from(!bounds.is_empty()), bounds, ..Self::default() }
     }
 
-    /// The ID that the next release of a resharding must have; none if it is closed or a slice is outgoing.
+    /// Returns the ID that the next slice of `resharding` must have. Returns `None` if the resharding is
+    /// closed, or a slice is still outgoing.
     #[must_use]
     pub fn next_slice(&self, resharding: u64) -> Option<SliceId> {
         let is_open = resharding > self.closed && resharding >= self.newest_resharding();
@@ -123,18 +124,19 @@ impl RangeState {
         (is_open && self.outgoing.is_none()).then_some(SliceId { resharding, number: moved + 1 })
     }
 
-    /// The highest resharding number that this range has seen.
+    /// Returns the highest resharding number that this range has seen.
     #[must_use]
     pub fn newest_resharding(&self) -> u64 {
         let as_target = self.last_verdict.as_ref().map_or(0, |(id, _)| id.resharding);
         self.closed.max(self.progress.resharding).max(as_target)
     }
 
-    /// This range's final decision on a slice; none if it has not decided.
+    /// Returns this range's final decision on `slice`, or `None` if it has not decided.
     #[must_use]
     pub fn verdict_on(&self, slice: &Slice) -> Option<Verdict> {
         let (last, verdict) = self.last_verdict.as_ref().filter(|(last, _)| slice.id <= *last)?;
-        // Only a recovered source still holds an older slice. A range's start never rises, so it shows the verdict.
+        // Only a recovered source still holds an older slice. A range's start never increases, so it reveals
+        // the verdict.
         Some(if slice.id == *last {
             verdict.clone()
         } else if self.generation > slice.generation && self.bounds.start <= slice.bounds.start {
@@ -144,13 +146,14 @@ impl RangeState {
         })
     }
 
-    /// The offset at which the next part of a slice must start, in bytes.
+    /// Returns the byte offset at which the next part of `slice` must start.
     #[must_use]
     pub fn received_bytes(&self, slice: SliceId) -> u64 {
         self.incoming.filter(|(id, _)| *id == slice).map_or(0, |(_, bytes)| bytes)
     }
 
-    /// The answer to a key outside the bounds. It includes an outgoing slice, which may still come back.
+    /// Returns the redirect for a key outside the bounds. Its bounds include an outgoing slice, which the
+    /// target may still refuse.
     #[must_use]
     pub fn redirect(&self) -> Redirect {
         let (end, generation) = match &self.outgoing {

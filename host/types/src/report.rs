@@ -1,4 +1,4 @@
-//! What the placement driver asks each node, and what the node reports.
+//! Defines the surveys that the placement driver sends to each node, and the nodes' reports.
 
 use crate::{Bounds, FolderId, GroupId, NodeId};
 use bytes::Bytes;
@@ -29,9 +29,9 @@ pub struct LeaderTransfer {
 /// A position in a node's stream of changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReportSequence {
-    /// Differs for each start of the node.
+    /// Identifies the node's process: the value changes at every restart.
     pub run: u64,
-    /// At least 1 in a report.
+    /// The sequence number within the incarnation. At least 1 in a report.
     pub number: u64,
 }
 
@@ -40,11 +40,11 @@ pub struct ReportSequence {
 pub struct NodeReport {
     pub vitals: NodeVitals,
     pub sequence: ReportSequence,
-    /// The node cannot continue from [`Survey::seen`], so its earlier reports no longer count.
+    /// Whether the node cannot continue from [`Survey::seen`], so that its earlier reports must be discarded.
     pub is_reset: bool,
-    /// More changes remain than fit in this report.
+    /// Whether more changes remain than fit in this report.
     pub has_more: bool,
-    /// The groups that the node leads and whose figures changed.
+    /// The groups that the node leads and whose measurements have changed.
     pub led: Vec<GroupReport>,
     /// The groups that the node no longer leads.
     pub resigned: Vec<GroupId>,
@@ -52,25 +52,26 @@ pub struct NodeReport {
     pub manual_transfers: Vec<(GroupId, u64)>,
 }
 
-/// The condition of a node.
+/// A node's health and disk usage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeVitals {
-    /// The ID of its data directory. The node has lost its data if the catalog has another ID.
+    /// The ID of the node's data directory. If the catalog has a different ID, the node has lost its data.
     pub folder: FolderId,
     pub uptime_ms: u64,
     /// The used plus the available space for the data directory; 0 if unknown.
     pub disk_total_bytes: u64,
     pub disk_used_bytes: u64,
-    /// Its storage is failed, full or stalled, or the cluster has rejected its data directory.
+    /// Whether the node's storage has failed, is full or is stalled, or the cluster has rejected its data
+    /// directory.
     pub is_failed: bool,
-    /// It has opened its replicas and applied their logs, and is not shutting down.
+    /// Whether the node has opened its replicas and applied their logs, and is not shutting down.
     pub is_ready: bool,
     pub is_clock_wrong: bool,
-    /// The nodes that it is connected to and that have not announced a failure.
+    /// The peers to which the node is connected, and that have not announced a failure.
     pub hears: Vec<NodeId>,
 }
 
-/// A group's figures, as its leader measures them.
+/// A group's size and load, as measured by its leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupReport {
     pub group: GroupId,
@@ -88,10 +89,10 @@ pub struct GroupReport {
     pub range: Option<Box<RangeReport>>,
 }
 
-/// The figures by which the driver splits and merges a range.
+/// The measurements on which the driver bases its decision to split or merge a range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RangeReport {
-    /// The bounds that the figures apply to.
+    /// The bounds that the measurements apply to.
     pub bounds: Bounds,
     /// The size of the plugin's state, without sessions and retained events, which do not move.
     pub bytes: u64,
@@ -101,7 +102,7 @@ pub struct RangeReport {
     pub median: Option<Bytes>,
     /// Whether recent requests have ascending keys, so that future ones will go to the top of the range.
     pub is_ascending: bool,
-    /// Until this time, in milliseconds since the Unix epoch, the range has too many idempotency keys for a merge. An
-    /// idle range keeps its expired keys, so their number would not do.
+    /// The time until which the range has too many idempotency keys for a merge, in milliseconds since the
+    /// Unix epoch. A count would not work, because an idle range keeps its expired keys.
     pub keys_crowded_until_ms: u64,
 }

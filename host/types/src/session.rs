@@ -1,20 +1,22 @@
+//! Defines the ID of a client session.
+
 use std::{fmt, str::FromStr};
 
-/// A client's identity within a group, so that what it asks for is done once however often it asks. Never
-/// given out twice in a group, also not when the group was recovered and has lost the entry that gave it out.
+/// Identifies a client's session in a group, which deduplicates the client's retried commands. An ID is never
+/// reused within a group, even if a recovery has lost the entry that opened the session.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionId {
-    /// The term of the entry that opened it, plus that entry's scope times 2^32.
+    /// The term of the entry that opened the session. The entry's `scope` is added to the upper 32 bits, so
+    /// that IDs differ between groups.
     pub term: u64,
-    /// Which of the group's sessions it is, counted from 1.
+    /// The session's sequence number within the group, starting at 1.
     pub number: u64,
 }
 
-/// A text that is not the id of a session.
+/// The input is not a valid session ID.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid session ID {text:?}: expected two numbers separated by a hyphen, such as 3-17")]
 pub struct SessionIdError {
-    /// The text.
     pub text: String,
 }
 

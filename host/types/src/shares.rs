@@ -1,29 +1,30 @@
-//! Turns by tenant, wherever several of them want the same.
+//! Shares contended resources between tenants by weight: a fair queue, and a shared capacity.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// The weight of a tenant of which nothing else is said.
+/// The weight of a tenant that has none configured.
 pub const WEIGHT_DEFAULT: u32 = 100;
-/// Costs are counted in so many parts, so that a weight divides them well enough.
+/// The fixed-point scale of virtual time, which keeps the division of a cost by a weight precise.
 const PARTS: u128 = 1 << 20;
 
-/// By so much a tenant may be ahead of one that waits for its own turns to end: 50 ms at the default weight. Who
-/// wants little is not to wait because one of its turns took long.
+/// How far, in virtual time, a tenant may run ahead of a queued tenant that is not eligible: 50 ms at the
+/// default weight. The slack keeps a light tenant from being delayed because one of its turns was long.
 const LEAD_MAX: u128 = 50_000_000 * PARTS / WEIGHT_DEFAULT as u128;
 
-/// A queue that gives the next turn to the tenant that has had least for its weight. What a turn costs is known
-/// only afterwards, and charged then. With one tenant that wants anything it is a queue like any other.
+/// A weighted fair queue. The next turn goes to the tenant with the lowest *virtual time*: its total cost
+/// divided by its weight. A turn's cost is known only afterward, and is charged then. With one active tenant,
+/// this is a FIFO queue.
 #[derive(Debug)]
 pub struct FairQueue<T> {
     tenants: Vec<Tenant<T>>,
-    /// The numbers of those that were removed.
+    /// The indexes of removed tenants, for reuse.
     free: Vec<usize>,
-    /// Those of which something waits, by what they have had.
+    /// The tenants with queued items, as (virtual time, index).
     waiting: BTreeSet<(u128, usize)>,
-    /// What those that wait have had at least, or the last one whose turn came. Who comes back begins there, so that
-    /// nobody saves up turns.
+    /// The queue's virtual time, which follows the lowest one of the active tenants. A tenant that becomes
+    /// active starts here, so it cannot save up turns while it is idle.
     had: u128,
-    /// By so much less than that it may begin.
+    /// How far below `virtual_now` a tenant that becomes active may start.
     credit: u128,
     len: usize,
 }
@@ -31,7 +32,8 @@ pub struct FairQueue<T> {
 #[derive(Debug)]
 struct Tenant<T> {
     weight: u128,
-    /// What it has cost, by weight. Nanoseconds would fill 64 bits within months.
+    /// The tenant's total cost divided by its weight. With costs in nanoseconds, 64 bits would overflow
+    /// within months.
     had: u128,
     items: VecDeque<T>,
 }
@@ -43,14 +45,14 @@ impl<T> Default for FairQueue<T> {
 }
 
 impl<T> FairQueue<T> {
-    /// One for turns that run side by side, and are charged in nanoseconds. Of a tenant that wants all, nothing may
-    /// wait for a moment, since all of it has a turn: it keeps what it is behind, up to the lead that others may have.
+    /// Creates a queue for concurrent turns that are charged in nanoseconds. A busy tenant's queue can be
+    /// briefly empty because all its items are running, so the tenant keeps its lag, up to `LEAD_MAX`.
     #[must_use]
     pub fn with_credit() -> Self {
         Self { credit: LEAD_MAX, ..Self::default() }
     }
 
-    /// One more tenant; its number.
+    /// Adds a tenant, and returns its index.
     pub fn add_tenant(&mut self) -> usize {
         let tenant = Tenant { weight: WEIGHT_DEFAULT.into(), had: 0, items: VecDeque::new() };
         if let Some(number) = self.free.pop() {
@@ -61,17 +63,17 @@ impl<T> FairQueue<T> {
         self.tenants.len() - 1
     }
 
-    /// Removes a tenant of which nothing waits. Another one gets its number.
+    /// Removes a tenant, which must have no queued items. Its index will be reused.
     pub fn remove_tenant(&mut self, tenant: usize) {
         self.free.push(tenant);
     }
 
-    /// Gives a tenant another weight: with twice as much it gets twice as much while others wait.
+    /// Sets a tenant's weight. Under contention, its share is proportional to the weight.
     pub fn set_weight(&mut self, tenant: usize, weight: u32) {
         self.tenants[tenant].weight = u128::from(weight.max(1));
     }
 
-    /// Adds something at the end of a tenant's own queue.
+    /// Appends an item to a tenant's queue.
     pub fn push(&mut self, tenant: usize, item: T) {
         let (number, tenant) = (tenant, &mut self.tenants[tenant]);
         if tenant.items.is_empty() {
@@ -82,9 +84,9 @@ impl<T> FairQueue<T> {
         self.len += 1;
     }
 
-    /// What a tenant has had that may have the next turn, and its number. One that waits, and may have no more turns at
-    /// a time, keeps back those that have had [much more](LEAD_MAX): they would get what it is to have once its turns are
-    /// over.
+    /// Returns the virtual time and index of the next eligible tenant. A queued tenant that is not eligible,
+    /// such as one at its concurrency limit, holds back those that are [far ahead](LEAD_MAX), because they
+    /// would otherwise consume its share.
     fn next(&self, may: impl Fn(usize) -> bool) -> Option<(u128, usize)> {
         let (least, _) = self.waiting.first()?;
         let most = least.saturating_add(LEAD_MAX);
@@ -92,7 +94,7 @@ impl<T> FairQueue<T> {
         next.find(|(_, number)| may(*number)).copied()
     }
 
-    /// Takes out what is next, of tenants that may have a turn now; with the number of its tenant.
+    /// Removes the next item of an eligible tenant, and returns it with the tenant's index.
     pub fn pop(&mut self, may: impl Fn(usize) -> bool) -> Option<(usize, T)> {
         let next = self.next(may)?;
         let (had, number) = next;
@@ -106,17 +108,18 @@ impl<T> FairQueue<T> {
         Some((number, item))
     }
 
-    /// What is next, of tenants that may have a turn now.
+    /// Returns the item that `pop` would remove.
     pub fn peek(&self, may: impl Fn(usize) -> bool) -> Option<&T> {
         let (_, number) = self.next(may)?;
         self.tenants[number].items.front()
     }
 
-    /// A turn of this tenant has cost so much. One that lasts is charged while it does.
+    /// Charges a tenant for a turn. A long turn is charged in installments while it runs.
     pub fn charge(&mut self, tenant: usize, cost: u64) {
         let (number, tenant) = (tenant, &mut self.tenants[tenant]);
         let before = tenant.had;
-        // While nobody else waits a long turn is at nobody's expense: who comes later must not be ahead by it.
+        // Advance the queue's virtual time, so that a long uncontended turn gives later arrivals no head
+        // start.
         let least = self.waiting.first().map_or(before, |(least, _)| before.min(*least));
         self.had = self.had.max(least);
         tenant.had = before.saturating_add(u128::from(cost) * PARTS / tenant.weight);
@@ -125,44 +128,44 @@ impl<T> FairQueue<T> {
         }
     }
 
-    /// Whether anything waits of this tenant.
+    /// Returns whether the tenant has queued items.
     #[must_use]
     pub fn waits(&self, tenant: usize) -> bool {
         !self.tenants[tenant].items.is_empty()
     }
 
-    /// How much waits.
+    /// Returns the number of queued items of all tenants.
     #[must_use]
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether nothing waits.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 }
 
-/// Room for so much of something, which tenants share.
+/// Tracks the tenants' usage of a shared capacity.
 ///
-/// While there is room everybody gets what he wants. Without any left, a tenant still gets more as long as it has
-/// less than its part by weight, beside the others that have some: it is not refused for what they have taken.
+/// While capacity is free, any tenant can use it. Once it is exhausted, a tenant still gets more while it is
+/// below its weighted share among the active tenants, so that it is not refused because of what others have
+/// used.
 #[derive(Debug, Default)]
 pub struct SharedRoom {
-    /// What tenants have, of those that have anything.
+    /// The usage of each tenant that has any.
     taken: BTreeMap<String, usize>,
-    /// Of those with another weight than the default.
+    /// The weights that differ from the default.
     weights: BTreeMap<String, u32>,
 }
 
 impl SharedRoom {
-    /// Gives tenants these weights, and all others the default.
+    /// Replaces the weights. Tenants that are not listed have the default weight.
     pub fn set_weights(&mut self, weights: BTreeMap<String, u32>) {
         self.weights = weights;
     }
 
-    /// Whether a tenant has less than its part of a room for so much.
+    /// Returns whether a tenant uses less than its weighted share of `capacity`.
     #[must_use]
     pub fn is_below_its_part(&self, tenant: &str, room: usize) -> bool {
         let weight = |tenant: &str| usize::try_from(self.weight(tenant)).unwrap_or(usize::MAX);
@@ -171,7 +174,7 @@ impl SharedRoom {
         self.taken_by(tenant) < room.saturating_mul(own) / all
     }
 
-    /// A tenant takes so much.
+    /// Adds `count` to a tenant's usage.
     pub fn take(&mut self, tenant: &str, count: usize) {
         if let Some(taken) = self.taken.get_mut(tenant) {
             *taken += count;
@@ -180,7 +183,7 @@ impl SharedRoom {
         }
     }
 
-    /// A tenant gives so much back.
+    /// Subtracts `count` from a tenant's usage.
     pub fn give_back(&mut self, tenant: &str, count: usize) {
         let left = self.taken_by(tenant).saturating_sub(count);
         if left > 0 {
@@ -190,24 +193,24 @@ impl SharedRoom {
         }
     }
 
-    /// All of it is given back.
+    /// Resets the usage of all tenants to zero.
     pub fn clear(&mut self) {
         self.taken.clear();
     }
 
-    /// How much a tenant has.
+    /// Returns a tenant's usage.
     #[must_use]
     pub fn taken_by(&self, tenant: &str) -> usize {
         self.taken.get(tenant).copied().unwrap_or_default()
     }
 
-    /// How much all of them have.
+    /// Returns the total usage of all tenants.
     #[must_use]
     pub fn taken(&self) -> usize {
         self.taken.values().sum()
     }
 
-    /// The weight of a tenant.
+    /// Returns a tenant's weight, which is at least 1.
     #[must_use]
     pub fn weight(&self, tenant: &str) -> u32 {
         self.weights.get(tenant).copied().unwrap_or(WEIGHT_DEFAULT).max(1)
@@ -238,8 +241,8 @@ mod tests {
         }
     }
 
-    /// What each tenant got of so much that was given out, when all want all, and each turn of a tenant costs
-    /// so much.
+    /// Runs permanently busy tenants, each with a weight and a cost per turn, until their costs reach
+    /// `total`. Returns the cost of each tenant.
     fn given_out(weights_and_costs: &[(u32, u64)], all: u64) -> Vec<u64> {
         let mut queue = FairQueue::default();
         for (weight, _) in weights_and_costs {
@@ -297,7 +300,7 @@ mod tests {
             (tenant, takes)
         });
         let (mut running, mut got) = (Vec::<(u64, usize)>::new(), [0, 0]);
-        // One thread more than a tenant has turns.
+        // Simulate one more thread than a single tenant may use.
         for now in 0..100_000 {
             for (_, tenant) in running.extract_if(.., |(ends, _)| *ends == now) {
                 queue.charge(tenant, tenants[tenant].1 * MILLISECOND);

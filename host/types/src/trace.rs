@@ -1,18 +1,18 @@
-//! What a request belongs to among all that came of one cause, as W3C's Trace Context writes it.
+//! Parses and formats the W3C Trace Context, which links a request to its distributed trace.
 
 use std::{fmt, sync::Arc};
 
-/// The header, and the metadata of gRPC, with the ids of a trace and of the span that asks.
+/// The HTTP header and gRPC metadata key that carries the IDs of the trace and of the calling span.
 pub const TRACEPARENT: &str = "traceparent";
-/// The header, and the metadata of gRPC, with what other systems add to a trace.
+/// The HTTP header and gRPC metadata key that carries vendor-specific trace data.
 pub const TRACESTATE: &str = "tracestate";
 
-/// The longest state that is passed on, in bytes.
+/// The maximum length of a propagated `tracestate`, in bytes.
 const STATE_BYTES_MAX: usize = 512;
-/// The flag of a trace that is recorded.
+/// The trace flag that requests recording.
 const SAMPLED: u8 = 1;
 
-/// A place in a trace.
+/// Identifies a span within a distributed trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TraceContext {
     trace: u128,
@@ -21,27 +21,27 @@ pub struct TraceContext {
     state: Option<Arc<str>>,
 }
 
-/// A number of so many digits, in small letters.
+/// Parses a number of exactly `digits` lowercase hexadecimal digits.
 fn number(text: &str, digits: usize) -> Option<u128> {
     let fits = text.len() == digits && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     fits.then(|| u128::from_str_radix(text, 16).ok()).flatten()
 }
 
 impl TraceContext {
-    /// The first place of a trace. Neither id may be 0.
+    /// Creates the context of a sampled trace's root span. Neither ID may be 0.
     #[must_use]
     pub fn first(trace: u128, span: u64) -> Self {
         Self { trace, span, flags: SAMPLED, state: None }
     }
 
-    /// Reads the values of both headers. A context that is not well formed is as good as none, and so is a
-    /// state.
+    /// Parses the values of both headers. Returns `None` if `traceparent` is malformed, and ignores a
+    /// malformed `tracestate`.
     #[must_use]
     pub fn read(traceparent: &str, tracestate: &str) -> Option<Self> {
         let mut parts = traceparent.splitn(5, '-');
         let mut next = |digits| number(parts.next()?, digits);
         let (version, trace, span, flags) = (next(2)?, next(32)?, next(16)?, next(2)?);
-        // Later versions may say more behind this; none has the number 255.
+        // Versions after 0 may append more fields. Version 255 is invalid.
         let is_known = version < 0xff && (version > 0 || parts.next().is_none());
         if !is_known || trace == 0 || span == 0 {
             return None;
@@ -56,38 +56,36 @@ impl TraceContext {
         })
     }
 
-    /// The place of another span of the same trace.
+    /// Returns the context of another span in the same trace.
     #[must_use]
     pub fn at(&self, span: u64) -> Self {
         Self { span, ..self.clone() }
     }
 
-    /// The number of the trace.
     #[must_use]
     pub fn trace(&self) -> u128 {
         self.trace
     }
 
-    /// The number of the span.
     #[must_use]
     pub fn span(&self) -> u64 {
         self.span
     }
 
-    /// Whether whoever began the trace wants it recorded.
+    /// Returns whether the trace's originator requested recording.
     #[must_use]
     pub fn is_sampled(&self) -> bool {
         self.flags & SAMPLED != 0
     }
 
-    /// What other systems have added, as it came.
+    /// Returns the `tracestate` as it was received, or an empty string.
     #[must_use]
     pub fn state(&self) -> &str {
         self.state.as_deref().unwrap_or_default()
     }
 }
 
-/// As [`TRACEPARENT`] has it.
+/// Formats the context as the value of [`TRACEPARENT`].
 impl fmt::Display for TraceContext {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "00-{:032x}-{:016x}-{:02x}", self.trace, self.span, self.flags)

@@ -1,3 +1,5 @@
+//! Reports lost Raft messages to the local node.
+
 use crate::PeerInbound;
 use quorate_types::NodeId;
 use std::{
@@ -7,8 +9,8 @@ use std::{
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-/// Nodes to which messages were lost. They are told from a task of its own, so that a shard thread that sends
-/// is never called back, and at most once for all that was lost meanwhile.
+/// Collects the peers to which messages were lost. A separate task reports them, so that a sending Raft
+/// worker is never called back, and repeated losses to one peer are coalesced.
 #[derive(Debug, Default)]
 pub(crate) struct Losses {
     nodes: Mutex<BTreeSet<NodeId>>,
@@ -22,7 +24,7 @@ impl Losses {
         }
     }
 
-    /// Tells of losses until the shutdown.
+    /// Reports losses to `inbound` until shutdown.
     pub(crate) async fn tell(&self, inbound: &dyn PeerInbound, shutdown: &CancellationToken) {
         loop {
             tokio::select! {

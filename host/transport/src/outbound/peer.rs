@@ -1,3 +1,5 @@
+//! Holds the client-side state of one peer.
+
 use super::{
     lane_task::LaneTask,
     peers::Inner,
@@ -17,7 +19,7 @@ use std::sync::{Arc, Mutex};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// Another node: where it is looked for, and the lanes to it. Dropping it ends the lanes.
+/// A peer's addresses, lanes and cached connections. Dropping it closes the lanes.
 #[derive(Debug)]
 pub(crate) struct Peer {
     _end: DropGuard,
@@ -25,7 +27,7 @@ pub(crate) struct Peer {
     places: watch::Sender<Places>,
     control: Arc<LaneQueue>,
     appends: Vec<Arc<LaneQueue>>,
-    /// How many snapshots may be sent there at once.
+    /// Limits the number of concurrent snapshot transfers to this peer.
     pub(crate) snapshot_sends: Arc<Semaphore>,
     pub(crate) snapshot_throttle: Throttle,
     pub(crate) events_connection: EventsConnection,
@@ -61,7 +63,7 @@ impl Peer {
         }
     }
 
-    /// The lane that takes a message of this group.
+    /// Returns the queue for a message of `group` on the given kind of lane.
     pub(crate) fn lane(&self, lane: Lane, group: GroupId) -> &Arc<LaneQueue> {
         match lane {
             Lane::Control => &self.control,
@@ -73,7 +75,7 @@ impl Peer {
         self.places.borrow().first().to_owned()
     }
 
-    /// Takes note of where the node is, or may be. The lanes hear of it if that is news.
+    /// Applies `update` to the peer's addresses, and notifies the lanes if it returns `true`.
     pub(crate) fn note(&self, note: impl FnOnce(&mut Places) -> bool) {
         self.places.send_if_modified(note);
     }

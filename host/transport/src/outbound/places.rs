@@ -1,15 +1,16 @@
-//! Where another node is looked for. An address proves nothing: whoever answers there has to be that node.
+//! Tracks the candidate addresses of a peer. An address is only a hint: the handshake verifies which node
+//! answers there.
 
-/// Places of a node that are remembered beside the first; the oldest is forgotten.
+/// The maximum number of fallback addresses. The oldest is evicted first.
 const OTHERS_MAX: usize = 7;
 
-/// The places at which a node is looked for, as `host:port`.
+/// The addresses at which a peer may be reachable, as `host:port`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Places {
     first: String,
-    /// The newest first.
+    /// The other candidate addresses, newest first.
     others: Vec<String>,
-    /// What the node itself said last.
+    /// The address that the peer itself advertised most recently.
     said: Option<String>,
 }
 
@@ -18,12 +19,13 @@ impl Places {
         Self { first, others: Vec::new(), said: None }
     }
 
-    /// Where the node was last met, or says that it is.
+    /// Returns the address to try first: the one at which the peer was last reached, or which it newly
+    /// advertised.
     pub(crate) fn first(&self) -> &str {
         &self.first
     }
 
-    /// The place to try after so many attempts in vain.
+    /// Returns the address to try after `attempts` failed attempts.
     pub(crate) fn after(&self, attempts: usize) -> &str {
         match attempts % (self.others.len() + 1) {
             0 => &self.first,
@@ -31,8 +33,7 @@ impl Places {
         }
     }
 
-    /// Takes a place that somebody has named, to be tried when the node is not at the first. Whether it is
-    /// new.
+    /// Adds a fallback address, to be tried if the preferred one fails. Returns whether it is new.
     pub(crate) fn add(&mut self, address: &str) -> bool {
         let is_new = self.first != address && !self.others.iter().any(|other| other == address);
         if is_new {
@@ -42,8 +43,8 @@ impl Places {
         is_new
     }
 
-    /// The node says itself that it is there. Whether it has not said so before: a place at which it was not
-    /// met then is no better now.
+    /// Prefers an address that the peer itself advertises, and returns `true`. Returns `false` and changes
+    /// nothing if the peer repeats its last advertisement, because that address may already have failed.
     pub(crate) fn say(&mut self, address: &str) -> bool {
         let is_new = self.said.as_deref() != Some(address);
         if is_new {
@@ -53,13 +54,14 @@ impl Places {
         is_new
     }
 
-    /// The node was met there, by an attempt that began when `first` was the first place. Whether that is news: it is
-    /// not if the node has said since that it is elsewhere.
+    /// Prefers `address`, at which an attempt reached the peer. Does nothing if `preferred`, the preferred
+    /// address at the start of the attempt, has been replaced since. Returns whether anything changed.
     pub(crate) fn meet(&mut self, address: &str, first: &str) -> bool {
         self.first == first && self.put_first(address)
     }
 
-    /// Whether the node was looked for elsewhere first.
+    /// Makes `address` the preferred address, and the previous one a fallback. Returns whether anything
+    /// changed.
     fn put_first(&mut self, address: &str) -> bool {
         let is_other = self.first != address;
         if is_other {

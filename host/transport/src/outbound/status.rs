@@ -1,3 +1,5 @@
+//! Describes the state of the connections to a peer, for monitoring.
+
 use super::queue::{Phase, QueueStatus};
 use crate::Lane;
 use quorate_types::{Admission, Level, NodeId};
@@ -7,15 +9,15 @@ use std::time::SystemTime;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LaneStatus {
     pub lane: Lane,
-    /// The number among the lanes of this kind.
+    /// The lane's index among the lanes of its kind.
     pub number: usize,
-    /// Whether the node listens.
+    /// Whether the lane has completed its handshake and is still connected.
     pub connected: bool,
     pub waiting_messages: usize,
     pub waiting_bytes: usize,
-    /// Messages that were handed to a connection since the start.
+    /// The total number of messages that were passed to a connection.
     pub sent_messages: u64,
-    /// Messages that were dropped since the start.
+    /// The total number of messages that were dropped.
     pub dropped_messages: u64,
 }
 
@@ -40,16 +42,16 @@ pub struct PeerStatus {
     pub address: String,
     /// The control lane first, then the append lanes.
     pub lanes: Vec<LaneStatus>,
-    /// Why the two nodes did not speak to each other when it was last met.
+    /// Why the peer was refused at the last handshake, if its identity or version prevents communication.
     pub kept_apart: Option<Admission>,
-    /// What it said last that it reads.
+    /// The highest level that the peer supports, according to its last handshake.
     pub reads: Level,
     /// When an established connection of any lane last ended. Failed attempts to reconnect do not count.
     pub disconnected_at: Option<SystemTime>,
 }
 
 impl PeerStatus {
-    /// Whether every lane is connected.
+    /// Returns whether every lane is connected.
     #[must_use]
     pub fn connected(&self) -> bool {
         self.lanes.iter().all(|lane| lane.connected)

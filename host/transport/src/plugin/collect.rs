@@ -1,8 +1,10 @@
+//! Assembles a plugin from its chunks, and verifies its size and digest.
+
 use crate::UploadRefusal;
 use bytes::Bytes;
 use quorate_types::PluginDigest;
 
-/// A plugin's bytes as they arrive. Never takes more than was announced, and never more than the limit.
+/// Buffers a plugin's incoming chunks. Never accepts more than the announced size, or than the size limit.
 #[derive(Debug)]
 pub(super) struct Collect {
     digest: PluginDigest,
@@ -15,7 +17,7 @@ impl Collect {
         let digest =
             PluginDigest::try_from(digest).map_err(|error| UploadRefusal::Protocol(error.to_string()))?;
         match usize::try_from(total_bytes) {
-            // Room is made as the bytes come: an announcement alone costs nothing.
+            // Allocate only as chunks arrive, so that an announcement alone consumes no memory.
             Ok(total_bytes) if total_bytes <= bytes_max => {
                 Ok(Self { digest, total_bytes, bytes: Vec::new() })
             }
@@ -38,7 +40,7 @@ impl Collect {
         Ok(())
     }
 
-    /// The bytes, if they are the announced ones. Takes a while for large ones.
+    /// Returns the bytes if their size and digest match the announcement. Hashing a large plugin is slow.
     pub(super) fn verify(self) -> Result<Bytes, UploadRefusal> {
         if self.bytes.len() != self.total_bytes {
             let (have, total) = (self.bytes.len(), self.total_bytes);
@@ -52,7 +54,7 @@ impl Collect {
         Ok(self.bytes.into())
     }
 
-    /// Like [`Self::verify`], off the network threads.
+    /// Runs [`Self::verify`] on the blocking pool, to keep the network threads responsive.
     pub(super) async fn verified(self) -> Result<Bytes, UploadRefusal> {
         match crate::spawn_blocking_on(&tokio::runtime::Handle::current(), move || self.verify()).await {
             Ok(verified) => verified,

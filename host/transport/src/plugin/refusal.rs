@@ -1,7 +1,9 @@
+//! Converts an `UploadRefusal` to and from its wire format.
+
 use crate::UploadRefusal;
 use quorate_proto::peer::v1::{PluginRefused, plugin_refused::Kind};
 
-/// Causes come from the other node and stand in logs here.
+/// Limits the length of a cause, because it comes from a peer and is written to the local log.
 const CAUSE_CHARACTERS_MAX: usize = 500;
 
 impl UploadRefusal {

@@ -1,3 +1,5 @@
+//! Limits the number of concurrent snapshot transfers.
+
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::{AcquireError, Semaphore, SemaphorePermit, TryAcquireError};
 
@@ -11,7 +13,8 @@ pub(crate) struct ConcurrencyLimit {
 #[derive(Debug)]
 struct Size {
     max: usize,
-    /// The permits that exist, free or not. More than `max` until enough transfers have ended.
+    /// The number of permits, free or held. After the limit is lowered, it exceeds `max` until enough
+    /// transfers have ended.
     permits: usize,
 }
 

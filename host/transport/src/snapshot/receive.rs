@@ -1,3 +1,5 @@
+//! Receives snapshots: validates the chunks, passes them to storage, and acknowledges them.
+
 use super::ConcurrencyLimit;
 use crate::{Lane, PeerInbound, PeersConfig, SnapshotOffer, SnapshotReceiver, SnapshotRefusal};
 use quorate_proto::peer::v1::{
@@ -15,7 +17,7 @@ use tonic::{Status, Streaming};
 
 type Key = (GroupId, ReplicaId);
 
-/// The snapshots that arrive: a bounded number, and one for a replica.
+/// Tracks the incoming snapshot transfers. Their total number is limited, and each replica has at most one.
 #[derive(Debug)]
 pub(crate) struct Receives {
     pub(crate) permits: Arc<ConcurrencyLimit>,
@@ -25,7 +27,7 @@ pub(crate) struct Receives {
 #[derive(Debug)]
 struct Active {
     superseded: CancellationToken,
-    /// Held by the transfer that may touch the replica's files.
+    /// Held by the transfer that may write the replica's files.
     turn: Arc<tokio::sync::Mutex<()>>,
     number: u64,
 }
@@ -38,7 +40,9 @@ impl Receives {
         }
     }
 
-    /// Takes the place of an older transfer for the same replica, which its sender may long have given up.
+    /// Registers a transfer, and cancels any older one for the same replica, whose sender may have abandoned
+    /// it. Returns the new transfer's cancellation token, the replica's file lock, and a generation for
+    /// `unregister`.
     fn enter(&self, key: Key) -> (CancellationToken, Arc<tokio::sync::Mutex<()>>, u64) {
         let mut active = self.active.lock().unwrap_or_else(PoisonError::into_inner);
         let superseded = CancellationToken::new();
@@ -60,7 +64,7 @@ impl Receives {
     }
 }
 
-/// A transfer on the receiving side.
+/// The receiving side of one snapshot transfer.
 pub(crate) struct Receiving {
     pub(crate) inbound: Arc<dyn PeerInbound>,
     pub(crate) config: Arc<PeersConfig>,
@@ -71,10 +75,10 @@ pub(crate) struct Receiving {
     pub(crate) replies: mpsc::Sender<Result<SnapshotReply, Status>>,
 }
 
-/// Why a transfer ends before the snapshot is stored.
+/// The reason that a transfer ended before the snapshot was stored.
 enum End {
     Refused(SnapshotRefusal),
-    /// The sender is gone, or the node is shutting down: nobody listens.
+    /// The sender disconnected or stalled, or this node is shutting down. No reply is sent.
     Broken(String),
 }
 
@@ -88,7 +92,7 @@ fn protocol(cause: impl Into<String>) -> End {
     End::Refused(SnapshotRefusal::Protocol(cause.into()))
 }
 
-/// Nothing comes behind what could not be written.
+/// The error for a frame that follows a failed write.
 fn ended() -> End {
     End::Broken("the transfer has ended".to_owned())
 }
@@ -112,8 +116,8 @@ impl Receiving {
                 () = superseded.cancelled() => None,
                 turn = turn.lock() => Some(turn),
             };
-            // Once the transfer touches the disk it is not dropped half-way; `next_frame` looks at both
-            // tokens.
+            // Do not race the transfer against the tokens, which could drop it during a disk write.
+            // `receive_chunks` checks both between frames.
             if _turn.is_none() {
                 Err(SnapshotRefusal::Superseded.into())
             } else {
@@ -135,7 +139,7 @@ impl Receiving {
         }
     }
 
-    /// Says something to the sender, if it still listens.
+    /// Sends a reply, unless the sender has disconnected.
     async fn reply(&self, reply: Reply) {
         let _ = self.replies.send(Ok(SnapshotReply { reply: Some(reply) })).await;
     }
@@ -157,8 +161,8 @@ impl Receiving {
         let mut held = Some(receiver);
         let end = self.take_in(&mut held, total_bytes, superseded, shutdown).await;
         if let Some(receiver) = held {
-            // The receiver may have to wait for what it is writing, and the next transfer has to wait for
-            // that.
+            // Dropping the receiver can block on pending writes, and must finish before the next transfer
+            // starts.
             let _ = tokio::task::spawn_blocking(move || drop(receiver)).await;
         }
         end
@@ -217,7 +221,7 @@ impl Receiving {
         }
     }
 
-    /// The sender may be gone by now; the snapshot is stored all the same, and raft should know.
+    /// Delivers the Raft message even if the sender has disconnected, because the snapshot is stored.
     fn deliver(&self, message: RaftMessage) {
         self.inbound.receive(self.from, Lane::Append, vec![message]);
     }

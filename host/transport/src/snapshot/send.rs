@@ -1,3 +1,5 @@
+//! Sends snapshots in throttled chunks, and resumes interrupted transfers.
+
 use crate::{
     ALL_BYTES, CallError, PeersHandle, SnapshotRefusal, SnapshotSendError, SnapshotSource, SnapshotTransfer,
     connection::Target, outbound::Inner, snapshot::Throttle,
@@ -14,17 +16,17 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Streaming;
 
-/// Times that a snapshot is sent from the beginning because the receiver found the whole damaged.
+/// The sender gives up after the receiver has found the complete snapshot damaged this many times.
 const DAMAGED_MAX: u32 = 2;
 
 impl PeersHandle {
-    /// Sends a snapshot and, once it is stored there, raft's message after it. Goes on where a broken
-    /// connection left off. Returns when it is stored, or when it is given up; may be dropped to give it up.
+    /// Sends a snapshot, followed by the Raft message that refers to it. Resumes after a broken connection,
+    /// and returns once the receiver has stored the snapshot. Dropping the future cancels the transfer.
     ///
-    /// Every error must be reported to raft as a failed snapshot.
+    /// The caller must report every error to Raft as a failed snapshot.
     ///
     /// # Errors
-    /// When the receiver refuses it, it cannot be read, or the transfer does not come further.
+    /// If the receiver refuses the snapshot, the snapshot cannot be read, or the transfer makes no progress.
     pub async fn send_snapshot(
         &self,
         node: NodeId,
@@ -33,10 +35,11 @@ impl PeersHandle {
         self.send_snapshot_when_due(node, async { Ok(transfer) }).await
     }
 
-    /// Sends a snapshot that is opened when its turn has come: what waits costs nothing.
+    /// Sends a snapshot, but opens it only once the concurrency limits admit it, so that a queued transfer
+    /// holds no resources.
     ///
     /// # Errors
-    /// Those of [`send_snapshot`](Self::send_snapshot), and when the snapshot cannot be opened.
+    /// As for [`send_snapshot`](Self::send_snapshot), or if the snapshot cannot be opened.
     pub async fn send_snapshot_when_due(
         &self,
         node: NodeId,
@@ -65,7 +68,8 @@ impl PeersHandle {
             let inner = sending.inner.clone();
             sending.run([&throttled.snapshot_throttle, &inner.snapshot_throttle]).await
         };
-        // The connection, too, lives where it is made. Ends when this is dropped.
+        // The task creates the connection, so that also runs in the background. Dropping this future aborts
+        // the task.
         AbortOnDropHandle::new(self.inner.background.handle().spawn(sending)).await.unwrap_or_else(|error| {
             Err(SnapshotSendError::Source(io::Error::other(format!("the sending task failed: {error}"))))
         })
@@ -78,7 +82,7 @@ struct Sending {
     transfer: SnapshotTransfer,
     total_bytes: Option<u64>,
     manifest: Bytes,
-    /// The furthest that the receiver has told of.
+    /// The highest offset that the receiver has acknowledged in any attempt.
     furthest: u64,
 }
 
@@ -106,7 +110,8 @@ impl Sending {
             attempts += 1;
             if matches!(error, SnapshotSendError::Refused(SnapshotRefusal::Damaged(_))) {
                 damaged += 1;
-                // The receiver has thrown away what it held, so coming as far again is no progress.
+                // The receiver has discarded its data. Reaching the same offset again does not count as
+                // progress.
             }
             if !worth_another_attempt(&error)
                 || attempts >= config.snapshot_attempts_max
@@ -125,7 +130,7 @@ impl Sending {
         let config = self.inner.config.clone();
         let target = self.inner.target(self.node)?;
         let mut client = target.connect(&config).await?;
-        // Never full: no more chunks are under way than the window lets, and the two frames around them.
+        // This never fills up: it has capacity for the window of chunks, plus the begin and finish frames.
         let (frames, outgoing) = mpsc::channel(config.snapshot_chunks_ahead_max.saturating_add(2));
         let mut stream = SnapshotStream { target, frames, stall_timeout: config.snapshot_stall_timeout };
         stream.send(Frame::Begin(self.begin())).await?;
@@ -194,7 +199,7 @@ impl Sending {
         }
     }
 
-    /// The chunk at this offset. It is empty at the end of what is open-ended, and nowhere else.
+    /// Reads the chunk at `offset`. A chunk is empty only at the end of an open-ended snapshot.
     async fn read(&mut self, offset: u64, bytes_max: usize) -> io::Result<SnapshotChunk> {
         let source = std::mem::replace(&mut self.transfer.source, Box::new(Gone));
         let read = tokio::task::spawn_blocking(move || {
@@ -223,7 +228,7 @@ impl Sending {
     }
 }
 
-/// Stands in for the source while a blocking thread reads from it.
+/// A placeholder for the source while a blocking thread owns it.
 struct Gone;
 
 impl SnapshotSource for Gone {
@@ -267,7 +272,7 @@ impl SnapshotStream {
         tokio::time::timeout(waited, future).await.map_err(|_| CallError::TimedOut { node, waited })
     }
 
-    /// Queues a frame. A stream that is gone says why when the reply is awaited.
+    /// Queues a frame. A closed stream is ignored here, because reading the next reply returns the cause.
     async fn send(&self, frame: Frame) -> Result<(), CallError> {
         let sending = self.frames.send(SnapshotFrame { frame: Some(frame) });
         let _ = self.in_time(sending).await?;

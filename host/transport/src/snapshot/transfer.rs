@@ -1,37 +1,38 @@
+//! Defines the interfaces between snapshot transfers and storage, and the errors of a transfer.
+
 use crate::CallError;
 use bytes::Bytes;
 use quorate_proto::peer::v1::RaftMessage;
 use quorate_types::{GroupId, ReplicaId};
 use std::{fmt, io};
 
-/// A snapshot as the sender's storage gives it out: one run of bytes, however many files it is made of.
+/// A snapshot on the sending node, read as one byte stream regardless of how many files it has.
 pub trait SnapshotSource: Send + 'static {
-    /// The size; none when that shows at the end only. Never changes.
+    /// Returns the size, or `None` if it is known only at the end. The result never changes.
     fn total_bytes(&self) -> Option<u64>;
 
-    /// The manifest for the receiver's storage, which needs it before the first byte. Opaque here, and as
-    /// small as a chunk.
+    /// Returns the manifest, which the receiver's storage needs before the first byte. It is opaque to the
+    /// transport, and no larger than a chunk.
     fn manifest(&self) -> Bytes;
 
-    /// Up to `bytes_max` bytes from `offset` on; at least one unless `offset` is the end. Called on a thread
-    /// that may block, for the bytes behind those before, and after a break for those behind what the
-    /// receiver holds.
+    /// Reads up to `bytes_max` bytes at `offset`, and at least one unless `offset` is the end. May block.
+    /// Reads are sequential, except that a resumed transfer continues at the receiver's offset.
     ///
     /// # Errors
-    /// When the snapshot cannot be read; the transfer then fails.
+    /// If the snapshot cannot be read, which fails the transfer.
     fn read_at(&mut self, offset: u64, bytes_max: usize) -> io::Result<Bytes>;
 }
 
 /// A snapshot to be sent.
 pub struct SnapshotTransfer {
     pub group: GroupId,
-    /// The replica that is to be restored.
+    /// The replica that will install the snapshot.
     pub to: ReplicaId,
     pub index: u64,
-    /// The term of that entry.
+    /// The term of the entry at `index`.
     pub term: u64,
     pub source: Box<dyn SnapshotSource>,
-    /// Handed to the receiver's raft once the snapshot is stored there.
+    /// Delivered to the receiver's Raft once the snapshot is stored there.
     pub message: RaftMessage,
 }
 
@@ -47,80 +48,80 @@ impl fmt::Debug for SnapshotTransfer {
     }
 }
 
-/// A snapshot that another node wants to send.
+/// Describes a snapshot that a peer wants to send.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotOffer {
     pub group: GroupId,
-    /// The replica here that is to be restored.
+    /// The local replica that will install the snapshot.
     pub replica: ReplicaId,
     pub index: u64,
-    /// The term of that entry.
+    /// The term of the entry at `index`.
     pub term: u64,
-    /// The size; none when that is said at the end.
+    /// The size, or `None` if the sender announces it only at the end.
     pub total_bytes: Option<u64>,
-    /// The manifest of the sender's storage.
+    /// The manifest from the sender's storage.
     pub manifest: Bytes,
 }
 
-/// The offset by which a receiver says that it has all of a snapshot whose size it was not told.
+/// The resume offset that means that the receiver needs no more bytes of a snapshot of unknown size.
 pub const ALL_BYTES: u64 = u64::MAX;
 
-/// Takes a snapshot in. All calls come one after another on threads that may block.
+/// Writes an incoming snapshot to storage. Calls are sequential, and may block.
 pub trait SnapshotReceiver: Send + 'static {
-    /// Bytes that are here from an earlier, broken transfer: the offset of the first one that is wanted, or
-    /// [`ALL_BYTES`].
+    /// Returns the offset at which to resume: the number of bytes stored by an earlier, interrupted transfer,
+    /// or [`RESUME_AT_END`].
     fn received_bytes(&self) -> u64;
 
-    /// Takes the next chunk. `offset` is always the end of what was received before.
+    /// Writes the next chunk. `offset` is always the end of the data received so far.
     ///
     /// # Errors
-    /// When it cannot be written; the transfer then fails.
+    /// If the chunk cannot be written, which fails the transfer.
     fn write(&mut self, offset: u64, chunk: &Bytes) -> Result<(), SnapshotRefusal>;
 
-    /// All bytes are there: verifies the whole and makes it last.
+    /// Verifies the complete snapshot and makes it durable.
     ///
     /// # Errors
-    /// [`SnapshotRefusal::Damaged`] when it is not what its manifest says; what was received must then be
-    /// thrown away, so that the next transfer starts from the beginning.
+    /// [`SnapshotRefusal::Damaged`] if the snapshot does not match its manifest. The implementation must then
+    /// discard the data, so that the next transfer starts from the beginning.
     fn finish(self: Box<Self>) -> Result<(), SnapshotRefusal>;
 }
 
-/// Why a node does not take a snapshot.
+/// The reason that a node refuses a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotRefusal {
-    /// Too many snapshots arrive there at once.
+    /// The node is receiving too many snapshots concurrently.
     #[error("the node has reached its limit of concurrent snapshot transfers")]
     Busy,
-    /// The receiver has no use for the snapshot.
+    /// The receiver does not need the snapshot.
     #[error("the node does not need the snapshot: {0}")]
     Unwanted(String),
-    /// A chunk was damaged on the way, or is not the next one.
+    /// A chunk has a wrong checksum or an unexpected offset.
     #[error("a snapshot chunk was damaged in transit: {0}")]
     DamagedChunk(String),
-    /// The whole is not what it should be.
+    /// The complete snapshot does not match its manifest.
     #[error("the snapshot does not match its manifest: {0}")]
     Damaged(String),
-    /// A newer transfer for the same replica took its place.
+    /// A newer transfer for the same replica replaced this one.
     #[error("superseded by a newer transfer for the same replica")]
     Superseded,
-    /// The receiver's own failure.
+    /// The receiver's storage failed.
     #[error("the node could not store the snapshot: {0}")]
     Storage(String),
-    /// The sender's stream was not of the agreed form.
+    /// The sender's stream violated the protocol.
     #[error("protocol error in the snapshot transfer: {0}")]
     Protocol(String),
 }
 
-/// Why a snapshot did not arrive. Raft must be told of every one.
+/// The reason that sending a snapshot failed. Every failure must be reported to Raft.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotSendError {
-    /// The receiver does not take it.
+    /// The receiver refused the snapshot.
     #[error("{0}")]
     Refused(#[from] SnapshotRefusal),
-    /// The snapshot could not be read here.
+    /// The local snapshot could not be read.
     #[error("the snapshot could not be read: {0}")]
     Source(#[source] io::Error),
-    /// The node could not be reached, or the transfer broke too often without coming further.
+    /// The peer is unreachable, or the transfer was interrupted too often without progress.
     #[error("{0}")]
     Call(#[from] CallError),
 }

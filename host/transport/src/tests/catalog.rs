@@ -1,3 +1,5 @@
+//! Tests of unary calls to peers: catalog changes, attestations and problem reports.
+
 use super::support::{GUARD, ONE, Proxy, Recorder, Script, TWO, TestServer, config, nowhere, peers, soon};
 use crate::{CallError, CatalogAnswer, NodeFailure, SnapshotFailure, Troubles};
 use bytes::Bytes;

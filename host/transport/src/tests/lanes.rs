@@ -1,3 +1,5 @@
+//! Tests of lanes: ordering, backpressure, reconnection and shutdown.
+
 use super::support::{
     ONE, Proxy, Recorder, Script, Seen, TWO, TestServer, config, large_message, message, nowhere, peers, soon,
 };
@@ -91,7 +93,7 @@ async fn an_append_lane_that_nobody_reads_fills_up_and_leaves_the_control_lane_a
     let (mut control, _stalled) = (control.expect("a control lane"), stalled.expect("an append lane"));
     assert!(soon("connected", peers.connected(TWO)).await);
 
-    // The windows of HTTP/2 and the socket take some; then the queue fills; then messages are dropped.
+    // The HTTP/2 window and the socket buffers fill first, then the queue. After that, messages are dropped.
     let appends = || peers.status()[0].lanes[1].clone();
     while appends().dropped_messages == 0 {
         peers.send(TWO, Lane::Append, large_message(1, 1, 64 * 1024));
@@ -122,7 +124,7 @@ async fn lanes_come_back_when_the_node_restarts_at_the_same_address() {
     let restarted = TestServer::start_at(&address, config(), &two).await;
     assert!(soon("connected again", peers.connected(TWO)).await);
     two.drain();
-    // The lanes break one by one, so one that was not broken yet may have been taken for connected above.
+    // The lanes detect the restart one by one, so the wait above may have seen a stale connection.
     while two.drain().is_empty() {
         peers.send(TWO, Lane::Control, message(1, 5));
         tokio::task::yield_now().await;
@@ -158,7 +160,7 @@ async fn messages_to_a_node_that_is_down_are_dropped_and_take_no_memory() {
     let (peers, mut one) = peers(config(), &address);
     (0..GROUPS).for_each(|group| peers.send(TWO, Lane::Append, message(group, 1)));
     assert_eq!(one.next_unreachable().await, TWO);
-    // Each lane keeps what comes until its first attempt has failed.
+    // Each lane queues messages until its first connection attempt fails.
     while peers.status()[0].lanes.iter().any(|lane| lane.waiting_messages > 0) {
         tokio::task::yield_now().await;
     }
@@ -168,13 +170,13 @@ async fn messages_to_a_node_that_is_down_are_dropped_and_take_no_memory() {
     for lane in &peers.status()[0].lanes {
         assert_eq!((lane.connected, lane.waiting_messages, lane.waiting_bytes), (false, 0, 0), "{lane:?}");
     }
-    // Every attempt that fails tells of what was dropped since the one before.
+    // Each failed attempt reports the messages that were dropped since the previous one.
     assert_eq!(one.next_unreachable().await, TWO);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_queue_that_waits_for_the_first_connection_is_bounded_by_count() {
-    // Accepts and says nothing: connecting takes as long as it may.
+    // This listener never responds, so connecting lasts until its timeout.
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address").to_string();
     let config = PeersConfig { lane_messages_max: 10, ..config() };
@@ -218,7 +220,7 @@ async fn lanes_follow_a_node_to_its_new_address() {
         }
     };
     soon("a message arrives at the new address", arrives).await;
-    // Nothing is left of the old connection that would keep its server from ending.
+    // This would hang if a connection to the old server were still open.
     soon("the old server ends", old_server.stop()).await;
 }
 
@@ -243,7 +245,7 @@ async fn a_forgotten_node_gets_nothing_more() {
     peers.send(TWO, Lane::Control, message(1, 1));
     assert_eq!(one.next_unreachable().await, TWO);
     assert_eq!(peers.status(), []);
-    // The lanes are closed, or this would wait for them.
+    // This would hang if the lanes were still open.
     soon("the other half ends", server.stop()).await;
     assert_eq!(two.drain(), []);
 }

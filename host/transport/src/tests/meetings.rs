@@ -1,4 +1,4 @@
-//! Nodes that find out to which cluster others belong, and keep apart from those of another one.
+//! Tests of cluster discovery, and of the isolation between different clusters.
 
 use super::support::{
     GUARD, ONE, Recorder, Script, Seen, TWO, TestServer, config, identity, message, peers, soon,
@@ -11,7 +11,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-/// A node of a cluster that it has founded alone.
+/// Returns the identities of a node and of the single-node cluster that it has bootstrapped.
 fn founder(node: NodeId) -> (PeerIdentity, ClusterIdentity) {
     let founders = BTreeMap::from([(node, FolderId(node.0))]);
     let cluster = ClusterIdentity { id: ClusterId::of("test", &founders), founders };
@@ -69,7 +69,7 @@ async fn a_node_of_another_cluster_cannot_turn_this_one_out_of_its_own() {
     for why in [Admission::OtherFolder, Admission::Removed] {
         let two = Recorder::new();
         *two.behaviour.stranger.lock().expect("no panic") = Some((ONE, why));
-        // It has no id, and the node that calls has one.
+        // The server has no cluster ID, whereas the caller has one.
         let server = TestServer::start(config(), &two).await;
         let mut one = Recorder::new();
         let addresses = [(TWO, server.address.clone())];

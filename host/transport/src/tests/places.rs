@@ -1,4 +1,4 @@
-//! Nodes that are not where they were, or not where they are said to be.
+//! Tests of finding peers that have moved, or whose advertised address is wrong.
 
 use super::support::{
     ONE, Recorder, THREE, TWO, TestServer, config, identity, message, nowhere, peers, soon,

@@ -1,3 +1,5 @@
+//! Tests of snapshot transfers between a real sender and a real receiver.
+
 use super::support::{
     CHUNK_BYTES, MemorySource, ONE, Proxy, Recorder, Seen, TWO, TestServer, config, message, nowhere,
     pattern, peers, soon,
@@ -91,7 +93,7 @@ async fn is_resumed(is_open_ended: bool) {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let proxy = Proxy::to(&server.address).await;
-    // So few under way that all of them arrive between two cuts.
+    // Use a small window, so that the chunks in flight at one cut cannot reach the next cut.
     let config = PeersConfig { snapshot_chunks_ahead_max: 4, ..config() };
     let under_way = 2 * config.snapshot_chunks_ahead_max;
     let (peers, _one) = peers(config, proxy.address());
@@ -113,7 +115,7 @@ async fn is_resumed(is_open_ended: bool) {
     assert!(state.stored[&KEY].1 == pattern(BYTES));
     assert_eq!(state.begun_at.len(), 3, "{:?}", state.begun_at);
     assert!(state.begun_at[1] >= 5 * CHUNK_BYTES as u64 && state.begun_at[2] >= 11 * CHUNK_BYTES as u64);
-    // Only what was under way at a cut is read again.
+    // Only the chunks in flight at a cut are read again.
     let for_the_end = 1;
     assert!(reads.load(Ordering::Relaxed) <= 21 + under_way + for_the_end, "{reads:?}");
 }
@@ -257,7 +259,7 @@ async fn a_node_that_is_throttled_as_a_whole_sends_smaller_chunks_too() {
     assert_eq!(chunk_ends(&two, config, &server.address).await, [20_000, 40_000, 50_000]);
 }
 
-/// Where the chunks end in which a snapshot of 50,000 bytes comes.
+/// Sends a snapshot of 50,000 bytes, and returns the end offset of each chunk.
 async fn chunk_ends(two: &Recorder, config: PeersConfig, address: &str) -> Vec<u64> {
     let (peers, _one) = peers(config, address);
     let (sender, mut written) = mpsc::unbounded_channel();

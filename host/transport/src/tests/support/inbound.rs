@@ -1,3 +1,5 @@
+//! A mock `PeerInbound` that records its calls, and whose responses tests can configure.
+
 use super::{SnapshotStore, soon};
 use crate::{
     CatalogAnswer, Lane, PeerInbound, PluginUpload, SnapshotOffer, SnapshotReceiver, SnapshotRefusal,
@@ -13,7 +15,7 @@ use std::{
 };
 use tokio::sync::{Semaphore, mpsc};
 
-/// What an inbound was called with.
+/// A recorded call of the mock.
 #[derive(Debug, PartialEq)]
 pub(in crate::tests) enum Seen {
     Message(NodeId, Lane, Box<RaftMessage>),
@@ -27,7 +29,7 @@ impl Seen {
     }
 }
 
-/// What a test can change of an inbound while it is in use.
+/// The mock's configurable responses and recorded data, shared with the test.
 #[derive(Default)]
 pub(in crate::tests) struct Behaviour {
     pub(in crate::tests) snapshots: SnapshotStore,
@@ -35,23 +37,23 @@ pub(in crate::tests) struct Behaviour {
     pub(in crate::tests) plugin_refusal: Mutex<Option<UploadRefusal>>,
     pub(in crate::tests) catalog_answer: Mutex<Option<CatalogAnswer>>,
     pub(in crate::tests) stranger: Mutex<Option<(NodeId, Admission)>>,
-    /// The answer to whoever asks to which cluster the node belongs.
+    /// The reply to cluster discovery requests.
     pub(in crate::tests) met: Mutex<Option<Met>>,
-    /// A node, and the only data folder it is known with.
+    /// A node, and the only data directory with which it is admitted.
     pub(in crate::tests) folder: Mutex<Option<(NodeId, FolderId)>>,
     pub(in crate::tests) changes: Mutex<Vec<(NodeId, Bytes, Duration)>>,
     pub(in crate::tests) troubles: Mutex<Vec<(NodeId, Troubles)>>,
-    /// Who has said where it is reached.
+    /// The addresses that peers have advertised.
     pub(in crate::tests) greeted: Mutex<BTreeMap<NodeId, String>>,
     pub(in crate::tests) attested: Mutex<Vec<(NodeId, Vec<Attestation>)>>,
 }
 
-/// Sees what an inbound is called with.
+/// The test's end of a mock `PeerInbound`, which yields the recorded calls.
 pub(in crate::tests) struct Recorder {
     sender: mpsc::UnboundedSender<Seen>,
     seen: mpsc::UnboundedReceiver<Seen>,
     pub(in crate::tests) behaviour: Arc<Behaviour>,
-    /// Calls that came to the catalog, and wait for an answer that was not set.
+    /// Gains a permit for each catalog change. Such a call hangs unless `catalog_response` is set.
     pub(in crate::tests) catalog_calls: Arc<Semaphore>,
 }
 
@@ -73,7 +75,7 @@ impl Recorder {
         soon("something is seen", self.seen.recv()).await.expect("the recorder holds a sender")
     }
 
-    /// The next message, whatever was lost before it.
+    /// Waits for the next message, skipping other calls.
     pub(in crate::tests) async fn next_message(&mut self) -> (NodeId, Lane, RaftMessage) {
         loop {
             if let Seen::Message(from, lane, message) = self.next().await {
@@ -82,7 +84,7 @@ impl Recorder {
         }
     }
 
-    /// Waits until it was told that the node is unreachable.
+    /// Waits until a node is reported unreachable, skipping other calls.
     pub(in crate::tests) async fn next_unreachable(&mut self) -> NodeId {
         loop {
             if let Seen::Unreachable(node) = self.next().await {
@@ -91,7 +93,7 @@ impl Recorder {
         }
     }
 
-    /// Waits until it was told that a node does not listen to this one any more.
+    /// Waits until a peer has permanently refused this node, skipping other calls.
     pub(in crate::tests) async fn next_disowned(&mut self) -> (NodeId, Admission) {
         loop {
             if let Seen::Disowned(node, why) = self.next().await {
@@ -100,7 +102,7 @@ impl Recorder {
         }
     }
 
-    /// What was seen up to now, without waiting.
+    /// Returns the calls recorded so far, without waiting.
     pub(in crate::tests) fn drain(&mut self) -> Vec<Seen> {
         std::iter::from_fn(|| self.seen.try_recv().ok()).collect()
     }

@@ -1,3 +1,5 @@
+//! A TCP proxy for injecting connection failures.
+
 use std::sync::{Arc, Mutex};
 use tokio::{
     io::copy_bidirectional,
@@ -5,7 +7,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// Stands between two nodes and can cut every connection at once, as a failing network does.
+/// Forwards connections between two nodes, and can cut them all to simulate a network failure.
 #[derive(Clone)]
 pub(in crate::tests) struct Proxy {
     address: String,
@@ -38,7 +40,7 @@ impl Proxy {
         &self.address
     }
 
-    /// Cuts every connection of now; later ones go through.
+    /// Cuts all current connections. New connections still succeed.
     pub(in crate::tests) fn cut(&self) {
         std::mem::take(&mut *self.connections.lock().expect("no panic")).cancel();
     }

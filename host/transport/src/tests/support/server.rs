@@ -1,3 +1,5 @@
+//! Runs the `Peer` service on a loopback port for tests.
+
 use super::{Recorder, TWO, identity};
 use crate::{PeerServer, PeersConfig};
 use quorate_proto::peer::v1::peer_server::{self, Peer};
@@ -7,7 +9,7 @@ use tokio::{net::TcpListener, sync::oneshot, task::JoinHandle};
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::Server;
 
-/// Node 2's called half, on a port of its own.
+/// A running `Peer` service, by default that of node 2.
 pub(in crate::tests) struct TestServer {
     pub(in crate::tests) address: String,
     pub(in crate::tests) peer_server: Option<PeerServer>,
@@ -24,7 +26,7 @@ impl TestServer {
         Self::start_as(TWO, address, config, recorder).await
     }
 
-    /// The same for another node.
+    /// Starts a server with the identity of `node`.
     pub(in crate::tests) async fn start_as(
         node: NodeId,
         address: &str,
@@ -37,7 +39,7 @@ impl TestServer {
         server
     }
 
-    /// Serves something else than a node.
+    /// Serves any implementation of the `Peer` service, such as a scripted one.
     pub(in crate::tests) async fn serve<T: Peer>(address: &str, service: peer_server::PeerServer<T>) -> Self {
         let listener = TcpListener::bind(address).await.expect("a port");
         let address = listener.local_addr().expect("an address").to_string();
@@ -54,7 +56,8 @@ impl TestServer {
         Self { address, peer_server: None, stop, served }
     }
 
-    /// Stops like a node does: first the peer streams, then the server, whose port is free afterwards.
+    /// Shuts down in the same order as a node: first the peer streams, then the server. The port is free
+    /// afterwards.
     pub(in crate::tests) async fn stop(self) {
         if let Some(peer_server) = &self.peer_server {
             peer_server.shutdown().await;
