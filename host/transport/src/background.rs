@@ -1,37 +1,40 @@
+//! Provides a low-priority tokio runtime for bulk work, such as snapshot transfers.
+
 use std::sync::OnceLock;
 use tokio::{
     runtime::{Builder, Handle, Runtime},
     task::JoinError,
 };
 
-/// The lower priority of the threads: where a core is free they have it, and beside one that wants the same
-/// core a quarter, which is enough for no transfer to pass for dead.
+/// Added to the nice value of background threads. They can use an idle core fully, and get about a quarter of
+/// a contended one, which is enough to keep transfers from timing out.
 const NICENESS: i32 = 5;
-/// Threads that may block at a time.
+/// The size limit of the runtime's blocking thread pool.
 const BLOCKING_THREADS_MAX: usize = 64;
 
-/// A runtime for what takes long and waits for nobody, such as snapshots in flight: they keep a core busy at each
-/// end, which commands need for moments only, and at once.
+/// A low-priority runtime for long-running work, such as snapshot transfers. Such work keeps a core busy on
+/// both nodes, whereas commands need a core only briefly, but without delay.
 ///
-/// The runtime is there from the first time it is needed on, until this is dropped.
+/// The runtime starts on first use, and shuts down when this value is dropped.
 #[derive(Debug, Default)]
 pub struct Background {
     runtime: OnceLock<Option<Runtime>>,
-    /// What each thread does first, in place of lowering its priority by [`NICENESS`].
+    /// Runs at the start of each thread, instead of lowering its priority by [`NICENESS`].
     prepare: Option<fn()>,
 }
 
 impl Background {
-    /// One whose threads get their priority by calling this.
+    /// Creates a runtime whose threads call `set_priority` when they start.
     #[must_use]
     pub fn with_priority(prepare: fn()) -> Self {
         Self { runtime: OnceLock::new(), prepare: Some(prepare) }
     }
 
-    /// The runtime to spawn on. Without a thread to be had that is the current one.
+    /// Returns the runtime's handle. Falls back to the current runtime if the background runtime cannot be
+    /// started.
     ///
     /// # Panics
-    /// Then, outside a tokio runtime.
+    /// If the fallback is needed outside a tokio runtime.
     #[must_use]
     pub fn handle(&self) -> Handle {
         let runtime = self.runtime.get_or_init(|| {
@@ -58,7 +61,7 @@ impl Background {
 impl Drop for Background {
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take().flatten() {
-            // Dropped it would wait for what still runs, which must not be done where this may be dropped.
+            // Dropping a runtime blocks until its tasks finish, which is not allowed in an async context.
             runtime.shutdown_background();
         }
     }
@@ -80,12 +83,12 @@ where
     async move { task.await? }
 }
 
-/// Lowers the priority of its threads, and of those that they start. What cannot be lowered stays as it is.
+/// Lowers the priority of the runtime's threads, and of the threads that they spawn. Failures are ignored.
 #[cfg(target_os = "linux")]
 fn give_way(builder: &mut Builder) {
     use rustix::process::{getpriority_process, setpriority_process};
-    // On Linux none stands for the thread that calls. Threads begin with the priority of whoever starts them,
-    // which may be one of these: so it is not lowered by so much, but to so much.
+    // On Linux, `None` means the calling thread. A thread inherits the priority of its parent, which may
+    // already be lowered, so set an absolute value instead of an increment.
     if let Ok(niceness) = getpriority_process(None) {
         let lowered = niceness.saturating_add(NICENESS);
         builder.on_thread_start(move || {

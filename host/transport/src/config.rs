@@ -1,3 +1,5 @@
+//! Defines the transport's configuration, and the identity that this node presents to its peers.
+
 use quorate_tls::Certificates;
 use quorate_types::{ClusterIdentity, FolderId, NodeId};
 use std::{
@@ -5,86 +7,87 @@ use std::{
     time::Duration,
 };
 
-/// The version of what nodes say to each other. A node speaks to nodes of exactly this version.
+/// The version of the peer protocol. Nodes communicate only if their versions are equal.
 pub const PROTOCOL_VERSION: u32 = 1;
 
-/// Bytes around a message in a frame, with some to spare.
+/// An upper bound on the bytes that a frame adds to its payload.
 const FRAME_OVERHEAD_BYTES: usize = 64 * 1024;
 
 /// The identity of this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerIdentity {
-    /// The cluster's name. Nodes of another one are refused.
+    /// The cluster's name. Peers with a different cluster name are refused.
     pub cluster: String,
     pub node: NodeId,
-    /// The data folder it lives in.
+    /// The ID of the node's data directory.
     pub folder: FolderId,
-    /// Where it is reached, as `host:port`.
+    /// The address at which peers reach this node, as `host:port`.
     pub address: String,
-    /// Where clients reach it; empty: at the same address.
+    /// The address at which clients reach this node. Empty if it is the same as `address`.
     pub client_address: String,
-    /// Another number in every run of its process.
+    /// Identifies this process: the value changes at every restart.
     pub run: u64,
-    /// The cluster that it belongs to, once it does and that has an id.
+    /// The cluster's identity. Set once this node belongs to a cluster that has an ID.
     pub member_of: Arc<OnceLock<ClusterIdentity>>,
 }
 
-/// Limits and times of the peer streams. The sizes should be the same on all nodes of a cluster.
+/// The transport's limits and timeouts. The size limits should be equal on all nodes of a cluster.
 #[derive(Clone, Debug)]
 pub struct PeersConfig {
-    /// How many append lanes lead to each node.
+    /// The number of append lanes to each peer.
     pub append_lanes: usize,
-    /// The largest raft message that is sent or taken.
+    /// The size limit of a Raft message, for sending and receiving.
     pub message_bytes_max: usize,
-    /// An envelope takes further messages up to this many bytes.
+    /// The size up to which messages are batched into one envelope.
     pub envelope_bytes_max: usize,
-    /// An envelope takes up to this many messages.
+    /// The maximum number of messages in one envelope.
     pub envelope_messages_max: usize,
-    /// How many bytes may wait in one lane.
+    /// The capacity of a lane's send queue, in bytes.
     pub lane_bytes_max: usize,
-    /// How many messages may wait in one lane.
+    /// The capacity of a lane's send queue, in messages.
     pub lane_messages_max: usize,
-    /// How long connecting, the hello included, may take.
+    /// The timeout for connecting, including the handshake.
     pub connect_timeout: Duration,
-    /// The wait before the second attempt to connect; doubled with every further one.
+    /// The delay before the first reconnection attempt. It doubles with each further attempt.
     pub backoff_min: Duration,
-    /// The longest wait between attempts to connect.
+    /// The maximum delay between connection attempts.
     pub backoff_max: Duration,
-    /// How often a silent connection is probed.
+    /// The interval between keep-alive pings on an idle connection.
     pub keep_alive_interval: Duration,
-    /// How long a probe may stay unanswered before the connection counts as broken.
+    /// How long a keep-alive ping may go unanswered before the connection is considered broken.
     pub keep_alive_timeout: Duration,
-    /// The size of a snapshot's chunks.
+    /// The size of the chunks in which snapshots are sent.
     pub snapshot_chunk_bytes: usize,
-    /// How many chunks of a snapshot may be under way, sent and not yet written by the receiver.
+    /// The maximum number of snapshot chunks in flight: sent, but not yet written by the receiver.
     pub snapshot_chunks_ahead_max: usize,
-    /// The largest chunk and manifest of a snapshot that is taken.
+    /// The size limit of a received snapshot chunk or manifest.
     pub snapshot_chunk_bytes_max: usize,
-    /// How many bytes of snapshots are sent to one node in a second; 0 is no limit.
+    /// The rate limit for sending snapshots to one peer. 0 means unlimited.
     pub snapshot_bytes_per_second_max: u64,
-    /// How many bytes of snapshots are sent to all nodes together in a second; 0 is no limit.
+    /// The rate limit for sending snapshots to all peers combined. 0 means unlimited.
     pub snapshot_total_bytes_per_second_max: u64,
-    /// How many snapshots this node sends at once.
+    /// The maximum number of snapshots that this node sends concurrently.
     pub snapshot_sends_max: usize,
-    /// How many snapshots this node sends to one other at once.
+    /// The maximum number of snapshots that this node sends concurrently to one peer.
     pub snapshot_sends_per_node_max: usize,
-    /// How many snapshots this node takes at once; more are refused as busy.
+    /// The maximum number of snapshots that this node receives concurrently. Further ones are refused as
+    /// busy.
     pub snapshot_receives_max: usize,
-    /// How often a transfer is begun again without having come further.
+    /// The maximum number of consecutive attempts of a snapshot transfer without progress.
     pub snapshot_attempts_max: u32,
-    /// How long a transfer may stand still before it counts as broken.
+    /// How long a snapshot transfer may stall before it is considered broken.
     pub snapshot_stall_timeout: Duration,
-    /// How long the receiver may take to verify a whole snapshot and make it last.
+    /// How long the receiver may take to verify a complete snapshot and make it durable.
     pub snapshot_finish_timeout: Duration,
-    /// The largest plugin that is sent or taken.
+    /// The size limit of a plugin, for sending and receiving.
     pub plugin_bytes_max: usize,
-    /// How many plugins this node takes at once; more are refused as busy.
+    /// The maximum number of plugins that this node receives concurrently. Further ones are refused as busy.
     pub plugin_receives_max: usize,
-    /// How long sending or fetching one plugin may take.
+    /// The timeout for pushing or fetching one plugin.
     pub plugin_timeout: Duration,
-    /// The largest command and outcome of a change of the catalog.
+    /// The size limit of a catalog change's command, and of its outcome.
     pub catalog_change_bytes_max: usize,
-    /// What is shown to other nodes over TLS, if that is spoken.
+    /// The certificates for connections to peers, or `None` without TLS.
     pub certificates: Option<Arc<Certificates>>,
 }
 
@@ -123,7 +126,7 @@ impl Default for PeersConfig {
 }
 
 impl PeersConfig {
-    /// The largest frame of the Peer service that is read or written.
+    /// Returns the size limit of a frame of the `Peer` service, for encoding and decoding.
     pub(crate) fn frame_bytes_max(&self) -> usize {
         self.message_bytes_max
             .saturating_add(self.envelope_bytes_max)

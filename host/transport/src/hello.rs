@@ -1,4 +1,4 @@
-//! How two nodes make sure that they mean each other.
+//! Implements the handshake, in which two nodes verify each other's identity, cluster and protocol version.
 
 use crate::{PROTOCOL_VERSION, PeerIdentity};
 use bytes::Bytes;
@@ -8,93 +8,93 @@ use quorate_tls::{ConnectionInfo, TlsSettings};
 use quorate_types::{Admission, ClusterId, ClusterIdError, FolderId, Greeting, Level, NodeId};
 use tonic::{Code, Status};
 
-/// Why a node does not listen to another.
+/// The reason that a peer refused this node's handshake.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HelloRefused {
-    /// The call did not begin with a hello.
+    /// The call did not begin with a valid `Hello`.
     #[error("the request has no handshake; the caller is not a node of this version")]
     Missing,
-    /// The called node belongs to another cluster.
+    /// The peer has a different cluster name.
     #[error("the peer belongs to the cluster {cluster:?}; correct the address or the cluster name")]
     WrongCluster {
-        /// The called node's cluster.
+        /// The peer's cluster name.
         cluster: String,
     },
-    /// Another node answers at the address.
+    /// A different node is listening at the address.
     #[error("the address belongs to node {node}; correct the address")]
     WrongNode {
-        /// The node that answers.
+        /// The node that answered.
         node: NodeId,
     },
-    /// The called node speaks another version.
+    /// The peer uses a different protocol version.
     #[error(
         "the peer uses version {version} of the node protocol, but this node uses {PROTOCOL_VERSION}; run the \
         same release on both"
     )]
     ProtocolVersion {
-        /// The version of the called node.
+        /// The peer's protocol version, or the level that it requires.
         version: u32,
     },
-    /// The called node does not know the caller.
+    /// The peer does not know this node.
     #[error("the peer does not know this node, or knows that it has left the cluster")]
     UnknownCaller,
-    /// The called node knows the caller with another data folder.
+    /// The peer has this node registered with a different data directory.
     #[error(
         "this node is registered with a different data directory: start it with its original directory; a node \
         that lost its data has lost its Raft votes and log, and must not rejoin with the same ID"
     )]
     OtherFolder {
-        /// The called node's cluster, if it has an id.
+        /// The ID of the peer's cluster, if it has one.
         cluster: Option<ClusterId>,
     },
-    /// The called node belongs to another cluster of the same name.
+    /// The peer belongs to a different cluster with the same name.
     #[error(
         "the peer belongs to {}, not to this node's cluster; correct the address, or remove that node from [[nodes]]",
         named(.cluster.as_ref())
     )]
     OtherCluster {
-        /// That cluster.
+        /// The ID of the peer's cluster, if it has one.
         cluster: Option<ClusterId>,
     },
-    /// The caller was removed from the cluster.
+    /// This node was removed from the cluster.
     #[error(
         "this node was removed from the cluster; to add the machine again, use an empty data directory and a new \
         node ID"
     )]
     Removed {
-        /// The called node's cluster, if it has an id.
+        /// The ID of the peer's cluster, if it has one.
         cluster: Option<ClusterId>,
     },
-    /// Another run of the caller was heard just now.
+    /// The peer was recently in contact with another process that has this node's ID.
     #[error(
         "the peer recently heard from another process with this node's ID, and is waiting for it to stop"
     )]
     OtherRun,
-    /// Another run of the caller goes on.
+    /// Another process with this node's ID is still running.
     #[error(
         "another process is running with this node's ID: this process is using a copy of its data directory; \
         stop this process, and never start it again"
     )]
     RunsTwice {
-        /// The called node's cluster, if it has an id.
+        /// The ID of the peer's cluster, if it has one.
         cluster: Option<ClusterId>,
     },
-    /// The called node takes only nodes that show a certificate.
+    /// The peer requires a node certificate, and this node presented no valid one.
     #[error(
         "the peer requires a certificate that names this cluster and the node ID; configure the [tls] section"
     )]
     Unproven,
-    /// A refusal that this version does not know.
+    /// A refusal code that this version does not know.
     #[error("the peer gave a reason that this version does not know ({0})")]
     Other(i32),
 }
 
-/// A cluster in a message.
+/// Formats a cluster ID for an error message.
 pub(crate) fn named(cluster: Option<&ClusterId>) -> String {
     cluster.map_or_else(|| "a cluster without an ID".to_owned(), |cluster| format!("the cluster {cluster}"))
 }
 
-/// The id of a cluster as it stands in messages.
+/// Encodes a cluster ID. `None` becomes an empty byte string.
 pub(crate) fn id_to_wire(cluster: Option<ClusterId>) -> Bytes {
     cluster.map(|cluster| Bytes::copy_from_slice(cluster.as_bytes())).unwrap_or_default()
 }
@@ -103,7 +103,7 @@ pub(crate) fn id_from_wire(id: &[u8]) -> Result<Option<ClusterId>, ClusterIdErro
     (!id.is_empty()).then(|| ClusterId::try_from(id)).transpose()
 }
 
-/// What the node that answers a lane says of itself.
+/// Extracts the peer's identity from its reply to a lane's handshake.
 pub(crate) fn greeting_of(node: NodeId, welcome: &LaneWelcome) -> Result<Greeting, ClusterIdError> {
     Ok(Greeting {
         node,
@@ -115,12 +115,13 @@ pub(crate) fn greeting_of(node: NodeId, welcome: &LaneWelcome) -> Result<Greetin
 }
 
 impl PeerIdentity {
-    /// The cluster that this node belongs to, if it has an id.
+    /// Returns the ID of this node's cluster, if it has one.
     pub(crate) fn cluster_id(&self) -> Option<ClusterId> {
         self.member_of.get().map(|cluster| cluster.id)
     }
 
-    /// Whether a node of that cluster can speak for the one that this node belongs to.
+    /// Returns whether a peer in `cluster` has authority over this node: the cluster IDs match, or this node
+    /// has none.
     pub(crate) fn is_of(&self, cluster: Option<ClusterId>) -> bool {
         self.cluster_id().is_none_or(|own| cluster == Some(own))
     }
@@ -152,7 +153,7 @@ impl PeerIdentity {
         }
     }
 
-    /// Refuses a caller that has to prove who it is, and has not.
+    /// Refuses the caller if node certificates are required and it has not presented one for its node ID.
     pub(crate) fn proven(
         &self,
         greeting: &Greeting,
@@ -164,11 +165,12 @@ impl PeerIdentity {
         if has_to && !is_proven() { Err(self.refuse(Kind::Unproven)) } else { Ok(()) }
     }
 
-    /// Finds out who is calling, or gives the refusal to end the call with.
+    /// Validates a `Hello` and returns the identity that it claims, or the status with which to refuse the
+    /// call.
     pub(crate) fn check(&self, hello: Option<&Hello>) -> Result<Greeting, Status> {
         let Some(hello) = hello else { return Err(self.missing_hello()) };
         let node = NodeId(hello.from);
-        // The version first: another one may mean something else by the other fields.
+        // Check the version first, because the other fields may have a different meaning in another version.
         if hello.protocol_version != PROTOCOL_VERSION {
             Err(self.refuse(Kind::ProtocolVersion))
         } else if hello.cluster != self.cluster {
@@ -189,7 +191,7 @@ impl PeerIdentity {
         }
     }
 
-    /// The refusal of a caller that is not admitted.
+    /// Returns the status with which to refuse the caller, unless `admission` accepts it.
     pub(crate) fn admitted(&self, admission: Admission) -> Result<(), Status> {
         let kind = match admission {
             Admission::Welcome => return Ok(()),
@@ -199,7 +201,8 @@ impl PeerIdentity {
             Admission::Removed => Kind::Removed,
             Admission::OtherRun => Kind::OtherRun,
             Admission::RunsTwice => Kind::RunsTwice,
-            // The first release knows this kind, and tells its operator to run the same version everywhere.
+            // The first release understands this kind, and advises its operator to run the same version on
+            // all nodes.
             Admission::Behind { level } => return Err(self.refuse_as(Kind::ProtocolVersion, level.0)),
         };
         Err(self.refuse(kind))
@@ -229,7 +232,7 @@ impl PeerIdentity {
     }
 }
 
-/// The refusal in a status, if it is one.
+/// Decodes the handshake refusal in a status, if it contains one.
 pub(crate) fn refusal_in(status: &Status) -> Option<HelloRefused> {
     if status.code() != Code::FailedPrecondition || status.details().is_empty() {
         return None;

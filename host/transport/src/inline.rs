@@ -1,7 +1,8 @@
-//! Tasks that the thread which wakes them may poll itself.
+//! Provides tasks that the waking thread can poll itself, which avoids a thread switch.
 //!
-//! To send one small message over HTTP/2 takes two tasks. Woken from outside of the runtime, they have one of its
-//! threads woken, which wakes another to look for more: that takes longer than the message does.
+//! Sending one small message over HTTP/2 involves two tasks. Waking them from outside the runtime wakes one
+//! of its worker threads, which wakes another to search for more work. That takes longer than sending the
+//! message.
 
 use futures::task::AtomicWaker;
 use std::{
@@ -15,23 +16,24 @@ use std::{
 };
 use tokio::runtime::Handle;
 
-/// The largest message that is worth a [`run_woken`]: to encode and copy more takes longer than to wake another thread.
+/// The largest message for which [`run_woken`] pays off. Encoding and copying a larger one takes longer than
+/// waking another thread.
 pub(crate) const INLINE_BYTES_MAX: usize = 16 << 10;
 
-/// A thread polls so often in one [`run_woken`], and leaves the rest to the runtime: enough for a stream and its
-/// connection, twice.
+/// The number of polls after which [`run_woken`] leaves the remaining work to the runtime. It allows two
+/// polls each for a stream and its connection.
 const POLLS_MAX: usize = 4;
 
 type BoxedFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 thread_local! {
-    /// The tasks that this thread has woken, while it is within [`run_woken`].
+    /// The tasks that this thread has woken. `Some` only during [`run_woken`].
     static WOKEN: RefCell<Option<VecDeque<Arc<Shared>>>> = const { RefCell::new(None) };
 }
 
-/// Calls `wake`, and then polls the [inline tasks](InlineTask) that it has woken, and those that they wake, on this
-/// thread, for a moment. The caller must hold no lock that they take, and must not have a low priority: others would
-/// wait for it.
+/// Calls `wake`, then briefly polls on this thread the [inline tasks](InlineTask) that it woke, directly or
+/// indirectly. The caller must not hold a lock that those tasks take, and must not have a low priority, which
+/// would delay other threads.
 pub(crate) fn run_woken(wake: impl FnOnce()) {
     let _scope = Scope { outer: WOKEN.replace(Some(VecDeque::new())) };
     wake();
@@ -41,13 +43,14 @@ pub(crate) fn run_woken(wake: impl FnOnce()) {
             let _runtime = task.runtime.enter();
             task.poll();
         } else {
-            // Nothing blocks. It gives the task the budget by which tokio ends a poll that always finds more to read.
+            // This does not block. `block_on` gives the task tokio's cooperative budget, which ends a poll
+            // that keeps finding more input.
             task.runtime.block_on(async { task.poll() });
         }
     }
 }
 
-/// Gives the runtime what a [`run_woken`] has left, also if that panics.
+/// Passes the tasks that [`run_woken`] has not polled to the runtime, even after a panic.
 struct Scope {
     outer: Option<VecDeque<Arc<Shared>>>,
 }
@@ -58,21 +61,21 @@ impl Drop for Scope {
     }
 }
 
-/// A future to be spawned, which is also polled by whoever wakes it within [`run_woken`]. It ends when that panics, as
-/// a task does.
+/// A future that is spawned as usual, but is also polled by any thread that wakes it within [`run_woken`].
+/// Like a task, it ends if a poll panics.
 pub(crate) struct InlineTask(Arc<Shared>);
 
 struct Shared {
     state: Mutex<State>,
-    /// Wakes the task of the runtime that owns the future.
+    /// Wakes the runtime task that owns the future.
     spawned: AtomicWaker,
-    /// Has the timers and tasks that the future starts.
+    /// The runtime for the timers and tasks that the future starts.
     runtime: Handle,
 }
 
 enum State {
     Idle(BoxedFuture),
-    /// Some thread has the future.
+    /// A thread has taken the future and is polling it.
     Polled {
         is_woken: bool,
     },
@@ -80,7 +83,7 @@ enum State {
 }
 
 impl InlineTask {
-    /// Wraps a future that is to be spawned on this runtime.
+    /// Wraps a future that will be spawned on `runtime`.
     pub(crate) fn new(runtime: Handle, future: impl Future<Output = ()> + Send + 'static) -> Self {
         let state = Mutex::new(State::Idle(Box::pin(future)));
         Self(Arc::new(Shared { state, spawned: AtomicWaker::new(), runtime }))
@@ -98,7 +101,7 @@ impl Future for InlineTask {
 
 impl Drop for InlineTask {
     fn drop(&mut self) {
-        // The future holds its own waker, and would live for ever.
+        // Break the reference cycle: the future holds its own waker, and would otherwise leak.
         let state = mem::replace(&mut *self.0.state(), State::Ended);
         drop(state);
     }
@@ -106,11 +109,12 @@ impl Drop for InlineTask {
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
-        // The future is neither polled nor dropped under the lock.
+        // Poisoning is harmless, because the future is neither polled nor dropped under the lock.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Polls the future, or has the thread that does so poll it again. Whether it has ended.
+    /// Polls the future, or requests another poll if a thread is already polling it. Returns whether the
+    /// future has finished.
     fn poll(self: &Arc<Self>) -> bool {
         let mut state = self.state();
         let mut future = match mem::replace(&mut *state, State::Polled { is_woken: false }) {
@@ -139,7 +143,7 @@ impl Shared {
         }
         *state = State::Ended;
         drop(state);
-        // A panic of its destructors is no more the caller's than one of its poll.
+        // A panic in the future's destructor must not reach the caller either.
         let _ = catch_unwind(AssertUnwindSafe(|| drop(future)));
         self.spawned.wake();
         true
@@ -157,7 +161,7 @@ impl Wake for Shared {
                 woken.push_back(self.clone());
             }
         };
-        // A thread that ends has no list any more.
+        // The thread-local is unavailable while the thread exits.
         let gathered = WOKEN.try_with(|woken| woken.borrow_mut().as_mut().map(gather));
         if !matches!(gathered, Ok(Some(()))) {
             self.spawned.wake();
@@ -184,10 +188,10 @@ mod tests {
         time::{sleep, timeout},
     };
 
-    /// A task that nobody wakes is waited for so long.
+    /// The timeout for a task that is never woken.
     const PATIENCE: Duration = Duration::from_secs(60);
 
-    /// A task that has been polled once, on a runtime that runs only while the test blocks on it.
+    /// Spawns an inline task and polls it once, on a runtime that runs only while the test blocks on it.
     fn spawned(future: impl Future<Output = ()> + Send + 'static) -> (Runtime, JoinHandle<()>) {
         let runtime = Builder::new_current_thread().enable_time().build().expect("a runtime");
         let task = runtime.spawn(InlineTask::new(runtime.handle().clone(), future));

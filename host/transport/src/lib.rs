@@ -1,17 +1,16 @@
-//! Peer streams between nodes over tonic.
+//! The gRPC transport between nodes, built on tonic.
 //!
-//! [`Peers`] is the calling half, [`PeerServer`] the called one. All traffic is one way: what a node has to
-//! say to another leaves over streams that it opened itself, so that neither half waits for the other.
+//! [`Peers`] is the client side, and [`PeerServer`] the server side. Traffic is one-way: a node sends only on
+//! streams that it opened itself, so neither side waits for the other.
 //!
-//! Between two nodes run one control lane (votes, heartbeats, reads) and a few append lanes, to which groups
-//! are hashed. Every lane has a connection and a bounded queue of its own, so that a heartbeat never stands
-//! behind an append. Raft repeats what is lost: a lane that is full or broken drops messages and says so
-//! ([`PeerInbound::unreachable`]); nothing here ever blocks the thread that sends.
+//! A node has one control lane (votes, heartbeats, reads) and a few append lanes to each peer. Groups are
+//! hashed to append lanes. Each lane has its own connection and bounded queue, so a heartbeat never queues
+//! behind an append. Sending never blocks: a full or broken lane drops messages and reports the loss
+//! ([`PeerInbound::unreachable`]), and Raft retransmits them.
 //!
-//! Snapshots and plugins use connections of their own. A snapshot is read, sent and written in chunks, goes
-//! on where it broke off, and is throttled.
+//! Snapshots and plugins use separate connections. A snapshot transfer is chunked, resumable and throttled.
 //!
-//! This crate knows nothing of what a message means, of storage, or of the catalog.
+//! This crate does not interpret messages, and does not depend on storage or the catalog.
 
 mod attest;
 mod background;

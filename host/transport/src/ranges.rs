@@ -6,10 +6,11 @@ use quorate_types::NodeId;
 use std::{sync::PoisonError, time::Duration};
 
 impl PeersHandle {
-    /// Sends a request, whose handshake this fills in. Calls to one node share a connection that carries nothing else.
+    /// Fills in the request's handshake and sends it. Range calls to one node share a dedicated connection.
     ///
     /// # Errors
-    /// If the node is unreachable, or does not reply within the request's timeout. It may have proposed the order anyway.
+    /// If the node is unreachable, or does not reply within the request's timeout. It may have proposed the
+    /// control entry anyway.
     pub async fn call_range(&self, node: NodeId, request: RangeRequest) -> Result<RangeReply, CallError> {
         let (target, waited) = (self.inner.target(node)?, Duration::from_millis(request.timeout_ms));
         let peer = self.inner.peer(node).ok_or(CallError::UnknownNode { node })?;

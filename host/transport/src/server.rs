@@ -1,3 +1,6 @@
+//! Implements the `Peer` gRPC service: authenticates peers, and passes their messages and calls to the local
+//! node.
+
 use crate::{
     Lane, PeerIdentity, PeerInbound, PeersConfig, Troubles, UploadRefusal, attest,
     background::Background,
@@ -23,14 +26,14 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tonic::{Request, Response, Status, Streaming};
 
-/// Nodes of which is remembered where they say that they are.
+/// The maximum number of peers whose advertised addresses are remembered.
 const PLACES_MAX: usize = 1_000;
 
-/// The called half of the peer streams. Clones are the same.
+/// The server side of the transport. Clones share their state.
 ///
-/// Add [`PeerServer::into_service`] to the node's tonic server. Let that server send HTTP/2 keep-alives, and
-/// call [`PeerServer::shutdown`] before its own graceful shutdown, which waits for streams that would never
-/// end.
+/// Add [`PeerServer::into_service`] to the node's tonic server, and enable HTTP/2 keep-alives there. Call
+/// [`PeerServer::shutdown`] before that server's graceful shutdown, which would otherwise wait forever for
+/// the open streams.
 #[derive(Clone)]
 pub struct PeerServer {
     shared: Arc<Shared>,
@@ -44,7 +47,7 @@ struct Shared {
     /// The runtime that receives snapshots.
     background: Background,
     plugin_receives: Semaphore,
-    /// Where other nodes have said that they are reached.
+    /// The addresses that peers have advertised.
     places: watch::Sender<BTreeMap<NodeId, String>>,
     strangers: Strangers,
     shutdown: CancellationToken,
@@ -52,7 +55,7 @@ struct Shared {
 }
 
 impl PeerServer {
-    /// A server that hands everything to `inbound`.
+    /// Creates a server that passes all messages and calls to `inbound`.
     #[must_use]
     pub fn new(identity: PeerIdentity, config: PeersConfig, inbound: Arc<dyn PeerInbound>) -> Self {
         Self {
@@ -71,7 +74,7 @@ impl PeerServer {
         }
     }
 
-    /// The service for a tonic server, with the limits on what it reads and writes.
+    /// Returns the tonic service, with its message size limits set.
     #[must_use]
     pub fn into_service(self) -> peer_server::PeerServer<Self> {
         let frame_bytes_max = self.shared.config.frame_bytes_max();
@@ -85,8 +88,8 @@ impl PeerServer {
         self.shared.receives.permits.set_max(max);
     }
 
-    /// Ends all lanes and transfers, and waits until nothing is handed to the inbound any more. What is
-    /// called afterwards is refused.
+    /// Ends all lanes and transfers, and waits until their tasks have stopped calling the `PeerInbound`.
+    /// Later calls are refused.
     pub async fn shutdown(&self) {
         self.shared.shutdown.cancel();
         self.shared.tasks.close();
@@ -100,7 +103,7 @@ impl fmt::Debug for PeerServer {
     }
 }
 
-/// What is known of the connection of a call; none: of a server that knows nothing of TLS.
+/// Information about a call's connection. `None` if the server has no TLS layer that provides it.
 type Connection = Option<ConnectionInfo>;
 
 fn connection_of<T>(request: &Request<T>) -> Connection {
@@ -112,7 +115,7 @@ impl Shared {
         self.greeting(hello, connection).map(|greeting| greeting.node)
     }
 
-    /// Who says to be calling, if that is proved as far as it has to be.
+    /// Validates the caller's handshake, and its certificate if one is required. Does not check admission.
     fn identified(
         &self,
         hello: Option<&Hello>,
@@ -127,7 +130,7 @@ impl Shared {
         Ok(greeting)
     }
 
-    /// Who is calling, if it is heard.
+    /// Authenticates the caller, checks its admission, and records the addresses that it advertises.
     fn greeting(
         &self,
         hello: Option<&Hello>,
@@ -148,7 +151,7 @@ impl Shared {
         Ok(greeting)
     }
 
-    /// Another node says where it is: this one turns there, and tells the others.
+    /// Records a peer's advertised address, both for this node's lanes and for relaying to other peers.
     fn greeted(&self, by: NodeId, address: &str) {
         self.inbound.greeted(by, address);
         self.places.send_if_modified(|places| {
@@ -157,7 +160,8 @@ impl Shared {
         });
     }
 
-    /// Tells another node where others are, now and whenever one has moved. Ends when that node is gone.
+    /// Sends the addresses of all other peers to node `to`, initially and after every change. Returns when
+    /// that node disconnects.
     async fn tell_places(&self, to: NodeId, welcomes: &mpsc::Sender<Result<LaneWelcome, Status>>) {
         let mut places = self.places.subscribe();
         loop {
@@ -176,7 +180,7 @@ impl Shared {
         }
     }
 
-    /// The first frame of a stream, which has to come soon.
+    /// Reads the first frame of a stream, which must arrive within the connect timeout.
     async fn first<T>(&self, frames: &mut Streaming<T>) -> Result<Option<T>, Status> {
         match tokio::time::timeout(self.config.connect_timeout, frames.message()).await {
             Ok(first) => first,
@@ -184,7 +188,7 @@ impl Shared {
         }
     }
 
-    /// Hands on what comes over a lane until it ends; what to answer then.
+    /// Delivers a lane's messages until the lane ends. Returns the error status to reply with, if any.
     async fn listen(
         &self,
         greeting: &Greeting,
@@ -207,7 +211,7 @@ impl Shared {
                 }
                 Ok(None) => return None,
                 Err(status) => {
-                    // A node that goes away ends its lanes like this; the lanes to it tell of that.
+                    // This is normal when a peer goes down, and the outbound lanes already log that.
                     tracing::debug!(%from, %lane, cause = describe(&status), "lane failed");
                     return Some(status);
                 }
@@ -259,7 +263,7 @@ impl peer_server::Peer for PeerServer {
         let (welcomes, answer) = mpsc::channel(1);
         let shared = self.shared.clone();
         self.shared.tasks.spawn(async move {
-            // The channel is empty: this cannot wait, and fails only if the caller is gone.
+            // The channel is empty, so this never waits. It fails only if the caller has disconnected.
             let _ = welcomes.send(Ok(shared.identity.welcome())).await;
             let end = tokio::select! {
                 () = welcomes.closed() => None,

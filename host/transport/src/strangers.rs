@@ -1,4 +1,4 @@
-//! Callers that are not heard: an operator is told of each once, on this side too.
+//! Logs a warning when this node refuses a peer, once per peer and reason.
 
 use quorate_types::{Admission, ClusterId, Greeting, NodeId};
 use std::{
@@ -6,18 +6,18 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-/// Callers that are remembered as told of.
+/// The maximum number of refused peers to remember. Further ones are not logged.
 const STRANGERS_MAX: usize = 1_000;
 
-/// The nodes that call and are not heard, and why.
+/// Remembers why each peer was last refused, to avoid repeating the warning.
 #[derive(Debug, Default)]
 pub(crate) struct Strangers {
     told: Mutex<BTreeMap<NodeId, Admission>>,
 }
 
 impl Strangers {
-    /// Takes what this node, which belongs to the cluster `own`, thinks of one that calls and says that it is
-    /// at `address`.
+    /// Records the admission decision for a caller that advertises `address`, and logs a new refusal.
+    /// `own_id` is the ID of this node's cluster.
     pub(crate) fn note(
         &self,
         own: Option<ClusterId>,
@@ -45,10 +45,10 @@ impl Strangers {
     }
 }
 
-/// What is wrong with a caller, and what to do about it.
+/// Returns the cause of a refusal and its remedy, or `None` if no warning is needed.
 fn why(admission: Admission) -> Option<&'static str> {
     Some(match admission {
-        // Most often it has just started again.
+        // Another incarnation usually means that the peer has just restarted.
         Admission::Welcome | Admission::OtherRun => return None,
         Admission::Unknown => {
             "its node ID is unknown, and it does not claim to belong to this cluster; a new node must join with \

@@ -1,14 +1,15 @@
+//! Defines the state digest that a replica reports for divergence detection.
+
 use crate::{GroupId, ReplicaId};
 
-/// The digest that a replica had when an entry of its log asked for it, for the leader, which compares.
+/// The digest that a replica recorded when a log entry requested it. The leader compares those of all
+/// replicas to detect divergence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attestation {
-    /// The group.
     pub group: GroupId,
-    /// The replica.
     pub replica: ReplicaId,
-    /// The index of that entry.
+    /// The index of the entry that requested the digest.
     pub index: u64,
-    /// The digest of everything before it.
+    /// The digest of everything that was applied before that entry.
     pub digest: [u8; 32],
 }

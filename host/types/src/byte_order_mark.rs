@@ -1,9 +1,9 @@
-//! What tools put before text to say how it is encoded.
+//! Recognizes the byte order marks that some tools put at the start of a text file.
 
-/// The mark before text in UTF-8. It is no part of the text.
+/// The byte order mark in UTF-8. It is not part of the text.
 pub const BYTE_ORDER_MARK: &str = "\u{feff}";
 
-/// Whether the mark stands there in UTF-16, of either byte order.
+/// Returns whether `bytes` starts with a UTF-16 byte order mark, in either byte order.
 #[must_use]
 pub fn is_marked_as_utf_16(bytes: &[u8]) -> bool {
     bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff")

@@ -1,19 +1,21 @@
+//! Defines the identity of a cluster, which its initial nodes agree on at bootstrap.
+
 use crate::{FolderId, NodeId};
 use sha2::{Digest, Sha256};
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
-/// Which cluster a node belongs to. Computed from the data folders of those that founded it: whoever knows
-/// them comes to the same, and no two clusters have the same founders.
+/// Identifies a cluster. It is a hash of the cluster's name and of its initial nodes' IDs and data directory
+/// IDs, so all initial nodes compute the same value, and no two clusters share one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterId([u8; 16]);
 
-/// Something that is no id of a cluster.
+/// The input is not a valid cluster ID.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid cluster ID: expected 32 hexadecimal digits (16 bytes)")]
 pub struct ClusterIdError;
 
 impl ClusterId {
-    /// The id of the cluster of this name that nodes with these data folders have founded.
+    /// Computes the ID of the cluster `name` that `initial_nodes` have bootstrapped.
     #[must_use]
     pub fn of(name: &str, founders: &BTreeMap<NodeId, FolderId>) -> Self {
         let mut hasher = Sha256::new_with_prefix(name);
@@ -26,7 +28,6 @@ impl ClusterId {
         Self(std::array::from_fn(|place| digest[place]))
     }
 
-    /// The 16 bytes.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8; 16] {
         &self.0
@@ -45,7 +46,7 @@ impl FromStr for ClusterId {
     type Err = ClusterIdError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        // A number may have a sign, which no id has.
+        // Check the digits first, because `from_str_radix` also accepts a sign.
         if text.len() != 32 || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return Err(ClusterIdError);
         }
@@ -65,12 +66,12 @@ impl fmt::Debug for ClusterId {
     }
 }
 
-/// A cluster as the data folder of each of its nodes has it.
+/// A cluster's ID and initial nodes, as stored in each node's data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterIdentity {
-    /// The id.
     pub id: ClusterId,
-    /// Those that founded it, with their data folders. Empty: it is older than ids are.
+    /// The nodes that bootstrapped the cluster, with their data directory IDs. Empty if the cluster predates
+    /// cluster IDs.
     pub founders: BTreeMap<NodeId, FolderId>,
 }
 

@@ -16,7 +16,7 @@ pub struct Cursor {
     pub stamp: u64,
 }
 
-/// A text that is not a [`Cursor`].
+/// The input is not a valid [`Cursor`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected the cursor of a retained event, exactly as a watch returned it")]
 pub struct CursorError;

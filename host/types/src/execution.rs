@@ -29,7 +29,7 @@ impl ExecutionVersion {
     /// The version of new groups in a finalized cluster.
     pub const LATEST: Self = Self::V2;
 
-    /// The number that users see.
+    /// Returns the version number that is shown to users.
     #[must_use]
     pub fn number(self) -> u32 {
         self as u32
@@ -75,7 +75,7 @@ impl fmt::Display for ExecutionVersion {
 pub struct CodeId {
     /// The digest of the uploaded bytes.
     pub plugin: PluginDigest,
-    /// The rules that the code implements.
+    /// The execution version for which the code is compiled.
     pub execution: ExecutionVersion,
 }
 

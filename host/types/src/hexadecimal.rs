@@ -1,7 +1,7 @@
-//! Bytes that are written as hexadecimal digits.
+//! Decodes hexadecimal text.
 
-/// Exactly so many bytes from their digits, of either case. Every call of a client has a token read by this, so nothing
-/// is allocated.
+/// Decodes exactly `N` bytes from digits of either case. Does not allocate, because it parses the token of
+/// every client call.
 pub(crate) fn bytes<const N: usize>(text: &str) -> Option<[u8; N]> {
     let digit = |digit: u8| u8::try_from(char::from(digit).to_digit(16)?).ok();
     let mut bytes = [0; N];

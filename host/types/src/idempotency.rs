@@ -1,4 +1,4 @@
-//! Idempotency keys.
+//! Defines the validated form of an idempotency key.
 
 use std::{fmt, str::FromStr, sync::Arc};
 
@@ -6,7 +6,7 @@ use std::{fmt, str::FromStr, sync::Arc};
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct IdempotencyKey(Arc<str>);
 
-/// A text that is not an [`IdempotencyKey`].
+/// The input is not a valid [`IdempotencyKey`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("an idempotency key has 1 to {} printable ASCII characters", IdempotencyKey::BYTES_MAX)]
 pub struct IdempotencyKeyError;
@@ -15,7 +15,6 @@ impl IdempotencyKey {
     /// The maximum length of a key.
     pub const BYTES_MAX: usize = 255;
 
-    /// The key as text.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0

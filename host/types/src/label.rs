@@ -47,7 +47,7 @@ macro_rules! label_part {
             /// The maximum length.
             pub const BYTES_MAX: usize = 63;
 
-            /// The validated text.
+            /// Returns the validated text.
             #[must_use]
             pub fn as_str(&self) -> &str {
                 &self.0
@@ -134,13 +134,13 @@ impl Labels {
         }
     }
 
-    /// The value of a key.
+    /// Returns the value of the label with `key`, if there is one.
     #[must_use]
     pub fn get(&self, key: &str) -> Option<&str> {
         self.iter().find(|label| label.key.as_str() == key).map(|label| label.value.as_str())
     }
 
-    /// Whether the label's key has the label's value.
+    /// Returns whether the set has a label with the same key and value.
     #[must_use]
     pub fn contains(&self, label: &Label) -> bool {
         self.0.contains(label)

@@ -1,7 +1,7 @@
-//! Ids, names, digests, positions and members: the values that all crates share.
+//! The value types that all crates share, such as IDs, names, digests, log positions and group members.
 //!
-//! Plain values, checked when they are made, and how whatever there is too little of is shared out. This crate does
-//! no IO and depends on no other crate.
+//! Values are validated on construction. The crate also provides fair sharing of resources between tenants.
+//! It does no I/O, and depends on no other Quorate crate.
 
 mod attestation;
 mod backoff;

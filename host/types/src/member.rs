@@ -1,37 +1,38 @@
+//! Defines the members of a Raft group, and their roles.
+
 use crate::{NodeId, ReplicaId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// What a replica is to its group.
+/// A replica's role in its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MemberRole {
-    /// Votes, and counts for a majority.
+    /// Votes, and counts toward the quorum.
     Voter,
-    /// Follows the log and never votes.
+    /// Receives the log, but does not vote.
     Learner,
-    /// Votes, and counts for a majority, but knows of the log only where its entries stand and who the
-    /// members are: it holds no commands and no state, never leads, and answers no reads. It is one from its
-    /// first day to its last.
+    /// Votes and counts toward the quorum, but stores only log metadata and membership. It has no commands
+    /// and no state, never leads, and serves no reads. A replica is a witness for its entire lifetime.
     Witness,
-    /// A witness that does not vote yet, because it has to catch up first.
+    /// A witness that does not vote yet, because it is still catching up.
     WitnessLearner,
 }
 
 impl MemberRole {
-    /// Whether it counts for a majority.
+    /// Returns whether the role counts toward the quorum.
     #[must_use]
     pub fn votes(self) -> bool {
         matches!(self, Self::Voter | Self::Witness)
     }
 
-    /// Whether it holds no commands and no state. No replica is ever turned from one into the other.
+    /// Returns whether the replica stores no commands and no state. This never changes for a replica.
     #[must_use]
     pub fn is_witness(self) -> bool {
         matches!(self, Self::Witness | Self::WitnessLearner)
     }
 
-    /// What it is while it catches up, before it may be this.
+    /// Returns the non-voting role in which a replica catches up before it takes this role.
     #[must_use]
     pub fn before_it_votes(self) -> Self {
         match self {
@@ -52,13 +53,11 @@ impl fmt::Display for MemberRole {
     }
 }
 
-/// A replica of a group and the node that holds it.
+/// A replica of a group, with its node and role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Member {
-    /// The replica.
     pub replica: ReplicaId,
-    /// Where it is.
+    /// The node that hosts the replica.
     pub node: NodeId,
-    /// What it is to the group.
     pub role: MemberRole,
 }

@@ -27,13 +27,13 @@ impl fmt::Display for PlacementMode {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlacementSettings {
     pub mode: PlacementMode,
-    /// A node is dead once no reporting node has heard from it for this long.
+    /// A node is considered dead once no reporting node has had contact with it for this long.
     pub dead_after_ms: u64,
-    /// Spread and balance wait until every node has been up for this long.
+    /// The spread and balance rules do not run until every node has been up for this long.
     pub settle_ms: u64,
     /// A node receives leaders, or a vote in the catalog, once it has been up for this long.
     pub warm_up_ms: u64,
-    /// Balancing leaves a group alone for this long after one of its replicas moved.
+    /// Balancing does not move a group for this long after one of its replicas has moved.
     pub cooldown_ms: u64,
     /// The maximum number of moves in flight in the cluster.
     pub moves_max: u32,
@@ -42,7 +42,7 @@ pub struct PlacementSettings {
     pub transfers_per_second_max: u32,
     /// No replica is placed on a disk that it would fill beyond this percentage.
     pub disk_fill_percent: u32,
-    /// Replicas leave a disk that is fuller than this percentage.
+    /// Replicas are moved off a disk that is fuller than this percentage.
     pub disk_evict_percent: u32,
     /// Balancing tolerates this deviation from the mean.
     pub tolerance_percent: u32,
@@ -76,7 +76,7 @@ pub struct GroupPlacement {
     pub lead: Option<Label>,
     /// An operator chose the nodes, so replicas move only for repair or a drain.
     pub is_pinned: bool,
-    /// The number of voters with data that the driver establishes. `None` leaves the number as it is.
+    /// The number of voting data replicas that the driver maintains. `None` keeps the current number.
     pub replicas: Option<u32>,
 }
 
@@ -152,20 +152,20 @@ impl fmt::Display for PlacementRule {
 /// The change that a decision makes to its group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PlacementAction {
-    /// Replaces the wanted member on `from` with a new replica of the same role on `to`.
+    /// Replaces the replica on `from` with a new replica of the same role on `to`.
     Move { from: NodeId, to: NodeId },
     /// Reverts the driver's move in flight, because it cannot finish.
     CancelMove,
-    /// Adds a voter with data, towards [`GroupPlacement::replicas`].
+    /// Adds a voting data replica, to approach [`GroupPlacement::replicas`].
     AddReplica { to: NodeId },
-    /// Removes one, likewise.
+    /// Removes a voting data replica, to approach the group's configured number of replicas.
     RemoveReplica { from: NodeId },
     /// Transfers the leadership.
     TransferLeader { from: NodeId, to: NodeId },
     /// Replaces the catalog's voters.
     SetCatalogVoters(Vec<NodeId>),
-    /// Moves a range's keys from the position `at` on, or else about `bytes` of them, to a new range on these nodes.
-    /// `generation` is that of the range's entry in the map.
+    /// Moves a range's keys to a new range on the given nodes: those from position `at` upward, or without
+    /// `at`, about `bytes` of them. `generation` is that of the range's entry in the range map.
     Split { generation: u64, at: Option<Bytes>, bytes: u64, voters: Vec<NodeId>, witnesses: Vec<NodeId> },
     /// Merges a range into `target`, its upper neighbor.
     Merge { generation: u64, target: GroupId },
@@ -180,6 +180,6 @@ pub struct PlacementDecision {
     pub changes: u64,
     pub action: PlacementAction,
     pub rule: PlacementRule,
-    /// The figures that triggered the rule, as a sentence. It names no other group.
+    /// A sentence with the measurements that triggered the rule. It names no other group.
     pub reason: String,
 }

@@ -7,11 +7,11 @@ use std::ops::RangeInclusive;
 
 const DAY_MS: u64 = 24 * 3_600 * 1_000;
 
-/// The silence after which a node is dead. Nodes report once a second.
+/// The time without contact after which a node is considered dead. Nodes report once per second.
 pub const DEAD_AFTER_MS: RangeInclusive<u64> = 1_000..=30 * DAY_MS;
 /// The settle, warm-up and cooldown periods.
 pub const DELAY_MS: RangeInclusive<u64> = 0..=DAY_MS;
-/// The bounds on moves in flight. Zero would be a pause that never expires.
+/// The limits on moves in flight. Zero is excluded, because it would act as a pause that never expires.
 pub const MOVES: RangeInclusive<u64> = 1..=256;
 /// The rate limit of leadership transfers.
 pub const TRANSFERS_PER_SECOND: RangeInclusive<u64> = 1..=1_000;
@@ -19,7 +19,7 @@ pub const TRANSFERS_PER_SECOND: RangeInclusive<u64> = 1..=1_000;
 pub const PERCENT: RangeInclusive<u64> = 1..=100;
 /// The duration of a pause.
 pub const PAUSE_MS: RangeInclusive<u64> = 1..=7 * DAY_MS;
-/// The bound on moves in flight from a draining node.
+/// The limit on concurrent moves from a draining node.
 pub const DRAIN_AT_ONCE: RangeInclusive<u64> = 1..=64;
 /// The number of label keys over which a group can be spread.
 pub const SPREAD_KEYS_MAX: usize = 4;

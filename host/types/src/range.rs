@@ -27,19 +27,20 @@ pub enum Partitioning {
 }
 
 impl Partitioning {
-    /// The position of `key`. To compare it with borders, [`locate`](Self::locate) avoids the allocation.
+    /// Returns the position of `key`. To compare it with borders, [`locate`](Self::locate) avoids the
+    /// allocation.
     #[must_use]
     pub fn position(self, key: &[u8]) -> Bytes {
         self.locate_key(key).position()
     }
 
-    /// The place that a route selects.
+    /// Returns the location in the key space that `route` selects.
     #[must_use]
     pub fn locate(self, route: &Route) -> Location<'_> {
         Location { before: route.before, ..self.locate_key(&route.key) }
     }
 
-    /// The place of a key.
+    /// Returns the location of `key` in the key space.
     #[must_use]
     pub fn locate_key(self, key: &[u8]) -> Location<'_> {
         let hash = match self {
@@ -49,7 +50,7 @@ impl Partitioning {
         Location { hash, key, before: false }
     }
 
-    /// The key within a position. Empty for a border that consists of a hash alone.
+    /// Returns the key part of a position. Empty for a border that consists only of a hash.
     #[must_use]
     pub fn key_at(self, position: &[u8]) -> &[u8] {
         match self {
@@ -79,14 +80,15 @@ pub struct Route {
 }
 
 impl Route {
-    /// The route to the range that owns `key`.
+    /// Creates a route to the range that owns `key`.
     #[must_use]
     pub fn to(key: impl Into<Bytes>) -> Self {
         Self { key: key.into(), before: false }
     }
 }
 
-/// A place in the key space that lies in exactly one range. It is hashed once, and compared without allocating.
+/// A point in the key space, which lies in exactly one range. Its key is hashed once, and compared without
+/// allocating.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Location<'a> {
     hash: Option<[u8; POSITION_HASH_BYTES]>,
@@ -95,7 +97,7 @@ pub struct Location<'a> {
 }
 
 impl Location<'_> {
-    /// Whether it lies below a range that starts at `border`.
+    /// Returns whether this location is below a range that starts at `border`.
     #[must_use]
     pub fn is_below(&self, border: &[u8]) -> bool {
         let order = match &self.hash {
@@ -105,13 +107,13 @@ impl Location<'_> {
         if self.before { order.is_le() && !self.is_last() } else { order.is_lt() }
     }
 
-    /// Whether it lies above every position.
+    /// Returns whether this location is above every position.
     #[must_use]
     pub fn is_last(&self) -> bool {
         self.before && self.key.is_empty()
     }
 
-    /// The position of its key.
+    /// Returns the position of this location's key.
     #[must_use]
     pub fn position(&self) -> Bytes {
         [self.hash.as_ref().map_or(&[][..], |hash| hash), self.key].concat().into()
@@ -121,56 +123,56 @@ impl Location<'_> {
 /// A half-open interval of positions. The default contains all positions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Bounds {
-    /// The lowest position.
+    /// The inclusive lower bound.
     pub start: Bytes,
-    /// The first position above the interval; none if it has no upper limit.
+    /// The exclusive upper bound, or `None` if there is none.
     pub end: Option<Bytes>,
 }
 
 impl Bounds {
-    /// All positions.
+    /// Returns the bounds that contain every position.
     #[must_use]
     pub const fn all() -> Self {
         Self { start: Bytes::new(), end: None }
     }
 
-    /// No position: the bounds of a split's target before its first slice.
+    /// Returns bounds that contain no position, as a split's target has before its first slice.
     #[must_use]
     pub const fn empty() -> Self {
         Self { start: Bytes::new(), end: Some(Bytes::new()) }
     }
 
-    /// Whether it contains every position.
+    /// Returns whether the bounds contain every position.
     #[must_use]
     pub fn is_all(&self) -> bool {
         self.start.is_empty() && self.end.is_none()
     }
 
-    /// Whether it contains no position.
+    /// Returns whether the bounds contain no position.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         !self.ends_above(&self.start)
     }
 
-    /// Whether `position` is below the end.
+    /// Returns whether `position` is below the upper bound.
     #[must_use]
     pub fn ends_above(&self, position: &[u8]) -> bool {
         self.end.as_ref().is_none_or(|end| position < end.as_ref())
     }
 
-    /// Whether it contains `position`.
+    /// Returns whether the bounds contain `position`.
     #[must_use]
     pub fn contains(&self, position: &[u8]) -> bool {
         self.start.as_ref() <= position && self.ends_above(position)
     }
 
-    /// Whether it contains the place that a route selects.
+    /// Returns whether the bounds contain `location`.
     #[must_use]
     pub fn holds(&self, location: &Location<'_>) -> bool {
         !location.is_below(&self.start) && self.end.as_ref().is_none_or(|end| location.is_below(end))
     }
 
-    /// Whether any position is in both.
+    /// Returns whether the two intervals share any position.
     #[must_use]
     pub fn overlaps(&self, other: &Self) -> bool {
         let start = (&self.start).max(&other.start);

@@ -1,25 +1,27 @@
+//! Defines the audit records that each node stores locally, outside the catalog.
+
 use crate::TokenId;
 
-/// Something that somebody was not let do, a login that failed, or something that was done and of which no entry
-/// of the catalog tells.
+/// A node-local audit record: a denied request, a failed authentication, or an action that creates no catalog
+/// entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Refusal {
-    /// The name of the token that was shown; empty: none of use was.
+    /// The name of the caller's token. Empty if the caller had no valid token.
     pub actor: String,
-    /// Its number.
+    /// The ID of the caller's token.
     pub token: Option<TokenId>,
-    /// The address that the call came from, without a port.
+    /// The caller's IP address, without a port.
     pub from: String,
-    /// The tenant of the token, or of what it was done to; empty: none.
+    /// The tenant of the token or of the target. Empty if there is none.
     pub tenant: String,
-    /// The method that was asked for.
+    /// The API method that was called.
     pub method: String,
-    /// What it was about; empty: nothing in particular.
+    /// The object of the request, such as a group. Empty if there is none.
     pub on: String,
-    /// The code that programs tell errors apart by; empty: it was done.
+    /// The error's reason code. Empty if the action succeeded.
     pub reason: String,
-    /// When it happened first, in milliseconds since the Unix epoch.
+    /// The time of the first occurrence, in milliseconds since the Unix epoch.
     pub time_ms: u64,
-    /// How often it did, one right after the other.
+    /// The number of identical occurrences that were merged into this record.
     pub count: u64,
 }

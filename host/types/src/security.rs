@@ -1,29 +1,29 @@
-//! Whether a cluster asks its clients who they are.
+//! Defines the cluster's policy for unauthenticated clients.
 
 use std::{fmt, str::FromStr};
 
-/// What a cluster does with clients that show no token.
+/// How a cluster treats clients that present no token.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SecurityStep {
-    /// They may do everything.
+    /// Unauthenticated clients have all permissions.
     #[default]
     Open,
-    /// The same, and they are listed.
+    /// Unauthenticated clients have all permissions, and their addresses are listed for the operator.
     Listed,
-    /// They are refused.
+    /// Unauthenticated clients are refused.
     Required,
 }
 
-/// A text that names no step.
+/// The input is not the name of a `SecurityStep`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it must be open, listed or required")]
 pub struct SecurityStepError;
 
 impl SecurityStep {
-    /// All of them, in the order in which a cluster goes through them.
+    /// All steps, in the order in which a cluster is secured.
     pub const ALL: [Self; 3] = [Self::Open, Self::Listed, Self::Required];
 
-    /// Its name.
+    /// Returns the name by which the step is displayed and parsed.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -48,11 +48,11 @@ impl fmt::Display for SecurityStep {
     }
 }
 
-/// The step that a cluster is at. Of two, the one after more changes is the newer.
+/// A cluster's current `SecurityStep`, with a version. Values are ordered by version, so the greater one is
+/// newer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Security {
-    /// How often the step was changed.
+    /// The number of times that the step has been changed.
     pub changes: u64,
-    /// The step.
     pub step: SecurityStep,
 }

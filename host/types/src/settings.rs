@@ -12,7 +12,7 @@ pub struct GroupSettings {
     pub limits: GroupLimits,
 }
 
-/// A change of some settings, which leaves the others as they are.
+/// A partial update of a group's settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SettingsEdit {
     execution: Option<ExecutionVersion>,
@@ -25,7 +25,8 @@ pub struct SettingsEdit {
 pub struct UnknownLimit(pub String);
 
 impl SettingsEdit {
-    /// An edit of the execution version and of limits by name. Values are not checked: see [`GroupLimits::validate`].
+    /// Creates an edit of the execution version and of named limits. Values are not checked: see
+    /// [`GroupLimits::validate`].
     pub fn new<'a>(
         execution: Option<ExecutionVersion>,
         limits: impl IntoIterator<Item = (&'a str, u64)>,
@@ -55,13 +56,13 @@ impl SettingsEdit {
         self.limits.keys().map(|name| GroupLimits::level_of(name)).fold(Level::EXECUTION, Level::max)
     }
 
-    /// Whether it changes nothing.
+    /// Returns whether the edit changes nothing.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.execution.is_none() && self.limits.is_empty()
     }
 
-    /// The part of the edit that differs from these settings.
+    /// Returns the part of the edit that differs from `current`.
     #[must_use]
     pub fn relative_to(&self, current: &GroupSettings) -> Self {
         let mut limits = self.limits.clone();
@@ -69,7 +70,7 @@ impl SettingsEdit {
         Self { execution: self.execution.filter(|execution| *execution != current.execution), limits }
     }
 
-    /// The settings after the edit.
+    /// Returns `current` with the edit applied.
     #[must_use]
     pub fn applied_to(&self, current: &GroupSettings) -> GroupSettings {
         let mut limits = current.limits.clone();
@@ -82,7 +83,7 @@ impl SettingsEdit {
     }
 }
 
-/// For example `execution=2, fuel_per_command=400000000`.
+/// Formats the edit as, for example, `execution=2, fuel_per_command=400000000`.
 impl fmt::Display for SettingsEdit {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let execution = self.execution.map(|execution| format!("execution={execution}"));

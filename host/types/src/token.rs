@@ -1,55 +1,54 @@
-//! What a client shows to say who it is: the text of a token.
+//! Formats and parses the tokens with which clients authenticate.
 //!
-//! The text is shown once, to whoever has the token made. The cluster keeps a digest of its secret, from
-//! which nobody finds the secret.
+//! A token's text is shown only once, when it is created. The cluster stores only a digest of the secret,
+//! from which the secret cannot be recovered.
 
 use crate::{TokenId, hexadecimal};
 use sha2::{Digest, Sha256};
 use std::{borrow::Cow, fmt, str::FromStr};
 use subtle::ConstantTimeEq;
 
-/// With this a token begins, so that programs that look for secrets in files find it.
+/// The start of every token, by which secret scanners can recognize it.
 const PREFIX: &str = "quorate";
 const SECRET_BYTES: usize = 32;
-/// The part of a digest that tells a text that was cut or mistyped.
+/// The length of the checksum that detects a truncated or mistyped token.
 const CHECK_BYTES: usize = 4;
-/// No text of a token is longer.
+/// An upper bound on the length of a token's text.
 const TEXT_BYTES_MAX: usize = 160;
 /// Hexadecimal digits of a secret that distinguish a token from a name such as `quorate_2026_01_31`.
 const MASKED_DIGITS_MIN: usize = 8;
 
-/// The secret of a token. It is shown in the text of the token and nowhere else.
+/// The secret of a token. It is revealed only in the token's text.
 #[derive(Clone)]
 pub struct Secret([u8; SECRET_BYTES]);
 
-/// What is kept of a secret. Compared in constant time.
+/// The hash of a secret, which is what the cluster stores. Compared in constant time.
 #[derive(Clone, Copy)]
 pub struct SecretDigest([u8; 32]);
 
-/// A token as its holder has it.
+/// A complete token, including its secret, as a client holds it.
 #[derive(Clone)]
 pub struct TokenText {
-    /// Which token it is.
     pub token: TokenId,
-    /// Where the catalog's log says that there is such a token: whoever has applied that knows it.
+    /// The index of the catalog entry that created the token. A node that has applied this index knows the
+    /// token.
     pub index: u64,
-    /// Its secret.
     pub secret: Secret,
 }
 
-/// A text that is no token. It does not say the text, which may be nearly one.
+/// The input is not a valid token. The error omits the input, which may contain most of a secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("malformed or incomplete token: a token begins with {PREFIX}_")]
 pub struct TokenError;
 
 impl Secret {
-    /// A secret of these bytes, which must be random.
+    /// Creates a secret from bytes that must be cryptographically random.
     #[must_use]
     pub fn new(random: [u8; SECRET_BYTES]) -> Self {
         Self(random)
     }
 
-    /// What is kept of it.
+    /// Returns the digest that the cluster stores instead of the secret.
     #[must_use]
     pub fn digest(&self) -> SecretDigest {
         SecretDigest(Sha256::digest(self.0).into())
@@ -57,7 +56,6 @@ impl Secret {
 }
 
 impl SecretDigest {
-    /// The 32 bytes.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8; 32] {
         &self.0
@@ -108,7 +106,7 @@ fn check(text: &str) -> [u8; CHECK_BYTES] {
 }
 
 fn number(text: &str) -> Option<u64> {
-    // A number may have a sign, which no token has.
+    // Check the digits too, because `parse` also accepts a sign.
     text.parse().ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
@@ -140,13 +138,14 @@ fn strip_number(text: &str) -> Option<&str> {
 }
 
 impl TokenText {
-    /// Whether a text is meant to be a token of ours, whole or not.
+    /// Returns whether `text` starts like a Quorate token, even if the rest is invalid.
     #[must_use]
     pub fn is_meant(text: &str) -> bool {
         text.strip_prefix(PREFIX).is_some_and(|rest| rest.starts_with('_'))
     }
 
-    /// The text. There is no `Display`, by which it would come into logs.
+    /// Returns the token's text, including the secret. There is deliberately no `Display`, which could leak
+    /// it into logs.
     #[must_use]
     pub fn reveal(&self) -> String {
         let text = format!("{PREFIX}_{}_{}_{}", self.token, self.index, hex(&self.secret.0));

@@ -1,72 +1,73 @@
-//! What tenants use on nodes, as those tell each other.
+//! Defines the tenant usage that nodes report to the catalog leader, and the quota shares that it returns.
 
 use crate::TenantName;
 use std::collections::BTreeMap;
 
-/// One value for each thing that is counted by the second.
+/// One value for each resource that is limited per second.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rates<T> {
-    /// Commands, timers and signs of life of sessions: what a group's log holds.
+    /// Everything that a group's log carries for a tenant: commands, timers and session keep-alives.
     pub commands: T,
-    /// Fuel that plugins burn.
+    /// The fuel that plugins consume.
     pub fuel: T,
 }
 
-/// One value for each thing that a tenant holds on a node for as long as it wants.
+/// One value for each resource that a tenant holds on a node for an indefinite time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PerNode<T> {
-    /// Watches of its groups.
+    /// Open watches of the tenant's groups.
     pub watches: T,
-    /// Connections over which its tokens come.
+    /// Connections that use the tenant's tokens.
     pub connections: T,
-    /// Bytes of linear memory that the instances of plugins in its groups have.
+    /// The linear memory of the plugin instances in the tenant's groups, in bytes.
     pub memory_bytes: T,
 }
 
-/// What a tenant uses of one thing on one node.
+/// A tenant's usage of one rate-limited resource on one node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RateUse {
-    /// So much in a second.
+    /// The usage per second.
     pub used: u64,
-    /// Whether it was refused more.
+    /// Whether the rate limit has refused any request.
     pub is_short: bool,
 }
 
-/// What groups store.
+/// The storage usage of a set of groups.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StoredBytes {
-    /// The bytes of their newest snapshots.
+    /// The size of the groups' states when they were last measured.
     pub measured: u64,
-    /// The bytes of the commands since.
+    /// An estimate of the change since that measurement: the size of the applied commands, plus the change in
+    /// retained events and idempotency keys.
     pub since: u64,
 }
 
-/// What a tenant uses on one node.
+/// A tenant's usage on one node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TenantUse {
-    /// By the second, in the groups that are led there.
+    /// The rates in the groups that the node leads.
     pub rates: Rates<RateUse>,
-    /// In those groups.
+    /// The storage of the groups that the node leads.
     pub stored: StoredBytes,
-    /// What it holds there.
+    /// The resources that the tenant holds on the node.
     pub held: PerNode<u64>,
 }
 
-/// What a node is told of a tenant by the one that leads the catalog.
+/// A tenant's cluster-wide usage and local rate limits, as the catalog leader sends them to one node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TenantShare {
-    /// What the tenant uses in a second on all nodes.
+    /// The tenant's usage per second, summed over all nodes.
     pub used: Rates<u64>,
-    /// What it stores in all its groups.
+    /// The storage of all the tenant's groups.
     pub stored: StoredBytes,
-    /// What it holds on the node where it holds most of each.
+    /// For each resource, the most that the tenant holds on any one node.
     pub held: PerNode<u64>,
-    /// What it may use in a second on the node that is told; none: it is not limited.
+    /// The tenant's rate limits on the receiving node. `None` means unlimited.
     pub parts: Rates<Option<u64>>,
 }
 
-/// What tenants use on one node.
+/// The usage of each tenant on one node.
 pub type TenantUses = BTreeMap<TenantName, TenantUse>;
 
-/// What a node is told of several tenants.
+/// The share of each tenant, as sent to one node.
 pub type TenantShares = BTreeMap<TenantName, TenantShare>;

@@ -1,3 +1,5 @@
+//! Runs the task that connects a lane to a peer, and reconnects it with backoff.
+
 use super::{
     losses::Losses,
     peers::Inner,
@@ -19,12 +21,13 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::Streaming;
 
-/// Errors that are remembered as logged: about as many as there are places at which a node is looked for.
+/// The number of logged errors that a lane remembers for deduplication: about one per candidate address of
+/// the peer.
 const TOLD_MAX: usize = 8;
 
-/// Keeps one lane connected for as long as the node is known.
+/// Keeps one lane connected until the peer is removed.
 pub(crate) struct LaneTask {
-    /// Takes what a lane learns of where nodes are.
+    /// Receives the peer addresses that this lane learns.
     inner: Weak<Inner>,
     identity: PeerIdentity,
     config: Arc<PeersConfig>,
@@ -35,10 +38,11 @@ pub(crate) struct LaneTask {
     number: usize,
     queue: Arc<LaneQueue>,
     places: watch::Receiver<Places>,
-    /// Attempts in vain since the lane was last connected, or heard where else the node may be.
+    /// The number of failed attempts since the lane last connected or learned a new address. It selects the
+    /// next address to try.
     attempts: usize,
     backoff: Backoff,
-    /// The errors that were logged since the lane was last connected: none is logged twice.
+    /// The errors that were logged since the lane was last connected, so that each is logged only once.
     told: Vec<CallError>,
 }
 
@@ -97,7 +101,7 @@ impl LaneTask {
             tokio::select! {
                 () = end.cancelled() => break,
                 () = changed(&mut news) => {
-                    // The newest place is the first, or else the one behind it.
+                    // Try the new address next. It is either the preferred address or the first fallback.
                     self.attempts = usize::from(news.borrow().first() == places.first());
                     self.backoff.reset();
                     self.tell_if(self.queue.connecting());
@@ -108,7 +112,8 @@ impl LaneTask {
         self.queue.broken();
     }
 
-    /// Whoever answers at the address does not listen to this node.
+    /// Handles a refused handshake: reports this node's exclusion from the cluster, or records which node is
+    /// really at `address`.
     fn refused(&self, refused: &HelloRefused, address: &str) {
         match refused {
             HelloRefused::OtherFolder { cluster } if self.identity.is_of(*cluster) => {
@@ -135,7 +140,8 @@ impl LaneTask {
         }
     }
 
-    /// Tells of an error once, on the lane that speaks for all lanes to the node: what one meets, all do.
+    /// Logs a warning once per error, and only on the control lane, because all lanes to a peer hit the same
+    /// errors.
     fn log(&mut self, error: CallError) {
         let Self { node, lane, number, .. } = self;
         if *lane != Lane::Control || self.told.contains(&error) {
@@ -147,7 +153,7 @@ impl LaneTask {
         }
     }
 
-    /// Connects and sends until the connection is lost; says why.
+    /// Connects, and sends until the connection is lost. Returns the cause.
     async fn connect_and_send(&mut self, target: Target, first: &str) -> CallError {
         let outgoing = self.queue.outgoing();
         let connecting = self.connect(&target, outgoing);
@@ -175,14 +181,15 @@ impl LaneTask {
         }
         let error = self.listen(&target, welcomes).await;
         self.told.clear();
-        // A connection that breaks as soon as it stands is no reason to hurry.
+        // Keep backing off if the connection broke soon after it was established.
         if since.elapsed() >= self.config.backoff_max {
             self.backoff.reset();
         }
         error
     }
 
-    /// Connects to the node, and learns what it reads.
+    /// Connects and completes the handshake. Returns the reply stream, and the highest level that the peer
+    /// supports.
     async fn connect(
         &self,
         target: &Target,
@@ -212,7 +219,8 @@ impl LaneTask {
         }
     }
 
-    /// After the welcome the other node only says where others are, and tells when it stops listening.
+    /// Reads the reply stream until it ends, and returns the cause. After the handshake, it carries only the
+    /// addresses of other nodes.
     async fn listen(&self, target: &Target, mut welcomes: Streaming<LaneWelcome>) -> CallError {
         loop {
             match welcomes.message().await {
@@ -227,17 +235,17 @@ impl LaneTask {
     }
 }
 
-/// Waits until a node that was looked for at `first`, and is being spoken to at `address`, is known to be
-/// elsewhere.
+/// Waits until the peer's preferred address is neither `preferred` (its value when the attempt began) nor
+/// `address` (the one in use).
 async fn turned(mut places: watch::Receiver<Places>, first: &str, address: &str) {
     let is_elsewhere = |places: &Places| ![first, address].contains(&places.first());
     if places.wait_for(is_elsewhere).await.is_err() {
-        // The lane ends with the sender.
+        // The sender is dropped only with the `Peer`, which also cancels this lane.
         std::future::pending::<()>().await;
     }
 }
 
-/// Waits until something new is known of where a node is.
+/// Waits until the peer's addresses change.
 async fn changed(places: &mut watch::Receiver<Places>) {
     if places.changed().await.is_err() {
         std::future::pending::<()>().await;

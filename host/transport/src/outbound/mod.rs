@@ -1,4 +1,5 @@
-//! The calling half: lanes to every known node, and the calls that are made now and then.
+//! The client side of the transport: maintains the lanes to every known peer, and the state that other calls
+//! share.
 
 mod lane_task;
 mod losses;

@@ -1,3 +1,5 @@
+//! Maintains the set of known peers, and queues Raft messages on their lanes.
+
 use super::{
     losses::Losses,
     peer::Peer,
@@ -21,16 +23,15 @@ use std::{
 use tokio::runtime::Handle;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-/// The calling half of the peer streams.
+/// Starts the client side of the transport.
 #[derive(Debug)]
 pub struct Peers;
 
 impl Peers {
-    /// Starts lanes to these nodes on the current tokio runtime. This node's own address among them is passed
-    /// over.
+    /// Starts the lanes to the given peers on the current tokio runtime. An entry for this node is ignored.
     ///
     /// # Errors
-    /// When one of the addresses is none.
+    /// If an address is invalid.
     ///
     /// # Panics
     /// Outside a tokio runtime.
@@ -65,7 +66,7 @@ impl Peers {
     }
 }
 
-/// Speaks to the other nodes. Clones are the same.
+/// Sends messages and makes calls to peers. Clones share their state.
 #[derive(Clone)]
 pub struct PeersHandle {
     pub(crate) inner: Arc<Inner>,
@@ -86,19 +87,20 @@ pub(crate) struct Inner {
     pub(crate) snapshot_throttle: Throttle,
     pub(crate) shutdown: CancellationToken,
     pub(crate) tasks: TaskTracker,
-    /// The connection over which quotas were shared last, which is every second while tenants use anything.
+    /// The connection of the last quota exchange. It is cached because an exchange happens every second while
+    /// any tenant is active.
     pub(crate) quotas: Mutex<Option<(Target, Client)>>,
 }
 
 impl PeersHandle {
-    /// Sends a message to a node, or drops it: when no address of the node is known, the lane is broken or
-    /// full, or the message is too large. A loss is told by [`PeerInbound::unreachable`]. Never blocks, and
+    /// Queues a message for `node`. Drops it if the node's address is unknown, the lane is broken or full, or
+    /// the message is too large, and reports the loss through [`PeerInbound::unreachable`]. Never blocks, and
     /// may be called from any thread.
     pub fn send(&self, node: NodeId, lane: Lane, message: RaftMessage) {
         self.send_all([(node, lane, message)]);
     }
 
-    /// Sends messages as [`send`](Self::send) does. Those of one lane travel together, and wake its
+    /// Like [`send`](Self::send), for several messages. Messages for the same lane are batched, and wake its
     /// connection once.
     pub fn send_all(&self, messages: impl IntoIterator<Item = (NodeId, Lane, RaftMessage)>) {
         let mut filled = Vec::<Arc<LaneQueue>>::new();
@@ -119,20 +121,20 @@ impl PeersHandle {
         filled.iter().for_each(|queue| queue.wake());
     }
 
-    /// Learns where a node may be: opens lanes to a new one, and looks for a known one there when it is not
-    /// where it was.
+    /// Adds a candidate address for `node`. Opens lanes if the node is new, and otherwise keeps the address
+    /// as a fallback.
     ///
     /// # Errors
-    /// When the address is none.
+    /// If the address is invalid.
     pub fn add_address(&self, node: NodeId, address: &str) -> Result<(), AddressError> {
         self.inner.learn(node, address, |places| places.add(address))
     }
 
-    /// A node says itself where it is: opens lanes to a new one, and turns those of a known one there at
-    /// once.
+    /// Records the address that `node` itself advertises. Opens lanes if the node is new, and otherwise
+    /// switches its lanes to the address immediately.
     ///
     /// # Errors
-    /// When the address is none.
+    /// If the address is invalid.
     pub fn turn_to(&self, node: NodeId, address: &str) -> Result<(), AddressError> {
         self.inner.learn(node, address, |places| places.say(address))
     }
@@ -150,21 +152,21 @@ impl PeersHandle {
         self.inner.snapshot_throttle.set_rate(total_bytes_per_second_max);
     }
 
-    /// Forgets a node that has left the cluster and closes the lanes to it.
+    /// Removes a node that has left the cluster, and closes its lanes.
     pub fn remove(&self, node: NodeId) {
         self.inner.peers.write().unwrap_or_else(PoisonError::into_inner).remove(&node);
     }
 
-    /// The address at which a node is looked for.
+    /// Returns the preferred address of `node`, or `None` if the node is unknown.
     #[must_use]
     pub fn address(&self, node: NodeId) -> Option<String> {
         self.inner.peer(node).map(|peer| peer.address())
     }
 
-    /// Waits until every lane to the node has been connected; `false` if the node is not known, or forgotten
-    /// meanwhile.
+    /// Waits until every lane to `node` has connected. Returns `false` if the node is unknown, or is removed
+    /// in the meantime.
     pub async fn connected(&self, node: NodeId) -> bool {
-        // Only the receivers are kept: they tell when the node is forgotten.
+        // Hold only the receivers and not the peer, so that they close when the peer is removed.
         let phases: Vec<_> = match self.inner.peer(node) {
             Some(peer) => peer.queues().map(LaneQueue::phase).collect(),
             None => return false,
@@ -177,14 +179,14 @@ impl PeersHandle {
         true
     }
 
-    /// The connections to all nodes, in the order of their ids.
+    /// Returns the connection status of all peers, sorted by node ID.
     #[must_use]
     pub fn status(&self) -> Vec<PeerStatus> {
         let peers = self.inner.peers.read().unwrap_or_else(PoisonError::into_inner);
         peers.values().map(|peer| peer.status()).collect()
     }
 
-    /// Closes all lanes and ends all transfers, and waits until they have ended. Messages that wait are
+    /// Closes all lanes, cancels all transfers, and waits for the lane tasks to finish. Queued messages are
     /// dropped.
     pub async fn shutdown(&self) {
         self.inner.shutdown.cancel();
@@ -220,14 +222,16 @@ impl Inner {
         Ok(())
     }
 
-    /// A node was met where it was looked for, when `first` was its first place.
+    /// Records a successful connection to `target`. `preferred` is the address that was preferred when the
+    /// attempt began.
     pub(crate) fn met(&self, target: &Target, first: &str) {
         if let Some(peer) = self.peer(target.node) {
             peer.note(|places| places.meet(&target.address, first));
         }
     }
 
-    /// Somebody else says where a node may be. Of one that is not known it is of no use.
+    /// Records an address for `node` that came from a third party. Ignores unknown nodes and invalid
+    /// addresses.
     pub(crate) fn hear_of(&self, node: NodeId, address: &str) {
         if let (Some(peer), Ok(())) = (self.peer(node), check_address(address)) {
             peer.note(|places| places.add(address));

@@ -1,3 +1,5 @@
+//! Queues the outgoing messages of a lane, and batches them into envelopes.
+
 use super::turns::Turns;
 use crate::{INLINE_BYTES_MAX, PeersConfig, run_woken};
 use futures::Stream;
@@ -13,12 +15,12 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// The messages that wait in one lane: bounded by count and bytes, never waited for.
+/// The send queue of one lane, bounded by message count and bytes. Pushing never blocks.
 #[derive(Debug)]
 pub(crate) struct LaneQueue {
     limits: Limits,
     state: Mutex<State>,
-    /// The state's phase, for those who wait for it.
+    /// Publishes `State::phase` to subscribers.
     phase: watch::Sender<Phase>,
 }
 
@@ -33,46 +35,48 @@ struct Limits {
 
 #[derive(Debug)]
 struct State {
-    /// What goes first, in the order in which it came: as much as one envelope takes.
+    /// The messages to send next, in FIFO order, with their encoded sizes. At most one envelope's worth.
     messages: VecDeque<(RaftMessage, usize)>,
-    /// What waits behind them.
+    /// The messages that are queued after those in `messages`.
     turns: Turns,
     bytes: usize,
     phase: Phase,
     /// When an established connection last ended.
     disconnected_at: Option<SystemTime>,
-    /// Counts connections, so that the stream of a lost one cannot take messages from the next one's.
+    /// Identifies the current connection, so that the stream of a lost connection cannot take its successor's
+    /// messages.
     connection: u64,
     waker: Option<Waker>,
-    /// Nothing was queued since a loss was last told; telling again would say nothing new.
+    /// Whether a loss has been reported and no message has been queued since. Further reports would be
+    /// redundant.
     loss_told: bool,
-    /// Why the node was not spoken to when it was last there.
+    /// Why the peer was refused at the last handshake, if it was. Cleared when the lane connects.
     kept_apart: Option<Admission>,
-    /// What the node said last that it reads.
+    /// The highest level that the peer supports, according to its last handshake.
     reads: Level,
     sent: u64,
     dropped: u64,
 }
 
-/// How a lane is.
+/// The connection state of a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
-    /// Not connected yet. Messages wait.
+    /// Not connected yet. Messages are queued.
     Connecting,
-    /// Connected. Messages wait only for the connection to take them.
+    /// Messages are sent as fast as the connection accepts them.
     Connected,
-    /// Connecting failed, or the connection is lost. Messages are dropped at once: they would be stale when
-    /// the node is back, and raft repeats them.
+    /// Connecting failed, or the connection was lost. Messages are dropped immediately: they would be stale
+    /// by the time the peer is back, and Raft retransmits them.
     Broken,
 }
 
-/// The fate of a message.
+/// The result of pushing a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pushed {
     Queued,
-    /// The message is lost, and somebody should be told.
+    /// The message was dropped, and the caller must report the loss.
     Lost,
-    /// The message is lost like others that were told of before.
+    /// The message was dropped, but an earlier loss has already been reported.
     LostToo,
 }
 
@@ -116,12 +120,12 @@ impl LaneQueue {
         }
     }
 
-    /// Every change of the state is whole before anything could panic, so a poisoned one is still good.
+    /// Locks the state. Poisoning is ignored, because no update can panic halfway.
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds a message. The connection takes it once it is [woken](Self::wake).
+    /// Queues a message. The connection sends it after the next call to [`wake`](Self::wake).
     pub(crate) fn push(&self, message: RaftMessage) -> Pushed {
         let bytes = message.encoded_len();
         let mut state = self.state();
@@ -148,7 +152,8 @@ impl LaneQueue {
         Pushed::Queued
     }
 
-    /// Has the connection take what waits: on this thread, if that is little.
+    /// Wakes the connection to send the queued messages. If they are small, they are sent on the calling
+    /// thread.
     pub(crate) fn wake(&self) {
         let mut state = self.state();
         let (waker, bytes) = (state.waker.take(), state.bytes);
@@ -160,15 +165,15 @@ impl LaneQueue {
         }
     }
 
-    /// A connection is being tried: what it will send once it stands. Ends when the lane turns to another
-    /// connection.
+    /// Returns the stream of envelopes for a new connection attempt. The stream yields nothing until the lane
+    /// is connected, and ends when that connection is lost or replaced.
     pub(crate) fn outgoing(self: &Arc<Self>) -> Outgoing {
         let mut state = self.state();
         state.connection += 1;
         Outgoing { queue: self.clone(), connection: state.connection }
     }
 
-    /// The other node listens, and reads so much: what waits may go.
+    /// Records a successful handshake with a peer that supports levels up to `max_level`, and starts sending.
     pub(crate) fn connected(&self, reads: Level) {
         let mut state = self.state();
         state.phase = Phase::Connected;
@@ -181,23 +186,24 @@ impl LaneQueue {
         }
     }
 
-    /// How the lane is, now and later.
+    /// Returns a receiver for the lane's current and future phases.
     pub(crate) fn phase(&self) -> watch::Receiver<Phase> {
         self.phase.subscribe()
     }
 
-    /// The node was met, and is not to be spoken to.
+    /// Records that the peer answered, but that its identity or version prevents communication.
     pub(crate) fn kept_apart(&self, admission: Admission) {
         self.state().kept_apart = Some(admission);
     }
 
-    /// The node is looked for somewhere else: messages wait again. Whether messages may have been lost.
+    /// Ends the current connection in order to try another address, and keeps the queued messages. Returns
+    /// whether messages may have been lost.
     pub(crate) fn connecting(&self) -> bool {
         self.end_connection(Phase::Connecting)
     }
 
-    /// The connection is lost or did not come about. Whether messages may have been lost that nobody was told
-    /// of.
+    /// Records that the connection was lost or could not be established, and drops the queued messages.
+    /// Returns whether a loss must be reported.
     pub(crate) fn broken(&self) -> bool {
         self.end_connection(Phase::Broken)
     }
@@ -207,7 +213,7 @@ impl LaneQueue {
         if state.phase == Phase::Connected {
             state.disconnected_at = Some(SystemTime::now());
         }
-        // Messages that were under way when a connection broke are lost too, without having been counted.
+        // Messages in flight on a broken connection are lost too, but are not counted as dropped.
         let mut lost = state.phase == Phase::Connected;
         if phase == Phase::Broken {
             let waiting = state.waiting();
@@ -245,13 +251,13 @@ impl LaneQueue {
 }
 
 impl State {
-    /// How many messages wait.
+    /// Returns the number of queued messages.
     fn waiting(&self) -> usize {
         self.messages.len() + self.turns.len()
     }
 
-    /// Whether there is no room for this message. What others have filled has some still for a group of which nothing
-    /// waits in line.
+    /// Returns whether there is no capacity for `message`. If other groups have filled the queue, a group
+    /// without backlog may exceed the limits by up to a factor of two, so that it does not starve.
     fn is_full(&self, limits: &Limits, message: &RaftMessage, bytes: usize) -> bool {
         let exceeds = |times: usize| {
             self.waiting() >= limits.messages_max.saturating_mul(times)
@@ -260,7 +266,8 @@ impl State {
         exceeds(1) && (self.turns.is_empty() || self.turns.has(message.group) || exceeds(2))
     }
 
-    /// The next message, if an envelope that has so many bytes takes another one.
+    /// Removes the next message, if it fits into an envelope that already holds `envelope_bytes`. An empty
+    /// envelope fits any message.
     fn next(&mut self, limits: &Limits, taken_bytes: usize) -> Option<(RaftMessage, usize)> {
         let bytes = self.messages.front().map(|(_, bytes)| *bytes).or_else(|| self.turns.next_bytes())?;
         if taken_bytes > 0 && taken_bytes.saturating_add(bytes) > limits.envelope_bytes_max {
@@ -270,7 +277,7 @@ impl State {
     }
 }
 
-/// The envelopes of one connection.
+/// The stream of envelopes for one connection.
 #[derive(Debug)]
 pub(crate) struct Outgoing {
     queue: Arc<LaneQueue>,
@@ -286,8 +293,8 @@ impl Stream for Outgoing {
         if state.connection != self.connection {
             return Poll::Ready(None);
         }
-        // Nothing leaves before the welcome: what a connection took along that is refused would be lost
-        // untold.
+        // Send nothing before the handshake succeeds. Messages sent on a refused connection would be lost
+        // without a report.
         let room = if state.phase == Phase::Connected { limits.envelope_messages_max.max(1) } else { 0 };
         let mut envelope = Envelope::default();
         envelope.messages.reserve_exact(room.min(state.messages.len()));

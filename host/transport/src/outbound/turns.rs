@@ -1,13 +1,15 @@
+//! Shares a congested lane fairly between groups.
+
 use quorate_proto::peer::v1::RaftMessage;
 use quorate_types::shares::FairQueue;
 use std::collections::BTreeMap;
 
-/// Messages that wait behind many others, in turns by group: the next is of the one that has sent least. Those of one
-/// group stay in order.
+/// The backlog of a lane, with fair queuing by group: the next message comes from the group that has sent the
+/// fewest bytes. The messages of one group stay in order.
 #[derive(Debug, Default)]
 pub(super) struct Turns {
     waiting: FairQueue<(RaftMessage, usize)>,
-    /// What the queue calls each group that has sent anything since this was last empty.
+    /// Maps a group ID to its index in the fair queue. Reset when the backlog becomes empty.
     groups: BTreeMap<u64, usize>,
 }
 
@@ -20,7 +22,7 @@ impl Turns {
         self.waiting.len()
     }
 
-    /// Whether a message of this group waits.
+    /// Returns whether `group` has a queued message.
     pub(super) fn has(&self, group: u64) -> bool {
         self.groups.get(&group).is_some_and(|number| self.waiting.waits(*number))
     }
@@ -30,7 +32,7 @@ impl Turns {
         self.waiting.push(number, (message, bytes));
     }
 
-    /// The bytes of the next one.
+    /// Returns the encoded size of the next message.
     pub(super) fn next_bytes(&self) -> Option<usize> {
         self.waiting.peek(|_| true).map(|(_, bytes)| *bytes)
     }

@@ -1,3 +1,5 @@
+//! Pushes plugins to peers, and fetches plugins from them.
+
 use super::{collect::Collect, serve::frames};
 use crate::{CallError, PeersHandle, PluginSendError, UploadRefusal, connection::Target};
 use bytes::Bytes;
@@ -8,10 +10,11 @@ use quorate_types::{NodeId, PluginDigest};
 use tonic::Code;
 
 impl PeersHandle {
-    /// Brings a plugin to a node; returns once it is stored there. `reference` is for that node's logs.
+    /// Sends a plugin to `node`, and returns once the node has stored it. `reference` is only for that node's
+    /// logs.
     ///
     /// # Errors
-    /// When the node cannot be reached or does not take it.
+    /// If the node is unreachable, or refuses the plugin.
     pub async fn push_plugin(
         &self,
         node: NodeId,
@@ -22,10 +25,10 @@ impl PeersHandle {
         self.plugin_call(node, |target| self.push_to(target, digest, reference.to_owned(), bytes)).await
     }
 
-    /// A plugin's bytes from a node. They are those of the digest.
+    /// Fetches a plugin from `node`, and verifies it against `digest`.
     ///
     /// # Errors
-    /// When the node cannot be reached, does not hold it, or sends something else.
+    /// If the node is unreachable, does not have the plugin, or sends bytes that do not match.
     pub async fn fetch_plugin(&self, node: NodeId, digest: PluginDigest) -> Result<Bytes, PluginSendError> {
         self.plugin_call(node, |target| self.fetch_from(target, digest)).await
     }

@@ -1,4 +1,4 @@
-//! Plugins on their way from one node to another: bytes by their digest, verified where they arrive.
+//! Transfers plugins between nodes. A plugin is addressed by its digest, which the receiver verifies.
 
 mod call;
 mod collect;

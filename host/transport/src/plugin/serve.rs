@@ -1,3 +1,5 @@
+//! Serves the requests of peers to push and fetch plugins.
+
 use super::collect::Collect;
 use crate::{PeerInbound, PluginUpload, UploadRefusal};
 use bytes::Bytes;
@@ -9,7 +11,7 @@ use tonic::{Status, Streaming};
 /// The size of the chunks that plugins are sent in.
 const CHUNK_BYTES: usize = 256 * 1024;
 
-/// The frames of a plugin. The chunks share its memory.
+/// Splits a plugin into frames, without copying its bytes.
 pub(super) fn frames(begin: PluginBegin, plugin: Bytes) -> impl Iterator<Item = PluginFrame> {
     let begin = PluginFrame { frame: Some(Frame::Begin(begin)) };
     let offsets = (0..plugin.len()).step_by(CHUNK_BYTES);
@@ -20,7 +22,7 @@ pub(super) fn frames(begin: PluginBegin, plugin: Bytes) -> impl Iterator<Item = 
     std::iter::once(begin).chain(chunks)
 }
 
-/// Takes the rest of a plugin that another node pushes.
+/// Receives the chunks of a plugin that a peer pushes, then verifies and stores the plugin.
 pub(crate) async fn push(
     inbound: &dyn PeerInbound,
     from: NodeId,
@@ -50,7 +52,7 @@ pub(crate) async fn push(
     Ok(inbound.store_plugin(from, plugin).await)
 }
 
-/// A plugin that another node asks for.
+/// Returns the frames of a plugin that a peer requests.
 pub(crate) async fn fetch(
     inbound: &Arc<dyn PeerInbound>,
     digest: &[u8],

@@ -1,9 +1,9 @@
-//! Snapshots on their way from one node to another.
+//! Transfers snapshots between nodes.
 //!
-//! The sender opens a stream and says what it has; the receiver answers how much of that it holds from an
-//! earlier attempt; chunks follow, each with its offset and checksum, a few ahead of what the receiver has
-//! written. The receiver verifies the whole before it says that it is stored, and only then is raft's message
-//! handed over.
+//! The sender opens a stream and describes the snapshot. The receiver replies with the offset that an earlier
+//! attempt reached. Chunks follow, each with its offset and checksum, within a small window ahead of the
+//! receiver's writes. The receiver verifies the complete snapshot, and only then delivers the Raft message
+//! and confirms that the snapshot is stored.
 
 mod concurrency;
 mod receive;

@@ -1,7 +1,9 @@
+//! Converts a `SnapshotRefusal` to and from its wire format.
+
 use crate::SnapshotRefusal;
 use quorate_proto::peer::v1::{SnapshotRefused, snapshot_refused::Kind};
 
-/// Causes come from the other node's storage and stand in logs here.
+/// Limits the length of a cause, because it comes from a peer's storage and is written to the local log.
 const CAUSE_CHARACTERS_MAX: usize = 500;
 
 impl SnapshotRefusal {

@@ -1,3 +1,5 @@
+//! Limits the bandwidth of snapshot transfers.
+
 use std::{
     sync::{
         Arc, Mutex, PoisonError,
@@ -6,19 +8,20 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Spreads bytes over time: all transfers to a node share one, and all transfers of this node another.
+/// A rate limiter for bytes. One instance is shared by all transfers to a peer, and another by all transfers
+/// from this node.
 #[derive(Debug)]
 pub struct Throttle {
-    /// 0 is no limit.
+    /// 0 means unlimited.
     bytes_per_second_max: Arc<AtomicU64>,
-    /// When the bytes that were let through before have gone.
+    /// The time at which all bytes admitted so far will have been sent at the configured rate.
     free_at: Mutex<Option<Instant>>,
 }
 
-/// A chunk should never take longer than this part of a second, or a slow connection would look like a dead
-/// one.
+/// Chunks are small enough that at least this many are sent per second. Otherwise a throttled transfer could
+/// appear stalled.
 const CHUNKS_PER_SECOND_MIN: u64 = 4;
-/// Below this the frames would be mostly overhead.
+/// The lower bound on the chunk size. Smaller frames would be mostly overhead.
 const CHUNK_BYTES_MIN: u64 = 4 * 1024;
 
 impl Throttle {
@@ -28,7 +31,7 @@ impl Throttle {
         Self { bytes_per_second_max: Arc::new(bytes_per_second_max.into()), free_at: Mutex::new(None) }
     }
 
-    /// Another throttle with its own budget, whose rate follows this one's.
+    /// Creates a throttle that has its own budget, but follows this one's rate.
     pub(crate) fn with_same_rate(&self) -> Self {
         Self { bytes_per_second_max: self.bytes_per_second_max.clone(), free_at: Mutex::new(None) }
     }
@@ -38,7 +41,7 @@ impl Throttle {
         self.bytes_per_second_max.store(bytes_per_second_max, Ordering::Relaxed);
     }
 
-    /// How large chunks should be at this speed.
+    /// Returns the chunk size for the current rate, at most `wanted`.
     pub(crate) fn chunk_bytes(&self, wanted: usize) -> usize {
         let rate = self.bytes_per_second_max.load(Ordering::Relaxed);
         if rate == 0 {
@@ -48,7 +51,7 @@ impl Throttle {
         usize::try_from(bytes).map_or(wanted, |bytes| bytes.min(wanted))
     }
 
-    /// Waits until these bytes may go.
+    /// Waits until the rate limit allows sending `bytes`.
     pub async fn pass(&self, bytes: usize) {
         let wait = self.reserve(Instant::now(), bytes);
         if !wait.is_zero() {

@@ -1,3 +1,5 @@
+//! Tests of the handshake, and of the refusal of peers.
+
 use super::support::{
     ONE, Recorder, THREE, TWO, TestServer, config, identity, message, peers, raw_client, soon,
 };
@@ -26,7 +28,7 @@ fn good() -> Hello {
     identity(ONE).hello(TWO)
 }
 
-/// What a lane with these frames is answered, and that nothing of it was handed on.
+/// Opens a lane with `frames`, asserts that it is refused and delivers nothing, and returns the status.
 async fn refused_lane(frames: Vec<LaneFrame>) -> Status {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
@@ -234,7 +236,7 @@ async fn a_node_tells_the_one_that_is_meant_where_a_call_comes_from_that_it_pass
 }
 
 trait ChainPending: futures::Stream + Sized {
-    /// The stream stays open after its last frame.
+    /// Keeps the stream open after its last item.
     fn chain_pending(self) -> futures::stream::Chain<Self, futures::stream::Pending<Self::Item>> {
         futures::StreamExt::chain(self, futures::stream::pending())
     }

@@ -1,3 +1,5 @@
+//! Tests of the size limits of messages, envelopes and frames.
+
 use super::support::{ONE, Recorder, Seen, TWO, TestServer, config, large_message, message, peers, soon};
 use crate::{Lane, PeersConfig};
 
@@ -67,7 +69,7 @@ async fn many_small_messages_share_envelopes_within_the_limits() {
     let config = PeersConfig { envelope_messages_max: 10, envelope_bytes_max: 500, ..config() };
     let (peers, _one) = peers(config, &server.address);
     for index in 0..200 {
-        // Every tenth is larger than an envelope is meant to be, and goes alone.
+        // Every tenth message exceeds the envelope size, and is sent alone.
         let bytes = if index % 10 == 0 { 600 } else { 40 };
         peers.send(TWO, Lane::Control, large_message(1, index, bytes));
     }

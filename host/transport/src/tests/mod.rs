@@ -1,4 +1,4 @@
-//! Whole nodes' halves against each other, over real connections on this machine.
+//! Tests of the client side against the server side, over loopback connections.
 
 mod catalog;
 mod hellos;

@@ -1,3 +1,5 @@
+//! Tests of pushing and fetching plugins.
+
 use super::support::{ONE, Recorder, Script, TWO, TestServer, config, identity, pattern, peers, raw_client};
 use crate::{CallError, PeersConfig, PluginSendError, UploadRefusal};
 use bytes::Bytes;
@@ -9,7 +11,7 @@ use quorate_types::{NodeId, PluginDigest};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
-/// A few chunks and a bit.
+/// Several full chunks and a partial one.
 const PLUGIN_BYTES: usize = 700_000;
 
 fn begin(bytes: &[u8], total_bytes: usize) -> PluginFrame {
@@ -142,9 +144,7 @@ async fn more_plugins_than_may_come_at_once_are_refused_as_busy() {
     let two = Recorder::new();
     let config = PeersConfig { plugin_receives_max: 1, ..config() };
     let server = TestServer::start(config.clone(), &two).await;
-    // The first stays open: the receiver has read its beginning once the second, on the same connection and
-    // behind it, is answered as busy. Which of the two comes first is theirs to settle; one of them is
-    // refused.
+    // Start two pushes and keep both open. Either may get the only permit. The other is then refused as busy.
     let mut client = raw_client(&server.address).await;
     let (first, frames) = mpsc::unbounded_channel();
     let (second, other_frames) = mpsc::unbounded_channel();

@@ -1,4 +1,4 @@
-//! What the receiving side does with senders that a node of this version never would be.
+//! Tests of the snapshot receiver, with a raw sender that can violate the protocol.
 
 use super::support::{
     CHUNK_BYTES, ONE, Recorder, Seen, TWO, TestServer, config, identity, manifest_of, message, pattern,
@@ -214,7 +214,7 @@ async fn more_snapshots_than_may_come_at_once_are_refused_as_busy() {
     assert_eq!(first.resumed_at().await, 0);
     let mut second = RawTransfer::begin(&server, 13, &bytes).await;
     assert_eq!(second.refused().await, Kind::Busy);
-    // The place is free again once the first is done.
+    // The permit is released when the first transfer finishes.
     first.chunk(0, &bytes);
     assert_eq!(first.progress().await, CHUNK_BYTES as u64);
     first.finish();
@@ -226,7 +226,7 @@ async fn more_snapshots_than_may_come_at_once_are_refused_as_busy() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_newer_transfer_for_the_same_replica_takes_the_place_of_the_older() {
     let two = Recorder::new();
-    // Even where only one may come at once: a sender whose connection broke must not wait for its own old
+    // This must work even with a limit of one: a sender that reconnects must not be blocked by its own old
     // transfer.
     let limits = PeersConfig { snapshot_receives_max: 1, ..config() };
     let server = TestServer::start(limits, &two).await;

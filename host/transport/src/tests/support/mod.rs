@@ -1,5 +1,5 @@
-//! What the tests are made of. Nothing here waits for a time: only for what happens, with [`GUARD`] against
-//! hanging.
+//! Fixtures for the transport's tests. They never sleep: they wait for events, with [`TEST_TIMEOUT`] to
+//! detect hangs.
 
 mod inbound;
 mod proxy;
@@ -18,7 +18,7 @@ use quorate_proto::peer::v1::{RaftMessage, RaftMessageType};
 use quorate_types::{FolderId, NodeId};
 use std::{sync::Arc, time::Duration};
 
-/// Far longer than anything takes; only there so that a broken test ends.
+/// Far longer than any operation takes. It only keeps a broken test from hanging.
 pub(super) const GUARD: Duration = Duration::from_secs(60);
 
 pub(super) const ONE: NodeId = NodeId(1);
@@ -38,7 +38,7 @@ pub(super) fn identity(node: NodeId) -> PeerIdentity {
     }
 }
 
-/// The defaults, but impatient where a test would wait.
+/// Returns the default configuration, with short backoffs, long timeouts, small chunks and no rate limits.
 pub(super) fn config() -> PeersConfig {
     PeersConfig {
         backoff_min: Duration::from_millis(1),
@@ -52,7 +52,7 @@ pub(super) fn config() -> PeersConfig {
     }
 }
 
-/// Node 1's calling half, with node 2 at this address.
+/// Starts the client side of node 1, with node 2 at `peer_address`.
 pub(super) fn peers(config: PeersConfig, two_at: &str) -> (PeersHandle, Recorder) {
     let recorder = Recorder::new();
     let addresses = [(TWO, two_at.to_owned())];
@@ -60,7 +60,7 @@ pub(super) fn peers(config: PeersConfig, two_at: &str) -> (PeersHandle, Recorder
     (handle.expect("an address"), recorder)
 }
 
-/// A message from node 1 to node 2; `index` tells them apart.
+/// Returns a message from node 1 to node 2. Tests use `index` to identify it.
 pub(super) fn message(group: u64, index: u64) -> RaftMessage {
     RaftMessage {
         group,
@@ -74,22 +74,22 @@ pub(super) fn message(group: u64, index: u64) -> RaftMessage {
     }
 }
 
-/// A message that is about this large.
+/// Returns a message with a payload of `bytes` bytes.
 pub(super) fn large_message(group: u64, index: u64, bytes: usize) -> RaftMessage {
     RaftMessage { context: vec![7; bytes].into(), ..message(group, index) }
 }
 
-/// Where nobody listens, nor will while the tests run.
+/// Returns an address that refuses connections for as long as the tests run.
 pub(super) fn nowhere() -> String {
     let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
     socket.bind(([127, 0, 0, 1], 0).into()).expect("a port");
     let address = socket.local_addr().expect("an address").to_string();
-    // Other tests would be given a port that is free.
+    // Keep the port bound, so that no other test can get it.
     std::mem::forget(socket);
     address
 }
 
-/// Waits for something that must happen.
+/// Awaits `future`, and panics with `description` if it times out.
 pub(super) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
     match tokio::time::timeout(GUARD, future).await {
         Ok(done) => done,

@@ -1,3 +1,5 @@
+//! A raw client and a scripted server, with which tests can violate the peer protocol.
+
 use super::{GUARD, config};
 use crate::connection::{Client, Target};
 use futures::stream::BoxStream;
@@ -11,7 +13,7 @@ use std::sync::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Request, Response, Status, Streaming};
 
-/// A client that can say what a node never would.
+/// Returns a gRPC client that can send arbitrary frames.
 pub(in crate::tests) async fn raw_client(address: &str) -> Client {
     let config = crate::PeersConfig { connect_timeout: GUARD, ..config() };
     let target = Target { node: super::TWO, address: address.to_owned() };
@@ -21,17 +23,16 @@ pub(in crate::tests) async fn raw_client(address: &str) -> Client {
 type Answers<T> = mpsc::UnboundedReceiver<Result<T, Status>>;
 type Asked<T> = oneshot::Sender<Streaming<T>>;
 
-/// A node that does what the test tells it to: for each call, the answers that the test sends, while the test
-/// holds what is asked.
+/// A fake peer that passes each incoming stream to the test, and sends the replies that the test provides.
 #[derive(Default)]
 pub(in crate::tests) struct Script {
-    /// Taken by the lanes in the order in which they come.
+    /// Passes lanes to the test as they connect.
     pub(in crate::tests) lanes: Mutex<Option<mpsc::UnboundedSender<ScriptedLane>>>,
     pub(in crate::tests) snapshots: Mutex<Vec<(Asked<SnapshotFrame>, Answers<SnapshotReply>)>>,
     pub(in crate::tests) plugin: Mutex<Vec<PluginFrame>>,
 }
 
-/// One lane that came to a scripted node.
+/// A lane that has connected to a `ScriptedPeer`.
 pub(in crate::tests) struct ScriptedLane {
     pub(in crate::tests) frames: Streaming<LaneFrame>,
     pub(in crate::tests) _answer: mpsc::Sender<Result<LaneWelcome, Status>>,

@@ -1,3 +1,5 @@
+//! In-memory snapshot sources and receivers for tests.
+
 use crate::{ALL_BYTES, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, SnapshotSource};
 use bytes::Bytes;
 use quorate_types::{GroupId, ReplicaId};
@@ -7,27 +9,27 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 
-/// Small, so that a test's snapshot has many.
+/// Small, so that a test's snapshot has many chunks.
 pub(in crate::tests) const CHUNK_BYTES: usize = 4096;
 
-/// Bytes that differ from one place to the next.
+/// Returns test data in which neighboring bytes differ.
 pub(in crate::tests) fn pattern(bytes: usize) -> Bytes {
     (0..bytes).map(|at| u8::try_from(at * 31 % 251).expect("below 251")).collect()
 }
 
-/// This storage's manifest: the checksum of all bytes.
+/// Returns the test storage's manifest, which is a checksum of all bytes.
 pub(in crate::tests) fn manifest_of(bytes: &[u8]) -> Bytes {
     Bytes::copy_from_slice(&crc32c::crc32c(bytes).to_le_bytes())
 }
 
 type Hook<T> = Option<Box<dyn FnMut(T) + Send>>;
 
-/// A snapshot in memory that notes what was read.
+/// An in-memory snapshot whose reads can be observed or made to fail.
 pub(in crate::tests) struct MemorySource {
     pub(in crate::tests) bytes: Bytes,
     pub(in crate::tests) manifest: Bytes,
     pub(in crate::tests) fail_at: Option<u64>,
-    /// How many bytes there are shows at the end only.
+    /// Whether to hide the size until the end.
     pub(in crate::tests) is_open_ended: bool,
     /// Called with the offset before each read.
     pub(in crate::tests) on_read: Hook<u64>,
@@ -62,7 +64,7 @@ impl SnapshotSource for MemorySource {
     }
 }
 
-/// Snapshots that were received, whole and in part.
+/// Holds the complete and partial snapshots that were received.
 #[derive(Clone, Default)]
 pub(in crate::tests) struct SnapshotStore {
     state: Arc<Mutex<StoreState>>,
@@ -72,16 +74,16 @@ pub(in crate::tests) struct SnapshotStore {
 pub(in crate::tests) struct StoreState {
     partial: BTreeMap<(GroupId, ReplicaId), Vec<u8>>,
     pub(in crate::tests) stored: BTreeMap<(GroupId, ReplicaId), (SnapshotOffer, Vec<u8>)>,
-    /// The offsets at which transfers began.
+    /// The resume offset of each transfer.
     pub(in crate::tests) begun_at: Vec<u64>,
     pub(in crate::tests) refusal: Option<SnapshotRefusal>,
-    /// What is offered is here already.
+    /// Whether to claim that every offered snapshot is already stored.
     pub(in crate::tests) holds_all: bool,
-    /// How many of the next snapshots turn out damaged when they are whole.
+    /// The number of upcoming snapshots to corrupt before their verification.
     pub(in crate::tests) damage: usize,
-    /// Called with the end of each chunk that was written.
+    /// Called with the end offset of each written chunk.
     pub(in crate::tests) on_write: Hook<u64>,
-    /// Called before a whole snapshot is stored.
+    /// Called before a complete snapshot is stored.
     pub(in crate::tests) on_finish: Hook<()>,
 }
 
