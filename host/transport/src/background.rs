@@ -107,18 +107,18 @@ mod tests {
 
     #[tokio::test]
     async fn what_runs_in_the_background_and_what_it_starts_gives_way() {
-        let own = getpriority_process(None).expect("it is known");
+        let own = getpriority_process(None).expect("the priority is readable");
         let background = Background::default();
-        let niceness = || getpriority_process(None).expect("it is known");
+        let niceness = || getpriority_process(None).expect("the priority is readable");
         let seen = background.handle().spawn(async move {
             let blocking = tokio::task::spawn_blocking(move || {
-                (niceness(), std::thread::spawn(niceness).join().expect("it does not panic"))
+                (niceness(), std::thread::spawn(niceness).join().expect("the thread does not panic"))
             });
-            (niceness(), blocking.await.expect("it does not panic"))
+            (niceness(), blocking.await.expect("the blocking task does not panic"))
         });
-        let (worker, (blocking, started)) = seen.await.expect("it does not panic");
+        let (worker, (blocking, started)) = seen.await.expect("the task does not panic");
         let lowered = (own + NICENESS).min(19);
         assert_eq!([worker, blocking, started], [lowered; 3]);
-        assert_eq!(getpriority_process(None).expect("it is known"), own, "and nobody else");
+        assert_eq!(getpriority_process(None).expect("the priority is readable"), own, "the calling thread keeps its priority");
     }
 }

@@ -298,7 +298,7 @@ mod tests {
     fn a_hello_of_the_same_cluster_for_this_node_is_taken() {
         let (caller, id) = founded_by(identity("blue", 1));
         let two = identity("blue", 2);
-        let greeting = two.check(Some(&caller.hello(NodeId(2)))).expect("taken");
+        let greeting = two.check(Some(&caller.hello(NodeId(2)))).expect("accepted");
         let expected = Greeting {
             node: NodeId(1),
             folder: FolderId(101),
@@ -314,7 +314,7 @@ mod tests {
     #[test]
     fn a_node_of_the_first_release_says_neither_its_cluster_nor_what_it_reads() {
         let hello = Hello { cluster_id: Bytes::new(), reads: 0, ..identity("blue", 1).hello(NodeId(2)) };
-        let greeting = identity("blue", 2).check(Some(&hello)).expect("taken");
+        let greeting = identity("blue", 2).check(Some(&hello)).expect("accepted");
         assert_eq!((greeting.cluster, greeting.reads), (None, Level::FIRST));
     }
 
@@ -323,7 +323,7 @@ mod tests {
         let (one, id) = founded_by(identity("blue", 1));
         let (_, other) = founded_by(identity("blue", 2));
         assert!(one.is_of(Some(id)) && !one.is_of(Some(other)) && !one.is_of(None));
-        assert!(identity("blue", 3).is_of(Some(other)), "it belongs to none yet");
+        assert!(identity("blue", 3).is_of(Some(other)), "a node without a cluster trusts any");
     }
 
     #[test]
@@ -355,7 +355,7 @@ mod tests {
     #[test]
     fn who_proves_nothing_is_heard_until_all_have_to() {
         let two = identity("blue", 2);
-        let greeting = two.check(Some(&identity("blue", 1).hello(NodeId(2)))).expect("taken");
+        let greeting = two.check(Some(&identity("blue", 1).hello(NodeId(2)))).expect("accepted");
         let proven = |plain| {
             let file = std::path::PathBuf::new;
             let (certificate, key, authorities) = (file(), file(), file());

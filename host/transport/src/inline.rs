@@ -200,7 +200,7 @@ mod tests {
     }
 
     fn end(runtime: &Runtime, task: JoinHandle<()>) {
-        runtime.block_on(async { timeout(PATIENCE, task).await }).expect("it ends").expect("it is whole");
+        runtime.block_on(async { timeout(PATIENCE, task).await }).expect("the task finishes").expect("the task does not fail");
     }
 
     #[test]
@@ -208,12 +208,12 @@ mod tests {
         let ((ask, mut questions), (tell, told)) = (unbounded_channel(), mpsc::channel());
         let (runtime, task) = spawned(async move {
             while let Some(number) = questions.recv().await {
-                tell.send(number).expect("the test listens");
+                tell.send(number).expect("the receiver is open");
             }
         });
-        run_woken(|| ask.send(1).expect("the task lives"));
+        run_woken(|| ask.send(1).expect("the task is running"));
         assert_eq!(told.try_recv(), Ok(1));
-        ask.send(2).expect("the task lives");
+        ask.send(2).expect("the task is running");
         assert!(told.try_recv().is_err());
         drop(ask);
         end(&runtime, task);
@@ -224,11 +224,11 @@ mod tests {
     fn a_task_that_is_polled_elsewhere_has_the_timers_of_its_runtime() {
         let ((begin, begun), (tell, told)) = (oneshot::channel(), mpsc::channel());
         let (runtime, task) = spawned(async move {
-            begun.await.expect("the test begins");
+            begun.await.expect("the start signal arrives");
             sleep(Duration::from_millis(1)).await;
-            tell.send(()).expect("the test listens");
+            tell.send(()).expect("the receiver is open");
         });
-        run_woken(|| begin.send(()).expect("the task lives"));
+        run_woken(|| begin.send(()).expect("the task is running"));
         end(&runtime, task);
         assert_eq!(told.try_recv(), Ok(()));
     }
@@ -243,7 +243,7 @@ mod tests {
                 counted.fetch_add(1, Ordering::Relaxed);
             }
         });
-        run_woken(move || (0..PIECES).for_each(|_| ask.send(()).expect("the task lives")));
+        run_woken(move || (0..PIECES).for_each(|_| ask.send(()).expect("the task is running")));
         assert!((1..PIECES / 10).contains(&done.load(Ordering::Relaxed)), "{done:?}");
         end(&runtime, task);
         assert_eq!(done.load(Ordering::Relaxed), PIECES);
@@ -255,26 +255,26 @@ mod tests {
         let mut polls = 0;
         let (runtime, task) = spawned(poll_fn(move |context| {
             polls += 1;
-            tell.send(context.waker().clone()).expect("the test listens");
+            tell.send(context.waker().clone()).expect("the receiver is open");
             if polls == 2 {
-                may_go_on.recv().expect("the test goes on");
+                may_go_on.recv().expect("the resume signal arrives");
             }
             if polls < 3 { Poll::Pending } else { Poll::Ready(()) }
         }));
-        let first = wakers.recv().expect("it was polled");
+        let first = wakers.recv().expect("the task was polled");
         let other = thread::spawn(move || run_woken(|| first.wake()));
-        let second = wakers.recv().expect("it is being polled");
+        let second = wakers.recv().expect("the task is being polled");
         run_woken(|| second.wake());
-        go_on.send(()).expect("the task waits");
-        other.join().expect("it does not panic");
+        go_on.send(()).expect("the task is waiting");
+        other.join().expect("the thread does not panic");
         end(&runtime, task);
     }
 
     #[test]
     fn a_panic_ends_the_task_and_not_the_thread_that_woke_it() {
         let (begin, begun) = oneshot::channel();
-        let (runtime, task) = spawned(async move { assert_eq!(begun.await, Ok(0), "on purpose") });
-        run_woken(|| begin.send(1).expect("the task lives"));
+        let (runtime, task) = spawned(async move { assert_eq!(begun.await, Ok(0), "intentional panic") });
+        run_woken(|| begin.send(1).expect("the task is running"));
         end(&runtime, task);
     }
 

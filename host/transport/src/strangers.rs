@@ -83,10 +83,10 @@ mod tests {
         assert!(is_news(1, Admission::Unknown) && !is_news(1, Admission::Unknown));
         assert!(is_news(2, Admission::Unknown) && is_news(1, Admission::OtherCluster));
         assert!(is_news(1, Admission::Welcome) && is_news(1, Admission::OtherCluster));
-        for node in 10..=20 + u64::try_from(STRANGERS_MAX).expect("few") {
+        for node in 10..=20 + u64::try_from(STRANGERS_MAX).expect("fits in u64") {
             is_news(node, Admission::Unknown);
         }
-        assert_eq!(strangers.told.lock().expect("no panic").len(), STRANGERS_MAX);
-        assert!(!is_news(5, Admission::Unknown), "there is no room to remember it");
+        assert_eq!(strangers.told.lock().expect("not poisoned").len(), STRANGERS_MAX);
+        assert!(!is_news(5, Admission::Unknown), "the table is full");
     }
 }

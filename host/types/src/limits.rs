@@ -249,7 +249,7 @@ mod tests {
     #[test]
     fn the_page_has_every_limit() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/limits.md");
-        let page = fs::read_to_string(&path).expect("the page is there");
+        let page = fs::read_to_string(&path).expect("the page exists");
         let (before, rest) = page.split_once(TABLE_HEAD).expect("the page has the table");
         let behind = rest.split_once("\n\n").map_or("", |(_, behind)| behind);
         let rows: String = ROWS.iter().map(row).collect();
@@ -277,7 +277,7 @@ mod tests {
         assert_eq!((error.name, error.value, error.max), ("memory_bytes_max", 5 * GIB, 4 * GIB));
         let elements = u64::from(TABLE_ELEMENTS_MAX);
         let limits = GroupLimits { table_elements_max: elements + 1, ..GroupLimits::default() };
-        let error = limits.validate().expect_err("more than an engine sets aside");
+        let error = limits.validate().expect_err("more than the engine reserves");
         assert_eq!((error.name, error.max), ("table_elements_max", elements));
         let limits = GroupLimits { fuel_per_command: 0, ..GroupLimits::default() };
         assert_eq!(limits.validate().expect_err("no fuel at all").name, "fuel_per_command");

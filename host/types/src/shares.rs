@@ -228,7 +228,7 @@ mod tests {
             let mut queue = FairQueue::with_credit();
             let (back, other) = (queue.add_tenant(), queue.add_tenant());
             let turn = |queue: &mut FairQueue<()>| {
-                let (tenant, ()) = queue.pop(|_| true).expect("they want more");
+                let (tenant, ()) = queue.pop(|_| true).expect("the queue is not empty");
                 queue.push(tenant, ());
                 queue.charge(tenant, TURN_NS);
                 tenant
@@ -237,7 +237,7 @@ mod tests {
             (0..turns_of_other).for_each(|_| assert_eq!(turn(&mut queue), other));
             queue.push(back, ());
             let turns = (0..).take_while(|_| turn(&mut queue) == back).count();
-            assert!(turns.abs_diff(turns_in_a_row) <= 1, "{turns} behind {turns_of_other}");
+            assert!(turns.abs_diff(turns_in_a_row) <= 1, "{turns} consecutive turns after the other tenant had {turns_of_other}");
         }
     }
 
@@ -252,7 +252,7 @@ mod tests {
         }
         let mut got = vec![0; weights_and_costs.len()];
         while got.iter().sum::<u64>() < all {
-            let (tenant, ()) = queue.pop(|_| true).expect("they want more");
+            let (tenant, ()) = queue.pop(|_| true).expect("the queue is not empty");
             let cost = weights_and_costs[tenant].1;
             got[tenant] += cost;
             queue.push(tenant, ());
@@ -270,7 +270,7 @@ mod tests {
         ] {
             let got = given_out(&tenants, 1_000_000);
             for (got, share) in got.iter().zip(shares) {
-                assert!(got.abs_diff(share * 10_000) < 5_000, "{got} of {share} hundredths: {tenants:?}");
+                assert!(got.abs_diff(share * 10_000) < 5_000, "got {got}, expected {share} percent: {tenants:?}");
             }
         }
     }
@@ -285,7 +285,7 @@ mod tests {
         assert_eq!((next, other), (busy, busy + 1));
         queue.push(other, "other");
         queue.push(next, "next");
-        assert_eq!(queue.pop(|_| true), Some((next, "next")), "it has had no turn");
+        assert_eq!(queue.pop(|_| true), Some((next, "next")), "the new tenant has had no turn");
     }
 
     #[test]
@@ -312,7 +312,7 @@ mod tests {
                 let Some((tenant, ())) = queue.pop(|tenant| turns(tenant) < TURNS_MAX) else { break };
                 running.push((now + tenants[tenant].1, tenant));
             }
-            assert!(running.len() >= TURNS_MAX, "a core is free though both want more");
+            assert!(running.len() >= TURNS_MAX, "a thread is idle although both tenants have work");
         }
         let share = got[0] * 100 / (got[0] + got[1]);
         assert!((74..=76).contains(&share), "{got:?}");
@@ -334,7 +334,7 @@ mod tests {
             queue.charge(tenant, 50);
             turns.push(tenant);
         }
-        assert_eq!(turns[0], rare, "it has had less");
+        assert_eq!(turns[0], rare, "the idle tenant has the lower cost");
         assert!(turns[..4].iter().filter(|tenant| **tenant == busy).count() >= 1, "{turns:?}");
         assert!(queue.is_empty());
     }
@@ -361,7 +361,7 @@ mod tests {
         let mut queue = FairQueue::default();
         let tenant = queue.add_tenant();
         (0..9).for_each(|number| queue.push(tenant, number));
-        assert_eq!((queue.len(), queue.pop(|_| false)), (9, None), "it may not now");
+        assert_eq!((queue.len(), queue.pop(|_| false)), (9, None), "the tenant is not eligible");
         assert_eq!((queue.peek(|_| true), queue.peek(|_| false)), (Some(&0), None));
         assert!(queue.waits(tenant));
         let all: Vec<i32> = std::iter::from_fn(|| queue.pop(|_| true)).map(|(_, number)| number).collect();
@@ -376,11 +376,11 @@ mod tests {
         room.take("rare", 5);
         assert!(room.is_below_its_part("rare", 12));
         room.take("rare", 1);
-        assert!(!room.is_below_its_part("rare", 12), "it has its half");
+        assert!(!room.is_below_its_part("rare", 12), "the tenant has reached its half");
         room.set_weights([("rare".to_owned(), 300)].into());
-        assert!(room.is_below_its_part("rare", 12), "of which there are three quarters now");
+        assert!(room.is_below_its_part("rare", 12), "its share is now three quarters");
         room.give_back("busy", 12);
         assert_eq!((room.taken_by("busy"), room.taken()), (0, 6));
-        assert!(room.is_below_its_part("rare", 7), "nobody else has any");
+        assert!(room.is_below_its_part("rare", 7), "no other tenant is active");
     }
 }

@@ -179,13 +179,13 @@ mod tests {
         TokenText {
             token: TokenId(7),
             index: 4_711,
-            secret: Secret::new(std::array::from_fn(|byte| u8::try_from(byte).expect("small"))),
+            secret: Secret::new(std::array::from_fn(|byte| u8::try_from(byte).expect("fits in u8"))),
         }
     }
 
     #[test]
     fn a_text_reads_back_and_proves_its_secret() {
-        let read: TokenText = text().reveal().parse().expect("just written");
+        let read: TokenText = text().reveal().parse().expect("a valid token");
         assert_eq!((read.token, read.index), (TokenId(7), 4_711));
         assert_eq!(read.secret.digest(), text().secret.digest());
         assert_ne!(read.secret.digest(), Secret::new([0; 32]).digest());
@@ -211,7 +211,7 @@ mod tests {
         let whole = text().reveal();
         assert!(
             whole[whole.len() - 2 * CHECK_BYTES..].contains(char::is_alphabetic),
-            "its check has a letter"
+            "the checksum contains a letter"
         );
         for (place, _) in whole.match_indices(char::is_alphabetic) {
             let mut changed = whole.clone();

@@ -100,7 +100,7 @@ mod tests {
 
     #[test]
     fn a_context_is_written_as_it_was_read() {
-        let context = TraceContext::read(PARENT, "vendor=1").expect("the example of the standard");
+        let context = TraceContext::read(PARENT, "vendor=1").expect("the example from the standard");
         assert_eq!((context.to_string().as_str(), context.state()), (PARENT, "vendor=1"));
         assert!(context.is_sampled());
         let inner = context.at(7);

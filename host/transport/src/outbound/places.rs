@@ -86,7 +86,7 @@ mod tests {
     fn all_places_are_tried_one_after_the_other_and_then_again() {
         let mut places = Places::new("a".to_owned());
         assert!(places.add("b") && places.add("c"));
-        assert!(!places.add("a") && !places.add("b"), "they are known");
+        assert!(!places.add("a") && !places.add("b"), "duplicates are ignored");
         assert_eq!(tried(&places), ["a", "c", "b"]);
         assert_eq!(places.after(3), "a");
     }
@@ -107,7 +107,7 @@ mod tests {
         places.meet("a", "wrong");
         assert!(!places.say("wrong"));
         assert_eq!(places.first(), "a");
-        assert!(places.say("b") && places.say("wrong"), "it has moved since");
+        assert!(places.say("b") && places.say("wrong"), "the peer advertised another address in between");
     }
 
     #[test]

@@ -355,7 +355,7 @@ mod tests {
         while let Poll::Ready(Some(envelope)) = Pin::new(&mut outgoing).poll_next(&mut context) {
             sent.extend(envelope.messages.into_iter().map(|message| (message.group, message.index)));
         }
-        let place = sent.iter().position(|sent| *sent == (2, 0)).expect("it was sent");
+        let place = sent.iter().position(|sent| *sent == (2, 0)).expect("the message was sent");
         assert!(place <= 2, "{sent:?}");
         sent.remove(place);
         assert_eq!(sent, (0..MESSAGES_MAX).map(|index| (1, index)).collect::<Vec<_>>());
@@ -378,7 +378,7 @@ mod tests {
         queue.wake();
         assert_eq!(wakings.0.load(Ordering::Relaxed), 1);
         let Poll::Ready(Some(envelope)) = Pin::new(&mut outgoing).poll_next(&mut context) else {
-            panic!("nothing is sent")
+            panic!("no envelope is ready")
         };
         assert_eq!(envelope.messages.len(), 3);
     }

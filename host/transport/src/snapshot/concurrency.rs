@@ -80,7 +80,7 @@ mod tests {
         let mut held = take_all();
         limit.set_max(1);
         held.truncate(1);
-        assert!(take_all().is_empty(), "one is still in progress");
+        assert!(take_all().is_empty(), "a transfer is still in progress");
         held.clear();
         assert_eq!(take_all().len(), 1);
         limit.set_max(5);

@@ -34,7 +34,7 @@ async fn refused_lane(frames: Vec<LaneFrame>) -> Status {
     let server = TestServer::start(config(), &two).await;
     let mut client = raw_client(&server.address).await;
     let status =
-        soon("an answer", client.exchange(futures::stream::iter(frames))).await.expect_err("refused");
+        soon("the call returns", client.exchange(futures::stream::iter(frames))).await.expect_err("refused");
     soon("stopped", server.stop()).await;
     assert_eq!(two.drain(), []);
     status
@@ -107,7 +107,7 @@ async fn every_other_call_asks_for_a_hello_too() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_caller_that_has_left_the_cluster_is_refused_with_the_reason() {
     let two = Recorder::new();
-    *two.behaviour.stranger.lock().expect("no panic") = Some((ONE, Admission::Unknown));
+    *two.behaviour.stranger.lock().expect("not poisoned") = Some((ONE, Admission::Unknown));
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = peers(config(), &server.address);
     let answer = peers.change_catalog(TWO, Bytes::new(), Duration::from_secs(60)).await;
@@ -137,7 +137,7 @@ async fn a_node_that_is_refused_sends_nothing_and_is_told_so() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_comes_with_another_data_folder_is_told_so_and_not_listened_to() {
     let mut two = Recorder::new();
-    *two.behaviour.folder.lock().expect("no panic") = Some((ONE, FolderId(7)));
+    *two.behaviour.folder.lock().expect("not poisoned") = Some((ONE, FolderId(7)));
     let server = TestServer::start(config(), &two).await;
     let (peers, mut one) = peers(config(), &server.address);
     peers.send(TWO, Lane::Control, message(1, 1));
@@ -160,7 +160,7 @@ async fn a_lane_ends_when_it_turns_out_that_the_caller_lives_in_another_data_fol
     let (peers, mut one) = peers(config(), &server.address);
     peers.send(TWO, Lane::Control, message(1, 1));
     two.next_message().await;
-    *two.behaviour.folder.lock().expect("no panic") = Some((ONE, FolderId(7)));
+    *two.behaviour.folder.lock().expect("not poisoned") = Some((ONE, FolderId(7)));
     peers.send(TWO, Lane::Control, message(1, 2));
     assert_eq!(one.next_disowned().await, (TWO, Admission::OtherFolder));
     assert_eq!(two.drain(), []);
@@ -171,7 +171,7 @@ async fn nothing_is_sent_to_a_node_that_answers_from_another_data_folder() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let mut one = Recorder::new();
-    *one.behaviour.folder.lock().expect("no panic") = Some((TWO, FolderId(7)));
+    *one.behaviour.folder.lock().expect("not poisoned") = Some((TWO, FolderId(7)));
     let addresses = [(TWO, server.address.clone())];
     let peers =
         Peers::start(identity(ONE), config(), addresses, Arc::new(one.inbound())).expect("an address");
@@ -224,14 +224,14 @@ async fn this_nodes_own_address_is_passed_over() {
 async fn a_node_tells_the_one_that_is_meant_where_a_call_comes_from_that_it_passes_on() {
     let start = |node| {
         let inbound = Arc::new(Recorder::new().inbound());
-        Peers::start(identity(node), config(), [], inbound).expect("there is no address")
+        Peers::start(identity(node), config(), [], inbound).expect("no address to validate")
     };
     let (two, connection) = (start(TWO), ConnectionInfo::new(None));
     let from = "127.0.0.9:5".parse().expect("an address");
     let shown = start(ONE).pass_on(TWO, from);
-    let (greeting, told) = two.passed_on(&shown, &connection).expect("it is of a node");
+    let (greeting, told) = two.passed_on(&shown, &connection).expect("the metadata is valid");
     assert_eq!((greeting.node, greeting.folder, told), (ONE, identity(ONE).folder, from));
-    assert_eq!(start(THREE).passed_on(&shown, &connection), None, "it was shown to another node");
+    assert_eq!(start(THREE).passed_on(&shown, &connection), None, "the metadata is addressed to another node");
     assert_eq!(two.passed_on(b"127.0.0.9:5", &connection), None);
 }
 

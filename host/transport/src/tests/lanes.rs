@@ -76,13 +76,13 @@ async fn an_append_lane_that_nobody_reads_fills_up_and_leaves_the_control_lane_a
     const BYTES_MAX: usize = 1024 * 1024;
     let (lanes, mut came) = mpsc::unbounded_channel();
     let script = Script::default();
-    *script.lanes.lock().expect("no panic") = Some(lanes);
+    *script.lanes.lock().expect("not poisoned") = Some(lanes);
     let server = TestServer::serve("127.0.0.1:0", peer_server::PeerServer::new(script)).await;
     let config = PeersConfig { append_lanes: 1, lane_bytes_max: BYTES_MAX, ..config() };
     let (peers, mut one) = peers(config, &server.address);
     let (mut control, mut stalled) = (None, None);
     for _ in 0..2 {
-        let mut lane = soon("a lane comes", came.recv()).await.expect("open");
+        let mut lane = soon("a lane connects", came.recv()).await.expect("open");
         let hello = lane.frames.message().await.expect("a frame").expect("a hello");
         match hello.frame {
             Some(Frame::Hello(hello)) if hello.kind() == LaneKind::Control => control = Some(lane),
@@ -104,8 +104,8 @@ async fn an_append_lane_that_nobody_reads_fills_up_and_leaves_the_control_lane_a
 
     for index in 0..100 {
         peers.send(TWO, Lane::Control, message(1, index));
-        let frame = soon("a heartbeat passes", control.frames.message()).await.expect("a frame");
-        let Some(Frame::Envelope(envelope)) = frame.expect("no end").frame else { panic!("no envelope") };
+        let frame = soon("a heartbeat arrives", control.frames.message()).await.expect("a frame");
+        let Some(Frame::Envelope(envelope)) = frame.expect("the stream is open").frame else { panic!("no envelope") };
         assert_eq!(envelope.messages[0].index, index);
     }
     assert_eq!(peers.status()[0].lanes[0].dropped_messages, 0);
@@ -187,7 +187,7 @@ async fn a_queue_that_waits_for_the_first_connection_is_bounded_by_count() {
     let control = peers.status()[0].lanes[0].clone();
     assert_eq!((control.waiting_messages, control.dropped_messages), (10, 90));
     assert_eq!(one.next().await, Seen::Unreachable(TWO));
-    assert_eq!(one.drain(), [], "one loss is told once");
+    assert_eq!(one.drain(), [], "the loss is reported only once");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -221,7 +221,7 @@ async fn lanes_follow_a_node_to_its_new_address() {
     };
     soon("a message arrives at the new address", arrives).await;
     // This would hang if a connection to the old server were still open.
-    soon("the old server ends", old_server.stop()).await;
+    soon("the old server stops", old_server.stop()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -246,7 +246,7 @@ async fn a_forgotten_node_gets_nothing_more() {
     assert_eq!(one.next_unreachable().await, TWO);
     assert_eq!(peers.status(), []);
     // This would hang if the lanes were still open.
-    soon("the other half ends", server.stop()).await;
+    soon("the server stops", server.stop()).await;
     assert_eq!(two.drain(), []);
 }
 
@@ -256,11 +256,11 @@ async fn a_shutdown_ends_every_lane_and_nothing_is_handed_on_afterwards() {
     let server = TestServer::start(config(), &two).await;
     let (peers, mut one) = peers(config(), &server.address);
     assert!(soon("connected", peers.connected(TWO)).await);
-    soon("the calling half ends", peers.shutdown()).await;
+    soon("the client side shuts down", peers.shutdown()).await;
     one.drain();
     peers.send(TWO, Lane::Control, message(1, 1));
     peers.turn_to(TWO, &server.address).expect("an address");
-    assert_eq!(peers.status(), [], "nothing is opened after the end");
+    assert_eq!(peers.status(), [], "no lane is opened after shutdown");
     soon("the called half ends", server.stop()).await;
     assert_eq!((one.drain(), two.drain()), (vec![], vec![]));
 }

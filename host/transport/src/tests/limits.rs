@@ -51,7 +51,7 @@ async fn a_frame_larger_than_is_taken_breaks_its_lane_only_and_the_lane_comes_ba
     assert!(soon("connected", peers.connected(TWO)).await);
     peers.send(TWO, Lane::Append, large_message(1, 1, 1024 * 1024));
     assert_eq!(one.next_unreachable().await, TWO);
-    assert!(peers.status()[0].lanes[0].connected, "the control lane stands");
+    assert!(peers.status()[0].lanes[0].connected, "the control lane stays connected");
     while two.drain().is_empty() {
         peers.send(TWO, Lane::Append, message(1, 2));
         tokio::task::yield_now().await;
@@ -64,7 +64,7 @@ async fn many_small_messages_share_envelopes_within_the_limits() {
     use quorate_proto::peer::v1::{lane_frame::Frame, peer_server};
     let (lanes, mut came) = tokio::sync::mpsc::unbounded_channel();
     let script = Script::default();
-    *script.lanes.lock().expect("no panic") = Some(lanes);
+    *script.lanes.lock().expect("not poisoned") = Some(lanes);
     let server = TestServer::serve("127.0.0.1:0", peer_server::PeerServer::new(script)).await;
     let config = PeersConfig { envelope_messages_max: 10, envelope_bytes_max: 500, ..config() };
     let (peers, _one) = peers(config, &server.address);
@@ -74,7 +74,7 @@ async fn many_small_messages_share_envelopes_within_the_limits() {
         peers.send(TWO, Lane::Control, large_message(1, index, bytes));
     }
     let mut control = loop {
-        let mut lane = soon("a lane comes", came.recv()).await.expect("open");
+        let mut lane = soon("a lane connects", came.recv()).await.expect("open");
         let first = lane.frames.message().await.expect("a frame").expect("a hello");
         if matches!(first.frame, Some(Frame::Hello(hello)) if hello.kind == 1) {
             break lane;
@@ -82,7 +82,7 @@ async fn many_small_messages_share_envelopes_within_the_limits() {
     };
     let (mut next, mut envelopes) = (0, 0);
     while next < 200 {
-        let frame = soon("a frame", control.frames.message()).await.expect("a frame").expect("no end");
+        let frame = soon("a frame", control.frames.message()).await.expect("a frame").expect("the stream is open");
         let Some(Frame::Envelope(envelope)) = frame.frame else { panic!("no envelope") };
         let bytes: usize = envelope.messages.iter().map(prost::Message::encoded_len).sum();
         assert!(

@@ -21,7 +21,7 @@ fn founder(node: NodeId) -> (PeerIdentity, ClusterIdentity) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn strangers_are_told_to_which_cluster_a_node_belongs() {
     let two = Recorder::new();
-    *two.behaviour.stranger.lock().expect("no panic") = Some((ONE, Admission::Unknown));
+    *two.behaviour.stranger.lock().expect("not poisoned") = Some((ONE, Admission::Unknown));
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = peers(config(), &server.address);
     let met = Met {
@@ -33,7 +33,7 @@ async fn strangers_are_told_to_which_cluster_a_node_belongs() {
     };
     let starting = peers.meet(TWO, &server.address, GUARD).await;
     assert!(matches!(starting, Err(CallError::Broken { .. })), "{starting:?}");
-    *two.behaviour.met.lock().expect("no panic") = Some(met.clone());
+    *two.behaviour.met.lock().expect("not poisoned") = Some(met.clone());
     assert_eq!(peers.meet(TWO, &server.address, GUARD).await, Ok(Some(met)));
     let other = peers.meet(NodeId(3), &server.address, GUARD).await;
     let refused = HelloRefused::WrongNode { node: TWO };
@@ -52,7 +52,7 @@ async fn nodes_of_two_clusters_keep_apart_and_know_why() {
     for one_knows in [true, false] {
         let (mut one, mut two) = (Recorder::new(), Recorder::new());
         let (here, there) = if one_knows { (&one, TWO) } else { (&two, ONE) };
-        *here.behaviour.stranger.lock().expect("no panic") = Some((there, Admission::OtherCluster));
+        *here.behaviour.stranger.lock().expect("not poisoned") = Some((there, Admission::OtherCluster));
         let server = TestServer::start(config(), &two).await;
         let addresses = [(TWO, server.address.clone())];
         let peers = Peers::start(founder(ONE).0, config(), addresses, Arc::new(one.inbound()));
@@ -68,7 +68,7 @@ async fn nodes_of_two_clusters_keep_apart_and_know_why() {
 async fn a_node_of_another_cluster_cannot_turn_this_one_out_of_its_own() {
     for why in [Admission::OtherFolder, Admission::Removed] {
         let two = Recorder::new();
-        *two.behaviour.stranger.lock().expect("no panic") = Some((ONE, why));
+        *two.behaviour.stranger.lock().expect("not poisoned") = Some((ONE, why));
         // The server has no cluster ID, whereas the caller has one.
         let server = TestServer::start(config(), &two).await;
         let mut one = Recorder::new();
@@ -86,7 +86,7 @@ async fn a_node_tells_how_much_it_reads() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = peers(config(), &server.address);
-    assert_eq!(peers.status()[0].reads, Level::FIRST, "until it is met");
+    assert_eq!(peers.status()[0].reads, Level::FIRST, "the level before the first handshake");
     assert!(soon("connected", peers.connected(TWO)).await);
     assert_eq!(peers.status()[0].reads, Level::READ);
 }

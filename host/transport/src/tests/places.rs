@@ -22,7 +22,7 @@ async fn a_node_is_looked_for_at_all_places_that_were_named() {
     for address in [nowhere(), server.address.clone(), nowhere()] {
         peers.add_address(TWO, &address).expect("an address");
     }
-    assert!(soon("it is met", peers.connected(TWO)).await);
+    assert!(soon("the peer connects", peers.connected(TWO)).await);
     assert_eq!(peers.address(TWO), Some(server.address));
 }
 
@@ -50,7 +50,7 @@ async fn a_node_that_names_a_wrong_place_is_met_where_it_is() {
         tokio::task::yield_now().await;
     }
     peers.turn_to(TWO, &wrong).expect("an address");
-    assert_eq!(peers.address(TWO), Some(server.address), "it said so before");
+    assert_eq!(peers.address(TWO), Some(server.address), "a repeated advertisement is ignored");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -60,7 +60,7 @@ async fn nodes_that_have_exchanged_their_places_are_found() {
     let server_three = TestServer::start_as(THREE, ANY, config(), &three).await;
     let peers = knowing(identity(ONE), &[(TWO, &server_three.address), (THREE, &server_two.address)]);
     for (node, server) in [(TWO, server_two), (THREE, server_three)] {
-        assert!(soon("it is met", peers.connected(node)).await);
+        assert!(soon("the peer connects", peers.connected(node)).await);
         assert_eq!(peers.address(node), Some(server.address));
     }
 }
@@ -75,7 +75,7 @@ async fn whom_a_node_has_greeted_tells_the_others_where_it_is() {
 
     let moved = PeerIdentity { address: server_three.address.clone(), ..identity(THREE) };
     let _greeting = knowing(moved, &[(TWO, &server_two.address)]);
-    assert!(soon("it is met", one.connected(THREE)).await);
-    let greeted = two.behaviour.greeted.lock().expect("no panic").clone();
+    assert!(soon("the peer connects", one.connected(THREE)).await);
+    let greeted = two.behaviour.greeted.lock().expect("not poisoned").clone();
     assert_eq!(greeted, [(ONE, identity(ONE).address), (THREE, server_three.address.clone())].into());
 }

@@ -43,8 +43,8 @@ async fn a_pushed_plugin_is_stored_and_can_be_fetched() {
     let plugin = pattern(PLUGIN_BYTES);
     let digest = PluginDigest::of(&plugin);
     peers.push_plugin(TWO, digest, "acme/kv@1", plugin.clone()).await.expect("stored");
-    assert!(two.behaviour.plugins.lock().expect("no panic").contains_key(&digest));
-    assert!(peers.fetch_plugin(TWO, digest).await.expect("held") == plugin);
+    assert!(two.behaviour.plugins.lock().expect("not poisoned").contains_key(&digest));
+    assert!(peers.fetch_plugin(TWO, digest).await.expect("fetched") == plugin);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -65,7 +65,7 @@ async fn bytes_of_another_digest_are_not_stored() {
     let (peers, _one) = peers(config(), &server.address);
     let pushed = peers.push_plugin(TWO, PluginDigest::of(b"other"), "acme/kv@1", pattern(10)).await;
     assert!(matches!(pushed, Err(PluginSendError::Refused(UploadRefusal::Damaged(_)))), "{pushed:?}");
-    assert!(two.behaviour.plugins.lock().expect("no panic").is_empty());
+    assert!(two.behaviour.plugins.lock().expect("not poisoned").is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -75,10 +75,10 @@ async fn a_plugin_of_other_length_than_announced_is_not_stored() {
     let mut client = raw_client(&server.address).await;
     for (total_bytes, chunks) in [(10, vec![chunk(b"plugin")]), (3, vec![chunk(b"plugin")])] {
         let frames: Vec<_> = std::iter::once(begin(b"plugin", total_bytes)).chain(chunks).collect();
-        let reply = client.push_plugin(futures::stream::iter(frames)).await.expect("an answer");
+        let reply = client.push_plugin(futures::stream::iter(frames)).await.expect("a reply");
         assert_eq!(refused_as(reply.into_inner().reply), Kind::Damaged, "{total_bytes}");
     }
-    assert!(two.behaviour.plugins.lock().expect("no panic").is_empty());
+    assert!(two.behaviour.plugins.lock().expect("not poisoned").is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -94,7 +94,7 @@ async fn a_plugin_larger_than_may_be_is_refused_on_either_side() {
     let (small_sender, _one) = peers(small, &server.address);
     let pushed = small_sender.push_plugin(TWO, digest, "", plugin.clone()).await;
     assert_eq!(pushed, Err(CallError::TooLarge { bytes: 1001, bytes_max: 1000 }.into()));
-    two.behaviour.plugins.lock().expect("no panic").insert(digest, plugin);
+    two.behaviour.plugins.lock().expect("not poisoned").insert(digest, plugin);
     let fetched = small_sender.fetch_plugin(TWO, digest).await;
     assert!(matches!(fetched, Err(PluginSendError::Refused(UploadRefusal::TooLarge(_)))), "{fetched:?}");
 }
@@ -103,7 +103,7 @@ async fn a_plugin_larger_than_may_be_is_refused_on_either_side() {
 async fn the_receivers_reason_comes_back() {
     let two = Recorder::new();
     let refusal = UploadRefusal::Invalid("it imports wasi:sockets".to_owned());
-    *two.behaviour.plugin_refusal.lock().expect("no panic") = Some(refusal.clone());
+    *two.behaviour.plugin_refusal.lock().expect("not poisoned") = Some(refusal.clone());
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = peers(config(), &server.address);
     let plugin = pattern(10);
@@ -114,7 +114,7 @@ async fn the_receivers_reason_comes_back() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fetched_bytes_of_another_digest_are_not_believed() {
     let script = Script::default();
-    *script.plugin.lock().expect("no panic") = vec![begin(b"plugin", 6), chunk(b"PLUGIN")];
+    *script.plugin.lock().expect("not poisoned") = vec![begin(b"plugin", 6), chunk(b"PLUGIN")];
     let server = TestServer::serve("127.0.0.1:0", peer_server::PeerServer::new(script)).await;
     let (peers, _one) = peers(config(), &server.address);
     let fetched = peers.fetch_plugin(TWO, PluginDigest::of(b"plugin")).await;
@@ -125,7 +125,7 @@ async fn fetched_bytes_of_another_digest_are_not_believed() {
 async fn a_stream_out_of_order_is_refused_on_either_side() {
     for frames in [vec![], vec![chunk(b"plugin")], vec![begin(b"plugin", 6), begin(b"plugin", 6)]] {
         let script = Script::default();
-        *script.plugin.lock().expect("no panic") = frames;
+        *script.plugin.lock().expect("not poisoned") = frames;
         let server = TestServer::serve("127.0.0.1:0", peer_server::PeerServer::new(script)).await;
         let (peers, _one) = peers(config(), &server.address);
         let fetched = peers.fetch_plugin(TWO, PluginDigest::of(b"plugin")).await;
@@ -135,7 +135,7 @@ async fn a_stream_out_of_order_is_refused_on_either_side() {
     let server = TestServer::start(config(), &two).await;
     let mut client = raw_client(&server.address).await;
     let frames = [begin(b"plugin", 6), begin(b"plugin", 6)];
-    let reply = client.push_plugin(futures::stream::iter(frames)).await.expect("an answer");
+    let reply = client.push_plugin(futures::stream::iter(frames)).await.expect("a reply");
     assert_eq!(refused_as(reply.into_inner().reply), Kind::Protocol);
 }
 
@@ -162,10 +162,10 @@ async fn more_plugins_than_may_come_at_once_are_refused_as_busy() {
         refused = &mut one_push => (refused, other_push, second),
         refused = &mut other_push => (refused, one_push, first),
     };
-    let reply = refused.expect("no panic").expect("an answer").into_inner().reply;
+    let reply = refused.expect("no panic").expect("a reply").into_inner().reply;
     assert_eq!(refused_as(reply), Kind::Busy);
     sender.send(chunk(b"plugin")).expect("open");
     drop(sender);
-    let reply = held.await.expect("no panic").expect("an answer").into_inner().reply;
+    let reply = held.await.expect("no panic").expect("a reply").into_inner().reply;
     assert!(matches!(reply, Some(Reply::Stored(_))), "{reply:?}");
 }

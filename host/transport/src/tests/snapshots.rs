@@ -177,7 +177,7 @@ async fn a_source_that_cannot_be_read_ends_the_transfer() {
 async fn a_node_that_stays_away_is_given_up_after_the_attempts_that_may_be() {
     let address = nowhere();
     let (peers, _one) = peers(config(), &address);
-    let sent = soon("given up", peers.send_snapshot(TWO, transfer(MemorySource::new(pattern(10))))).await;
+    let sent = soon("the transfer fails", peers.send_snapshot(TWO, transfer(MemorySource::new(pattern(10))))).await;
     assert!(matches!(sent, Err(SnapshotSendError::Call(CallError::Connect { .. }))), "{sent:?}");
     let sent = peers.send_snapshot(NodeId(9), transfer(MemorySource::new(pattern(10)))).await;
     assert!(matches!(sent, Err(SnapshotSendError::Call(CallError::UnknownNode { .. }))), "{sent:?}");

@@ -46,7 +46,7 @@ impl RawTransfer {
         frames.send(SnapshotFrame { frame: Some(Frame::Begin(begin)) }).expect("open");
         let mut client = raw_client(&server.address).await;
         let replies = client.send_snapshot(UnboundedReceiverStream::new(outgoing));
-        let replies = soon("an answer", replies).await.expect("a stream").into_inner();
+        let replies = soon("the call returns", replies).await.expect("a stream").into_inner();
         Self { frames, replies }
     }
 
@@ -69,7 +69,7 @@ impl RawTransfer {
     }
 
     async fn reply(&mut self) -> Reply {
-        let reply = soon("a reply", self.replies.message()).await.expect("a reply").expect("no end");
+        let reply = soon("a reply", self.replies.message()).await.expect("a reply").expect("the stream is open");
         reply.reply.expect("not empty")
     }
 
@@ -157,12 +157,12 @@ async fn what_breaks_the_form_of_a_transfer_is_refused() {
     let server = TestServer::start(limits, &two).await;
     let bytes = pattern(2 * CHUNK_BYTES);
     let breaks: [(&str, Break); 6] = [
-        ("an end before the end", RawTransfer::finish),
+        ("a premature finish frame", RawTransfer::finish),
         ("an empty chunk", |transfer| transfer.chunk(0, b"")),
-        ("a chunk larger than may be", |transfer| transfer.chunk(0, &pattern(CHUNK_BYTES + 1))),
-        ("a second beginning", |transfer| transfer.send(Frame::Begin(SnapshotBegin::default()))),
+        ("an oversized chunk", |transfer| transfer.chunk(0, &pattern(CHUNK_BYTES + 1))),
+        ("a second begin frame", |transfer| transfer.send(Frame::Begin(SnapshotBegin::default()))),
         ("an empty frame", |transfer| transfer.frames.send(SnapshotFrame { frame: None }).expect("open")),
-        ("more than was announced", |transfer| {
+        ("more bytes than announced", |transfer| {
             transfer.chunk(0, &pattern(CHUNK_BYTES));
             transfer.chunk(CHUNK_BYTES, &pattern(CHUNK_BYTES));
             transfer.chunk(2 * CHUNK_BYTES, b"!");
@@ -253,7 +253,7 @@ async fn a_snapshot_is_stored_and_told_even_if_its_sender_is_gone_by_then() {
     let mut transfer = RawTransfer::begin(&server, 12, b"").await;
     assert_eq!(transfer.resumed_at().await, 0);
     transfer.finish();
-    soon("it is being stored", finished.recv()).await.expect("open");
+    soon("the receiver starts storing the snapshot", finished.recv()).await.expect("open");
     drop(transfer);
     drop(release);
     assert_eq!(two.next().await, Seen::message(ONE, Lane::Append, message(5, 100)));

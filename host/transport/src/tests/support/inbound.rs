@@ -72,7 +72,7 @@ impl Recorder {
     }
 
     pub(in crate::tests) async fn next(&mut self) -> Seen {
-        soon("something is seen", self.seen.recv()).await.expect("the recorder holds a sender")
+        soon("a call is recorded", self.seen.recv()).await.expect("the recorder holds a sender")
     }
 
     /// Waits for the next message, skipping other calls.
@@ -128,23 +128,23 @@ impl PeerInbound for Inbound {
 
     fn admits(&self, greeting: &Greeting) -> Admission {
         let Greeting { node, folder, .. } = *greeting;
-        if let Some((stranger, admission)) = *self.behaviour.stranger.lock().expect("no panic")
+        if let Some((stranger, admission)) = *self.behaviour.stranger.lock().expect("not poisoned")
             && stranger == node
         {
             return admission;
         }
-        match *self.behaviour.folder.lock().expect("no panic") {
+        match *self.behaviour.folder.lock().expect("not poisoned") {
             Some((of, known)) if of == node && known != folder => Admission::OtherFolder,
             _ => Admission::Welcome,
         }
     }
 
     fn greeted(&self, by: NodeId, address: &str) {
-        self.behaviour.greeted.lock().expect("no panic").insert(by, address.to_owned());
+        self.behaviour.greeted.lock().expect("not poisoned").insert(by, address.to_owned());
     }
 
     fn meet(&self, _greeting: &Greeting) -> Option<Met> {
-        self.behaviour.met.lock().expect("no panic").clone()
+        self.behaviour.met.lock().expect("not poisoned").clone()
     }
 
     fn disowned(&self, by: NodeId, why: Admission) {
@@ -160,29 +160,29 @@ impl PeerInbound for Inbound {
     }
 
     async fn store_plugin(&self, _from: NodeId, plugin: PluginUpload) -> Result<(), UploadRefusal> {
-        if let Some(refusal) = self.behaviour.plugin_refusal.lock().expect("no panic").clone() {
+        if let Some(refusal) = self.behaviour.plugin_refusal.lock().expect("not poisoned").clone() {
             return Err(refusal);
         }
-        self.behaviour.plugins.lock().expect("no panic").insert(plugin.digest, plugin.bytes);
+        self.behaviour.plugins.lock().expect("not poisoned").insert(plugin.digest, plugin.bytes);
         Ok(())
     }
 
     async fn load_plugin(&self, digest: PluginDigest) -> Result<Option<Bytes>, String> {
-        Ok(self.behaviour.plugins.lock().expect("no panic").get(&digest).cloned())
+        Ok(self.behaviour.plugins.lock().expect("not poisoned").get(&digest).cloned())
     }
 
     fn troubled(&self, from: NodeId, troubles: Troubles) {
-        self.behaviour.troubles.lock().expect("no panic").push((from, troubles));
+        self.behaviour.troubles.lock().expect("not poisoned").push((from, troubles));
     }
 
     fn attested(&self, from: NodeId, attestations: Vec<Attestation>) {
-        self.behaviour.attested.lock().expect("no panic").push((from, attestations));
+        self.behaviour.attested.lock().expect("not poisoned").push((from, attestations));
     }
 
     async fn change_catalog(&self, from: NodeId, command: Bytes, deadline: Duration) -> CatalogAnswer {
-        self.behaviour.changes.lock().expect("no panic").push((from, command, deadline));
+        self.behaviour.changes.lock().expect("not poisoned").push((from, command, deadline));
         self.catalog_calls.add_permits(1);
-        let answer = self.behaviour.catalog_answer.lock().expect("no panic").clone();
+        let answer = self.behaviour.catalog_answer.lock().expect("not poisoned").clone();
         match answer {
             Some(answer) => answer,
             None => std::future::pending().await,

@@ -93,6 +93,6 @@ pub(super) fn nowhere() -> String {
 pub(super) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
     match tokio::time::timeout(GUARD, future).await {
         Ok(done) => done,
-        Err(_) => panic!("did not happen: {what}"),
+        Err(_) => panic!("timed out waiting for: {what}"),
     }
 }

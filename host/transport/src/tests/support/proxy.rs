@@ -22,7 +22,7 @@ impl Proxy {
         let (target, current) = (target.to_owned(), connections.clone());
         tokio::spawn(async move {
             while let Ok((mut near, _)) = listener.accept().await {
-                let cut = current.lock().expect("no panic").clone();
+                let cut = current.lock().expect("not poisoned").clone();
                 let target = target.clone();
                 tokio::spawn(async move {
                     let Ok(mut far) = TcpStream::connect(target).await else { return };
@@ -42,6 +42,6 @@ impl Proxy {
 
     /// Cuts all current connections. New connections still succeed.
     pub(in crate::tests) fn cut(&self) {
-        std::mem::take(&mut *self.connections.lock().expect("no panic")).cancel();
+        std::mem::take(&mut *self.connections.lock().expect("not poisoned")).cancel();
     }
 }

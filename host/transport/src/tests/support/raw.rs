@@ -50,9 +50,9 @@ impl Peer for Script {
         request: Request<Streaming<LaneFrame>>,
     ) -> Result<Response<Self::ExchangeStream>, Status> {
         let (sender, receiver) = mpsc::channel(1);
-        sender.send(Ok(LaneWelcome::default())).await.expect("room");
+        sender.send(Ok(LaneWelcome::default())).await.expect("the channel has capacity");
         let lane = ScriptedLane { frames: request.into_inner(), _answer: sender };
-        match &*self.lanes.lock().expect("no panic") {
+        match &*self.lanes.lock().expect("not poisoned") {
             Some(lanes) => lanes.send(lane).map_err(|_| Status::unavailable("the test is over"))?,
             None => return Err(Status::unimplemented("no lanes in this test")),
         }
@@ -74,8 +74,8 @@ impl Peer for Script {
         &self,
         request: Request<Streaming<SnapshotFrame>>,
     ) -> Result<Response<Self::SendSnapshotStream>, Status> {
-        let next = self.snapshots.lock().expect("no panic").pop();
-        let (asked, answers) = next.ok_or_else(|| Status::unavailable("no more in this test"))?;
+        let next = self.snapshots.lock().expect("not poisoned").pop();
+        let (asked, answers) = next.ok_or_else(|| Status::unavailable("no more scripted snapshots"))?;
         let _ = asked.send(request.into_inner());
         Ok(Response::new(answers.into()))
     }
@@ -91,12 +91,12 @@ impl Peer for Script {
         &self,
         _request: Request<FetchPluginRequest>,
     ) -> Result<Response<Self::FetchPluginStream>, Status> {
-        let frames = self.plugin.lock().expect("no panic").clone();
+        let frames = self.plugin.lock().expect("not poisoned").clone();
         Ok(Response::new(Box::pin(futures::stream::iter(frames.into_iter().map(Ok)))))
     }
 
     async fn meet(&self, _request: Request<MeetRequest>) -> Result<Response<MeetReply>, Status> {
-        Err(Status::unimplemented("as in the first release"))
+        Err(Status::unimplemented("not implemented in the first release"))
     }
 
     async fn attest(&self, _request: Request<AttestRequest>) -> Result<Response<AttestReply>, Status> {
@@ -114,7 +114,7 @@ impl Peer for Script {
         &self,
         _request: Request<ShareQuotasRequest>,
     ) -> Result<Response<ShareQuotasReply>, Status> {
-        Err(Status::unimplemented("as before there were quotas of rates"))
+        Err(Status::unimplemented("not implemented before rate quotas"))
     }
 
     async fn report(&self, _request: Request<ReportRequest>) -> Result<Response<ReportReply>, Status> {

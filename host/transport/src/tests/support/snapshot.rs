@@ -89,7 +89,7 @@ pub(in crate::tests) struct StoreState {
 
 impl SnapshotStore {
     pub(in crate::tests) fn state(&self) -> MutexGuard<'_, StoreState> {
-        self.state.lock().expect("no panic")
+        self.state.lock().expect("not poisoned")
     }
 
     pub(in crate::tests) fn begin(
@@ -124,7 +124,7 @@ impl SnapshotReceiver for MemoryReceiver {
     fn write(&mut self, offset: u64, chunk: &Bytes) -> Result<(), SnapshotRefusal> {
         let mut state = self.store.state();
         let partial = state.partial.entry((self.offer.group, self.offer.replica)).or_default();
-        assert_eq!(partial.len() as u64, offset, "chunks come one after another");
+        assert_eq!(partial.len() as u64, offset, "chunks are contiguous");
         partial.extend_from_slice(chunk);
         let end = partial.len() as u64;
         if let Some(on_write) = &mut state.on_write {
