@@ -1,4 +1,5 @@
-//! This node's part of the cluster-wide views. It reads only shared state, so idle groups stay asleep.
+//! Provides this node's part of the cluster-wide views. Reads only shared state, so it wakes no hibernating
+//! group.
 
 pub use crate::replicas::LogRecord;
 pub use quorate_node::monitoring::{
@@ -114,13 +115,13 @@ impl Monitor {
         ]
     }
 
-    /// Those of this node's alarms that concern its TLS files.
+    /// Returns this node's alarms about its TLS files.
     #[must_use]
     pub fn certificate_alarms(&self) -> Vec<String> {
         self.certificates.iter().flat_map(|own| certificates::alarms(own, SystemTime::now())).collect()
     }
 
-    /// The views of these catalog records.
+    /// Returns a `GroupView` for each of the given catalog records.
     pub fn group_views<'a>(&self, groups: impl Iterator<Item = &'a Group>) -> Vec<GroupView> {
         self.catalog.group_views(groups)
     }

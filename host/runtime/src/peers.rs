@@ -1,4 +1,4 @@
-//! Everything that other nodes bring: raft messages, snapshots, plugins, changes of the catalog.
+//! Handles inbound peer traffic: Raft messages, snapshots, plugins and catalog changes.
 
 use crate::{
     Deadline, RequestError,
@@ -34,7 +34,7 @@ use std::{
 };
 use tokio::runtime::Handle;
 
-/// Takes what other nodes bring, and hands it to the parts of this one.
+/// Dispatches inbound peer traffic to the components of this node.
 pub(crate) struct PeerReceiver {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) catalog: Arc<Catalog>,
@@ -52,17 +52,17 @@ pub(crate) struct PeerReceiver {
     pub(crate) background: Arc<Background>,
 }
 
-/// The node as the peer streams see it. They are started before the node is whole and may outlive it by a
-/// moment.
+/// The transport's handle to the `PeerReceiver`. It is weak and set late, because the peer streams start
+/// before the node is fully built and may briefly outlive it.
 #[derive(Clone, Default)]
 pub(crate) struct Inbound {
     receiver: Arc<OnceLock<Weak<PeerReceiver>>>,
 }
 
 impl Inbound {
-    /// Hands everything that comes from now on to this node.
+    /// Routes all further inbound traffic to `receiver`.
     pub(crate) fn connect(&self, receiver: &Arc<PeerReceiver>) {
-        // The node is set once, when it starts.
+        // The receiver is set only once, at startup.
         let _ = self.receiver.set(Arc::downgrade(receiver));
     }
 
@@ -118,9 +118,9 @@ impl PeerReceiver {
         }
     }
 
-    /// Another node knows this one with another data folder, or as removed, or hears another process in its
-    /// place. What this node promised from its folder is lost, or of no use: it must not vote or acknowledge
-    /// anything.
+    /// Handles a peer's rejection of this node: the peer knows it with another data directory, knows it as
+    /// removed, or is connected to another process with the same identity. This node's earlier votes and
+    /// acknowledgments are then lost or invalid, so it must not vote or acknowledge again.
     pub(crate) fn disowned(&self, by: NodeId, why: Admission) {
         let node = self.cluster.node();
         let error = match why {
@@ -135,26 +135,26 @@ impl PeerReceiver {
         let groups = self.registry.groups().into_iter();
         self.inbox.feedback(groups.map(|group| Input::Close { group }));
         if why == Admission::RunsTwice {
-            // A node that starts later would take this one for the one that it is a copy of.
+            // Otherwise a peer that starts later would mistake this copy for the original node.
             let peers = self.cluster.peers.clone();
             self.runtime.spawn(async move { peers.shutdown().await });
         }
-        // Whoever waits for the node to belong to a cluster waits in vain.
+        // Wake the tasks that wait for this node to join a cluster, because it never will.
         self.cluster.standing.send_modify(|_| {});
     }
 
-    /// Tells a node about this one's cluster. None if it is too early to say.
+    /// Describes this node's cluster to a peer. Returns `None` while the response could be misleading.
     fn meet(&self, greeting: &Greeting) -> Option<Met> {
-        // Checked first, so that the answer is at least as new.
+        // Checked first, so that the response reflects at least this state of the catalog.
         let catalog = self.registry.get(GroupId::CATALOG);
         let has_caught_up = catalog.is_some_and(|catalog| catalog.shared.is_within(Duration::MAX));
         let met = self.cluster.meet(greeting);
-        // A pod takes an unknown ID for a free one, but a catalog that is still being replayed may lack it.
+        // A pod treats an unknown ID as free, but a catalog that is still being replayed may lack it.
         let may_mislead = self.cluster.config.is_ordinal && met.is_member && met.knows == Acquaintance::None;
         (has_caught_up || !may_mislead).then_some(met)
     }
 
-    /// What replicas of another node have noted, for the leaders on this one.
+    /// Delivers the digest attestations of another node's replicas to the local leaders of their groups.
     fn attested(&self, attestations: Vec<Attestation>) {
         for attestation in attestations {
             if let Some(replica) = self.registry.get(attestation.group)

@@ -56,7 +56,8 @@ type Load = Box<dyn Fn() -> Result<(NodeConfig, Vec<KeyValue>), String> + Send>;
 
 /// Reloads a node's configuration.
 pub struct Reloader {
-    /// How to load it, and the values in effect. Held during a reload, so that reloads do not interleave.
+    /// The configuration loader, and the values in effect. Locked during a reload, so that reloads do not
+    /// interleave.
     source: Mutex<Option<(Load, Vec<KeyValue>)>>,
     targets: ReloadTargets,
 }
@@ -122,7 +123,7 @@ impl Reloader {
 }
 
 impl ReloadTargets {
-    /// No step can fail, so a reload is never applied in part.
+    /// Applies the loaded configuration. No step can fail, so a reload is never applied in part.
     fn apply(&self, loaded: &NodeConfig) {
         let config = self.config.reload(loaded);
         self.inbox.set_requests_max(config.shard_inbox_max);

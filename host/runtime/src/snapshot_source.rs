@@ -1,4 +1,4 @@
-//! A stored snapshot as the peer streams read it, and one they bring as storage takes it.
+//! Adapts storage's snapshots to the transport's traits for sending and receiving them.
 
 use bytes::Bytes;
 use quorate_replica::{StoreStream, ports::SnapshotHeader};
@@ -8,7 +8,7 @@ use quorate_storage::{
 use quorate_transport::{ALL_BYTES, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, SnapshotSource};
 use std::{io, sync::Arc};
 
-/// A snapshot on this node's disk, to be sent.
+/// Sends a snapshot from a file on this node's disk.
 pub(crate) struct StoredSource {
     file: SnapshotFile,
 }
@@ -20,7 +20,7 @@ impl StoredSource {
     }
 }
 
-/// The state of a store machine, to be sent without being written.
+/// Streams the state of a store machine, without writing a snapshot file first.
 pub(crate) struct StateSource {
     stream: StreamSource,
 }
@@ -60,13 +60,13 @@ impl SnapshotSource for StoredSource {
     }
 }
 
-/// A snapshot that a peer sends from a file.
+/// Receives a snapshot that a peer sends from a file.
 pub(crate) struct StoredReceiver {
     incoming: IncomingSnapshot,
 }
 
 impl StoredReceiver {
-    /// Begins to receive a snapshot, or goes on with it. Blocks.
+    /// Starts or resumes receiving a snapshot. Blocks.
     pub(crate) fn begin(
         snapshots: &SnapshotStore,
         offer: &SnapshotOffer,
@@ -90,13 +90,13 @@ fn check_place(header: &SnapshotHeader, offer: &SnapshotOffer) -> Result<(), Sna
     Ok(())
 }
 
-/// The state of a store machine that a peer sends as a stream.
+/// Receives the state of a store machine that a peer sends as a stream.
 pub(crate) struct StateReceiver {
     incoming: IncomingTables,
 }
 
 impl StateReceiver {
-    /// Begins to receive a snapshot, or goes on with it. Blocks.
+    /// Starts or resumes receiving a snapshot. Blocks.
     pub(crate) fn begin(
         snapshots: &SnapshotStore,
         state: &Arc<GroupState>,
@@ -139,7 +139,7 @@ impl SnapshotReceiver for StoredReceiver {
     }
 }
 
-/// A snapshot that a peer sends to a replica that has come further: it passes for received.
+/// Discards a snapshot that the replica is already ahead of, and reports it as fully received.
 pub(crate) struct NeedlessReceiver {
     total_bytes: u64,
 }
@@ -164,7 +164,7 @@ impl SnapshotReceiver for NeedlessReceiver {
     }
 }
 
-#[allow(clippy::needless_pass_by_value)] // So that it can be named where errors are mapped.
+#[allow(clippy::needless_pass_by_value)] // Takes the error by value, so that it can be passed to `map_err`.
 fn refusal(error: StorageError) -> SnapshotRefusal {
     let why = error.to_string();
     match error {

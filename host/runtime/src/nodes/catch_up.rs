@@ -1,4 +1,5 @@
-//! Whether the replicas of a restarted node have caught up, so that a rolling restart may continue with the next node.
+//! Checks whether the replicas of a restarted node have caught up, so that a rolling restart may continue
+//! with the next node.
 
 use crate::{
     Deadline,
@@ -22,18 +23,18 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// How many replicas are checked concurrently.
 const CHECKS_IN_FLIGHT_MAX: usize = 64;
-/// The pause before replicas that are behind are checked again.
+/// The delay before lagging replicas are checked again.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// How many election timeouts one check may take: long enough for a group to elect a leader.
 const ELECTIONS_PER_CHECK: u32 = 3;
 /// A group that has had no leader for this many election timeouts is not waited for.
 const LEADERLESS_ELECTIONS_MAX: u32 = 20;
-/// The value of `behind` until the catalog has caught up.
+/// The value of `lagging` until the catalog has caught up.
 const UNKNOWN: usize = usize::MAX;
 
 /// Checks each replica with a linearizable read, once in the life of the process.
 ///
-/// The check starts at the first question, because it wakes every hibernating group.
+/// The check starts only when its result is first requested, because it wakes every hibernating group.
 pub(crate) struct CatchUp {
     cluster: Arc<Cluster>,
     requests: Arc<Requests>,
@@ -59,7 +60,7 @@ impl CatchUp {
         Self { cluster, requests, registry, control, stopping, tasks, started, behind }
     }
 
-    /// The reason why the node has not caught up yet; none once it has.
+    /// Returns the reason why the node has not caught up yet, or `None` once it has.
     pub(crate) fn waits_for(self: &Arc<Self>) -> Option<String> {
         self.started.call_once(|| {
             self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(self.clone().run()));
@@ -101,8 +102,8 @@ impl CatchUp {
         self.requests.barrier(group, deadline).await.is_ok()
     }
 
-    /// Returns the group if its replica is behind and can still catch up. One broken group must not block a rollout.
-    /// `led_at` is when the replica last knew a leader, or was not running yet.
+    /// Returns the group if its replica is lagging and can still catch up. One broken group must not block a
+    /// rollout. `leader_seen_at` is when the replica last knew a leader, or was not running yet.
     async fn still_behind(&self, id: GroupId, mut led_at: Instant) -> Option<(GroupId, Instant)> {
         let catalog = self.cluster.catalog_state();
         let group = catalog.group(id).filter(|group| group.replica_on(self.cluster.node()).is_some())?;

@@ -48,11 +48,12 @@ impl Nodes {
         version
     }
 
-    /// Finalizes the upgrade to this release, and returns the cluster's level. Does nothing if that is done already.
+    /// Finalizes the upgrade to this release, and returns the cluster's level. Does nothing if it is already
+    /// finalized.
     ///
     /// # Errors
-    /// [`RequestError::FinalizationBlocked`] while a node is unreachable or runs an older release, and the errors of any
-    /// change of the catalog.
+    /// [`RequestError::FinalizationBlocked`] while a node is unreachable or runs an older release, and the
+    /// errors of any catalog change.
     pub async fn finalize(&self, deadline: Deadline) -> Result<Level, RequestError> {
         loop {
             self.requests.barrier(GroupId::CATALOG, deadline).await?;
@@ -60,7 +61,7 @@ impl Nodes {
             if catalog.level() >= Level::READ {
                 return Ok(catalog.level());
             }
-            // These include every node of `catalog`, which was read before them.
+            // The known nodes include every node of `catalog`, which was read earlier.
             let blockers = blockers(self.cluster.known_nodes(), &self.cluster.reads());
             if !blockers.is_empty() {
                 let why = blockers.iter().map(Blocker::to_string).collect::<Vec<_>>().join("; ");

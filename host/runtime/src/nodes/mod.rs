@@ -1,4 +1,4 @@
-//! The nodes of the cluster: which there are, how this one is, and which are to be emptied.
+//! Serves the calls about nodes: lists them, reports this node's status, and drains or removes them.
 
 mod catch_up;
 mod disk_room;
@@ -31,7 +31,7 @@ use quorate_tls::Certificates;
 use quorate_types::{ClusterId, NodeId};
 use std::{sync::Arc, time::SystemTime};
 
-/// Answers what is asked of nodes.
+/// Serves the API calls about nodes.
 pub struct Nodes {
     pub(crate) config: Arc<NodeConfig>,
     pub(crate) engine_fingerprint: String,
@@ -47,22 +47,23 @@ pub struct Nodes {
 }
 
 impl Nodes {
-    /// Where clients reach another node, if that is not where nodes do.
+    /// Returns another node's client address, if it differs from its peer address.
     #[must_use]
     pub fn client_address(&self, node: NodeId) -> Option<String> {
         self.cluster.client_addresses.get(node)
     }
 
-    /// Connections that this node can have beside its disk, of clients and other nodes together.
+    /// Returns the limit on client and peer connections combined, which leaves enough file descriptors for
+    /// storage.
     #[must_use]
     pub fn connections_max(&self) -> usize {
         self.connections_max
     }
 
-    /// Whether this node takes part: it works with the catalog, and its disk and its data folder are sound. Waits
-    /// until that is other than what was told before.
+    /// Returns whether this node is participating: it is a cluster member, and its disk and data directory
+    /// are healthy. Waits until the result differs from `previous`.
     pub async fn takes_part(&self, told: Option<bool>) -> bool {
-        // Subscribed to before it is looked at, so that no change is missed. The senders live as long as this.
+        // Subscribe before checking, so that no change is missed. The senders live as long as `self`.
         let (mut stalled, mut standing) = (self.health.stalled(), self.cluster.standing.subscribe());
         loop {
             let is_sound = self.health.is_sound();
@@ -79,28 +80,29 @@ impl Nodes {
         }
     }
 
-    /// Whether the node can do anything without being started again: it goes on without a majority and with a
-    /// full disk, but not without the thread that drives consensus.
+    /// Whether the node can make progress without a restart. This holds despite quorum loss or a full disk,
+    /// but not once its Raft workers have stopped.
     #[must_use]
     pub fn is_alive(&self) -> bool {
         self.requests.is_driven()
     }
 
-    /// The reason why this node's replicas have not all caught up since it started; none once they have. Failed
-    /// replicas and groups without a quorum do not count. The first call starts the check, so callers poll.
+    /// Returns the reason why this node's replicas have not all caught up since it started, or `None` once
+    /// they have. Failed replicas and groups without a quorum do not count. The first call starts the check,
+    /// so callers poll.
     #[must_use]
     pub fn catches_up(&self) -> Option<String> {
         self.catch_up.waits_for()
     }
 
-    /// Wakes the shard and waits until it has taken a step, which needs neither peers nor the disk.
+    /// Wakes the Raft workers and waits until they have taken a step, which needs neither peers nor the disk.
     ///
-    /// Returns false if the shard has stopped, and does not return while it is stuck.
+    /// Returns `false` if a worker has stopped, and does not return while one is stuck.
     pub async fn shard_steps(&self) -> bool {
         self.requests.shard_steps().await
     }
 
-    /// Whether a node of the cluster is reached at this host, as the configuration or the catalog says.
+    /// Whether `host` is the host name of a cluster node, according to the configuration or the catalog.
     #[must_use]
     pub fn is_host(&self, host: &str) -> bool {
         let is_it = |address: &str| {
@@ -111,10 +113,10 @@ impl Nodes {
             || self.cluster.catalog_state().nodes().any(|node| is_it(&node.address))
     }
 
-    /// This node and every replica it holds, those that do not run among them.
+    /// Returns the status of this node and of all its replicas, including those that are not running.
     ///
     /// # Errors
-    /// When the node shuts down.
+    /// If the node is shutting down.
     pub async fn status(&self) -> Result<NodeStatus, RequestError> {
         let statuses = self.requests.statuses().await?;
         Ok(NodeStatus { replicas: self.views.all(&statuses).into_values().collect(), ..self.summary() })
@@ -136,7 +138,7 @@ impl Nodes {
         }
     }
 
-    /// Every registered node, and this one, which may not be registered yet or take no part.
+    /// Lists all registered nodes. Always includes this node, even if it is unregistered or unavailable.
     pub fn list(&self) -> Vec<NodeView> {
         let state = self.cluster.catalog_state();
         let replicas = state.replicas_by_node();
@@ -179,12 +181,12 @@ impl Nodes {
         views
     }
 
-    /// The id of the cluster that this node belongs to, if it has one.
+    /// Returns the ID of this node's cluster, if it has one.
     pub fn cluster_id(&self) -> Option<ClusterId> {
         self.cluster.id()
     }
 
-    /// What an operator should look at on a node, as far as this one knows.
+    /// Returns the alarms of `node`, as far as this node knows them.
     fn alarms_of(&self, node: NodeId) -> Vec<String> {
         let mut alarms = self.cluster.alarms_of(node);
         if node != self.cluster.node() {
@@ -201,16 +203,16 @@ impl Nodes {
         alarms
     }
 
-    /// Why this node takes no part, if that is so.
+    /// Returns the reason why this node is unavailable, if it is.
     fn own_failure(&self) -> Option<RequestError> {
         self.health.check(self.cluster.node()).err().or_else(|| self.cluster.outside())
     }
 
-    /// Says whether a node may be given replicas, and answers once that is in the catalog. What it holds
-    /// stays.
+    /// Sets whether a node may receive new replicas, and returns once the catalog has the change. The node
+    /// keeps its current replicas.
     ///
     /// # Errors
-    /// When there is no such node, or the catalog cannot be changed in time.
+    /// If there is no such node, or the catalog cannot be changed in time.
     pub async fn set_status(
         &self,
         node: NodeId,

@@ -1,4 +1,5 @@
-//! Joining with `node = "ordinal"`, where a pod that lost its volume takes a new ID at its old address.
+//! Handles joining with `node = "ordinal"`, where a pod that lost its volume takes a new ID at its old
+//! address.
 
 use super::{Joining, joining::ANSWER_TIMEOUT};
 use crate::{blocking::run_blocking, health::StorageFailure};
@@ -9,11 +10,12 @@ use quorate_types::{Admission, Met, NodeId};
 use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
 
-/// The pause between two searches for the other pods' current IDs.
+/// The interval between searches for the other pods' current IDs.
 const SEARCH_PAUSE: Duration = Duration::from_millis(500);
 
 impl Joining {
-    /// Handles the news that this node's ID is used up. A pod takes its next ID, and any other node stays excluded.
+    /// Handles a peer's refusal of this node's ID. A pod takes its next ID, and any other node stays
+    /// excluded.
     pub(super) async fn refused(&self, by: NodeId, why: Admission) {
         let old = self.cluster.node();
         let Some(new) = ordinal::next_id(old).filter(|_| self.cluster.config.is_ordinal) else {
@@ -37,7 +39,7 @@ impl Joining {
         self.renumbered.cancel();
     }
 
-    /// Asks the node that has replaced a listed one, if the error shows that there is one.
+    /// Queries the node that has replaced the initial node `listed`, if `error` shows that there is one.
     pub(super) async fn ask_replacement(
         &self,
         listed: NodeId,
@@ -48,7 +50,8 @@ impl Joining {
         Some((node, Ok(self.cluster.peers.meet(node, address, ANSWER_TIMEOUT).await.ok()??)))
     }
 
-    /// Connects to the replacements of listed nodes until this node is registered. After that the catalog names them.
+    /// Connects to the replacements of the initial nodes until this node is registered. After that, the
+    /// catalog lists them.
     pub(crate) async fn find_replacements(self: Arc<Self>) {
         let (cluster, peers) = (&self.cluster, &self.cluster.peers);
         let find = |(listed, address): (NodeId, String)| async move {
@@ -56,7 +59,7 @@ impl Joining {
             peers.add_address(replacement(listed, &error)?, &address).ok()
         };
         while cluster.catalog_state().node(cluster.node()).is_none() {
-            // A node connects to none before it belongs to a cluster.
+            // A node does not connect to peers before it is a cluster member.
             if cluster.outside().is_none() {
                 let others = cluster.config.founders.iter().filter(|(node, _)| *node != cluster.node());
                 join_all(others.cloned().map(find).collect::<Vec<_>>()).await;
@@ -66,7 +69,7 @@ impl Joining {
     }
 }
 
-/// The later ID of the same pod that answered in place of a listed node.
+/// Returns the newer ID of the same pod, if it responded in place of the initial node `listed`.
 fn replacement(listed: NodeId, error: &CallError) -> Option<NodeId> {
     match error {
         CallError::Refused { refused: HelloRefused::WrongNode { node }, .. } => {

@@ -1,4 +1,4 @@
-//! Nodes that are gone for good are removed from the cluster.
+//! Permanently removes nodes from the cluster.
 
 use super::Nodes;
 use crate::{Deadline, RequestError};
@@ -6,14 +6,14 @@ use quorate_catalog::{CatalogReply, Change, NodeStatus, catalog_group};
 use quorate_types::{GroupId, Level, NodeId};
 
 impl Nodes {
-    /// Removes a node that holds nothing, running or not. It is heard no more, and its number is never used
-    /// again.
+    /// Removes a node that holds no replica, whether or not it is running. Peers reject it from then on, and
+    /// its ID is never reused.
     ///
     /// # Errors
-    /// When there is no such node, it holds a replica or votes in the catalog, or not all nodes know of this
-    /// yet.
+    /// If there is no such node, it holds a replica or is a catalog voter, or not all nodes support node
+    /// removal yet.
     pub async fn remove(&self, node: NodeId, deadline: Deadline) -> Result<(), RequestError> {
-        // What this node has applied may be old.
+        // The local copy of the catalog may be stale.
         self.requests.barrier(GroupId::CATALOG, deadline).await?;
         let state = self.cluster.catalog_state();
         if state.was_removed(node) {
@@ -25,7 +25,8 @@ impl Nodes {
             return Err(RequestError::NodeInUse { node, group });
         }
         if state.level() < Level::NAMED {
-            // Then nobody waits for it to say what it knows, should it be down.
+            // The cluster does not wait for a draining node to report its level, so the removal works even if
+            // the node is down.
             if known.status != NodeStatus::Draining {
                 self.set_status(node, NodeStatus::Draining, deadline).await?;
             }

@@ -30,7 +30,7 @@ use tokio::{
     time::timeout,
 };
 
-/// The maximum number of concurrent inspections, each of which may plan. Further ones wait.
+/// The maximum number of concurrent inspections, each of which may run the planner. Further inspections wait.
 const INSPECTIONS_MAX: usize = 8;
 
 /// The placement driver. Its calls fail with `NOT_FINALIZED` until the cluster has reached [`Level::PLACEMENT`].
@@ -67,7 +67,7 @@ impl Placement {
         }
     }
 
-    /// Surveys all nodes, and calls `answer` on a background thread with what the driver then knows.
+    /// Surveys all nodes, and calls `answer` on a background thread with the driver's resulting state.
     ///
     /// # Errors
     /// If this node does not lead the catalog, the catalog has no quorum, or the deadline passes.
@@ -157,7 +157,7 @@ impl Placement {
     /// Like [`change`](Self::change), but returns the named group, which may be the catalog.
     ///
     /// # Errors
-    /// Also if there is no such group.
+    /// Those of `change`, or if there is no such group.
     pub async fn set_group(
         &self,
         name: &GroupName,
@@ -171,7 +171,7 @@ impl Placement {
         Ok(self.catalog.group_view(&self.catalog.find_record(name, deadline).await?))
     }
 
-    /// The group's preferences that the nodes cannot meet, and its members on full disks.
+    /// Returns warnings about the group's unmet placement preferences, and about its members on full disks.
     #[must_use]
     pub fn warnings(&self, group: &GroupView) -> Vec<Problem> {
         let Some(state) = self.state() else { return Vec::new() };

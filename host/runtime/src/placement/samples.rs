@@ -1,4 +1,4 @@
-//! The measurements of the groups that this node leads.
+//! Samples the size and load of the groups that this node leads.
 
 use crate::replicas::{Registry, ReplicaShared};
 use quorate_consensus::Role;
@@ -28,7 +28,7 @@ impl Samples {
 }
 
 fn sample(replica: &ReplicaShared) -> Option<GroupSample> {
-    // First, so that a concurrent change lists the replica again.
+    // Read the activity first, so that a concurrent change marks the replica as active again.
     let (command_time, query_time) = replica.activity.read();
     let lead = replica.lead();
     if lead.role != Role::Leader || replica.failure().is_some() {
@@ -50,7 +50,7 @@ fn sample(replica: &ReplicaShared) -> Option<GroupSample> {
     })
 }
 
-/// None while the size does not belong to the bounds, or the range does not serve its keys.
+/// Returns `None` while the measured size predates the current bounds, or the range does not serve its keys.
 fn range_report(replica: &ReplicaShared) -> Option<Box<RangeReport>> {
     let point = replica.point();
     let (median, is_ascending) = point.range.as_ref().map(|range| {

@@ -12,9 +12,9 @@ use tokio::{
     time::sleep,
 };
 
-/// The pause after a step, in which reports and catalog changes accumulate for the next one.
+/// The delay after a step, during which reports and catalog changes accumulate for the next step.
 const STEP_PAUSE: Duration = Duration::from_millis(10);
-/// The pause before a driver that panicked is replaced.
+/// The delay before a driver that panicked is restarted.
 const RESTART_PAUSE: Duration = Duration::from_secs(10);
 
 /// A request for a snapshot that is based on fresh reports. It is dropped if this node runs no driver.
@@ -84,7 +84,7 @@ impl Placement {
 struct TermState {
     driver: Driver,
     inputs: Vec<DriverInput>,
-    /// Each with the time at which its reports were requested.
+    /// Pending inspection requests, each with the time at which its reports were requested.
     inspections: Vec<(Duration, InspectionRequest)>,
 }
 

@@ -1,4 +1,4 @@
-//! Plugins that replicas run, kept in memory by their digest and made once.
+//! Caches the loaded plugins that replicas run, so that each is compiled only once.
 
 use quorate_machine::{CodeOrigin, Engine};
 use quorate_replica::ports::{Plugin, Plugins};
@@ -10,21 +10,21 @@ use std::{
 };
 use tokio::sync::OnceCell;
 
-/// Makes what replicas run of the bytes that were uploaded. A node does it with its engine; a benchmark that
-/// holds plugins against native code has another one.
+/// Turns uploaded bytes into a runnable plugin. A node uses its WebAssembly engine; a benchmark that compares
+/// plugins with native code supplies its own loader.
 pub trait PluginLoader: Send + Sync {
-    /// The plugin, or why there is none. Takes up to seconds.
+    /// Loads a plugin. May take seconds.
     ///
     /// # Errors
-    /// In words, when it cannot be run here.
+    /// A description of why the plugin cannot run on this node.
     fn load(&self, bytes: &[u8], execution: ExecutionVersion) -> Result<Arc<dyn Plugin>, String>;
 
-    /// The newest execution version for which it can load this plugin.
+    /// Returns the newest execution version for which this plugin can be loaded.
     fn newest_execution(&self, _bytes: &[u8]) -> ExecutionVersion {
         ExecutionVersion::V1
     }
 
-    /// Removes what is kept on disk of a plugin whose bytes are gone.
+    /// Removes the on-disk artifacts, such as compiled code, of a plugin whose bytes were deleted.
     fn forget(&self, _plugin: PluginDigest) {}
 }
 
@@ -48,38 +48,37 @@ impl PluginLoader for Engine {
 /// The settings that a plugin prefers for a new group.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Preferences {
-    /// The newest execution version that can run it.
+    /// The newest execution version that can run the plugin.
     pub(crate) execution: ExecutionVersion,
     pub(crate) retries_timers: bool,
 }
 
-/// Why a plugin cannot be run here.
+/// The reason why a plugin cannot run on this node.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum PluginFailure {
-    /// This node does not hold its bytes.
+    /// This node does not have the plugin's bytes.
     #[error("plugin {0} is not stored on this node")]
     Missing(PluginDigest),
-    /// Its bytes cannot be read.
+    /// The plugin's bytes cannot be read.
     #[error("{0}")]
     Storage(String),
-    /// The engine does not take it.
+    /// The engine refused to load the plugin.
     #[error("plugin {digest} cannot run on this node: {why}")]
     Refused {
-        /// Which.
         digest: PluginDigest,
-        /// What the engine says.
+        /// The engine's error message.
         why: String,
     },
 }
 
 type Cell = Arc<OnceCell<Weak<dyn Plugin>>>;
 
-/// The cache. What no replica runs any more is let go.
+/// Caches loaded plugins by weak reference, so a plugin is dropped once no replica runs it.
 pub(crate) struct PluginCache {
     loader: Arc<dyn PluginLoader>,
     store: Arc<RaftStore>,
     loaded: Mutex<HashMap<CodeId, Cell>>,
-    /// Saves reading a large plugin again for each new group.
+    /// Avoids reading a large plugin again for each new group.
     known_preferences: Mutex<HashMap<PluginDigest, Preferences>>,
 }
 
@@ -92,7 +91,7 @@ impl Plugins for PluginCache {
 }
 
 impl PluginCache {
-    /// Makes plugins with this loader, of the bytes that are stored here.
+    /// Creates a cache that uses `loader` to load plugins from `store`.
     pub(crate) fn new(loader: Arc<dyn PluginLoader>, store: Arc<RaftStore>) -> Self {
         Self { loader, store, loaded: Mutex::default(), known_preferences: Mutex::default() }
     }
@@ -126,7 +125,8 @@ impl PluginCache {
             .any(|execution| self.compiled(CodeId { plugin, execution }).is_some())
     }
 
-    /// Where a plugin is, or will be. Those that nobody runs or loads any more are forgotten when a new one comes.
+    /// Returns the cache cell for `code`. Creating a new cell also evicts the cells of plugins that are
+    /// neither in use nor loading.
     fn cell(&self, code: CodeId) -> Cell {
         let mut cells = self.lock();
         if let Some(cell) = cells.get(&code) {
@@ -138,17 +138,17 @@ impl PluginCache {
         cells.entry(code).or_default().clone()
     }
 
-    /// Removes what the loader keeps of a plugin whose bytes are gone.
+    /// Removes the cached preferences and the loader's artifacts of a plugin whose bytes were deleted.
     pub(crate) fn forget(&self, digest: PluginDigest) {
         self.known_preferences().remove(&digest);
         self.loader.forget(digest);
     }
 
-    /// The plugin; whoever comes second waits for the first.
+    /// Returns the plugin, and loads it if necessary. Concurrent callers wait for the same load.
     pub(crate) async fn get(&self, code: CodeId) -> Result<Arc<dyn Plugin>, PluginFailure> {
         loop {
             let cell = self.cell(code);
-            // Held until the weak one in the cell has been made strong by whoever waits.
+            // Keeps a newly loaded plugin alive until the weak reference in the cell has been upgraded.
             let mut made = None;
             let loaded = cell
                 .get_or_try_init(|| async {
@@ -163,7 +163,7 @@ impl PluginCache {
             if let Some(plugin) = loaded.upgrade() {
                 return Ok(plugin);
             }
-            // Nobody ran it any more: forget it, and load it anew.
+            // The plugin was dropped after its last use. Evict the cell and load it again.
             let mut cells = self.lock();
             if cells.get(&code).is_some_and(|known| Arc::ptr_eq(known, &cell)) {
                 cells.remove(&code);

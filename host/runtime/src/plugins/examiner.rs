@@ -1,5 +1,5 @@
-//! Uploads are [examined](super::examine()) as work of their tenant: a tenant that uploads one plugin after the other gives way
-//! as one does that keeps its groups busy.
+//! [Validates](super::validate()) uploads and charges the CPU time to their tenant, so that a tenant that
+//! uploads continuously is throttled like a tenant with busy groups.
 
 use super::examine_and_log;
 use crate::{
@@ -18,14 +18,15 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-/// What an upload has used counts for so long, also where its tenant has no replica.
+/// How long the tenant's meter is kept alive after an upload, so that the CPU time counts even if the tenant
+/// has no local replica.
 const REMEMBERED_FOR: Duration = Duration::from_secs(2);
 
-/// Checks, compiles and tries what is uploaded.
+/// Checks, compiles and test-runs uploaded plugins.
 pub(crate) struct Examiner {
     usual: Engine,
-    /// For tenants that give way, one upload at a time: nobody else is to wait for a compiler that gets next to nothing
-    /// of a core.
+    /// The engine for throttled tenants, which compiles one upload at a time. It is separate so that other
+    /// tenants never wait for a compiler that gets almost no CPU time.
     giving_way: Arc<Mutex<Engine>>,
     meters: Arc<Meters>,
 }
@@ -35,7 +36,7 @@ impl Examiner {
         Self { usual: engine.clone(), giving_way: Arc::new(Mutex::new(engine.compiling_apart())), meters }
     }
 
-    /// What the bytes say of a plugin that may be published.
+    /// Validates a plugin, and returns the result of its static checks.
     pub(super) async fn examine(
         &self,
         tenant: &str,
@@ -52,7 +53,8 @@ impl Examiner {
         Ok(examined.map_err(|why| RequestError::Internal { why })??.checked)
     }
 
-    /// Threads that do nothing else can have any priority, and their clocks say what the tenant has used.
+    /// Runs `work` on dedicated threads, which can have any priority and whose CPU clocks measure exactly the
+    /// tenant's usage.
     async fn on_own_threads<T: Send + 'static>(
         &self,
         tenant: &str,

@@ -1,5 +1,5 @@
-//! Plugins: their way in (checked and compiled here, held by a majority of the nodes, then published), their
-//! bytes, and what replicas run of them.
+//! Publishes, stores and loads plugins. An upload is validated and compiled locally, stored on a majority of
+//! the nodes, and then published in the catalog.
 
 mod cache;
 mod examine;
@@ -23,7 +23,7 @@ use quorate_types::{Level, NodeId, PluginDigest, PluginReference};
 use std::sync::Arc;
 use tokio_util::task::TaskTracker;
 
-/// Answers what is asked of published plugins.
+/// Serves the API calls that upload, list and remove plugins.
 pub struct PublishedPlugins {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) catalog: Arc<Catalog>,
@@ -36,11 +36,11 @@ pub struct PublishedPlugins {
 crate::thread_safety::threads_share!(PublishedPlugins { cluster, catalog, bytes, examiner, health, tasks });
 
 impl PublishedPlugins {
-    /// Checks a plugin, has a majority of the nodes hold it, and publishes it. The same bytes again are no
-    /// error.
+    /// Validates a plugin, stores it on a majority of the nodes, and publishes it. Uploading the same bytes
+    /// again succeeds.
     ///
     /// # Errors
-    /// When the bytes are no plugin, the version is taken, or no majority can be reached.
+    /// If the bytes are not a valid plugin, the version is taken, or no majority is reachable.
     pub async fn upload(
         &self,
         reference: PluginReference,
@@ -52,18 +52,20 @@ impl PublishedPlugins {
             let catalog = self.cluster.catalog_state();
             catalog.plugin(&reference).filter(|published| published.digest == digest).cloned()
         };
-        // Hashing takes a while for large ones, and other calls and nodes wait for this thread.
+        // Hashing a large plugin is slow, and must not block this thread, which also serves other calls and
+        // peers.
         let hashed = bytes.clone();
         let digest = crate::spawn_blocking(move || PluginDigest::of(&hashed)).await;
         let digest = digest
             .map_err(|error| RequestError::Internal { why: format!("failed to hash the plugin: {error}") })?;
-        // What was once published is not held to what is asked of plugins now.
+        // A plugin that is already published is not validated again, because the rules may have become
+        // stricter.
         if let Some(published) = published(digest) {
             // The cluster may have lost the bytes. The other nodes fetch them from here.
             self.bytes.put(digest, bytes).await?;
             return Ok(published);
         }
-        // Compiled and tried as well: what fails in that must not be published.
+        // Also compile and test-run the plugin, so that a broken one is never published.
         let newest = self.catalog.cluster.newest_execution(deadline).await;
         let checked = self.examiner.examine(reference.name.tenant(), bytes.clone(), newest, deadline).await?;
         let digest = checked.digest;
@@ -102,7 +104,8 @@ impl PublishedPlugins {
             contract_version: CONTRACT_VERSION.to_owned(),
             held_by: Vec::new(),
         };
-        // What is on the disks of nodes stays there for hours, also if it is not published.
+        // Check first that the catalog would accept the plugin, because stored bytes stay on the nodes' disks
+        // for hours even if they are never published.
         self.catalog.check(&Change::PublishPlugin(plugin.clone()), deadline).await?;
         self.bytes.put(digest, bytes.clone()).await?;
         plugin.held_by = self.spread(&plugin.reference, digest, &bytes, deadline).await?;
@@ -118,7 +121,7 @@ impl PublishedPlugins {
     /// Removes a published version. Nodes delete its bytes later, once no group's history refers to them.
     ///
     /// # Errors
-    /// When it is not published, or a group runs it, is being upgraded to it or can be rolled back to it.
+    /// If it is not published, or a group runs it, is being upgraded to it or can be rolled back to it.
     pub async fn remove(&self, reference: PluginReference, deadline: Deadline) -> Result<(), RequestError> {
         match self.catalog.change(Change::RemovePlugin { reference }, deadline).await? {
             CatalogReply::PluginRemoved(reference) => {
@@ -129,13 +132,13 @@ impl PublishedPlugins {
         }
     }
 
-    /// Every published plugin, as this node's catalog has them.
+    /// Lists all published plugins, from this node's copy of the catalog.
     pub fn list(&self) -> Vec<PublishedPlugin> {
         self.cluster.catalog_state().plugins().cloned().collect()
     }
 
-    /// Brings the bytes to the other nodes until a majority holds them; the others get them in the
-    /// background.
+    /// Pushes a plugin to the other nodes, and returns the holders once they are a majority. The remaining
+    /// pushes continue in the background.
     async fn spread(
         &self,
         reference: &PluginReference,
@@ -172,8 +175,8 @@ impl PublishedPlugins {
                 }
             }
         }
-        // The catalog names holders by their registration; those that are only about to register have the
-        // bytes all the same.
+        // The catalog can list only registered nodes as holders. Nodes that are about to register still have
+        // the bytes.
         Ok(registered(&held_by))
     }
 }

@@ -1,4 +1,4 @@
-//! Turns that last, and the threads that there are beside them.
+//! Detects long-running turns of a pool's threads, starts spare threads for them, and lowers their priority.
 
 use super::{Ready, Shared, lock, start_thread};
 use crate::{
@@ -17,39 +17,40 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A turn that has taken so long lasts: there is another thread for it.
+/// A turn that runs for this long counts as long-running, and the pool starts a spare thread for it.
 const LONG: Duration = Duration::from_millis(10);
-/// When it has had a core for so long since, its thread gives way to others: it has a part of a core that they want as
-/// well. A turn that only waits, for a core or the disk, would last longer by that.
+/// The CPU time that a long turn may use before its thread's priority is lowered. Wall time does not count,
+/// because a lower priority would only prolong a turn that waits for a core or the disk.
 const COMPUTES_LONG: Duration = Duration::from_millis(10);
-/// While no turns last, nobody waits and a thread is free, it is looked only so often.
+/// The interval between checks while the pool is idle: no turn is long, no mailbox waits, and a thread is
+/// free.
 const LOOK_PAUSE_MAX: Duration = Duration::from_millis(100);
-/// Behind a turn that has lasted, others that do are expected for so long.
+/// How long the monitor keeps checking frequently after a long turn, because more are likely to follow.
 const EXPECTED_MAX: Duration = Duration::from_secs(2);
-/// The most threads beside those that there always are.
+/// The maximum number of threads in addition to the pool's permanent threads.
 const SPARE_THREADS_MAX: usize = 62;
 
-/// What each thread does.
+/// The state of each thread of a pool.
 #[derive(Default)]
 pub(super) struct Slots {
     threads: Vec<Option<Thread>>,
-    /// How many turns last.
+    /// The number of long turns in progress.
     long: usize,
 }
 
 struct Thread {
-    /// By this the system knows it, and its clock, if it says so.
+    /// The OS thread ID and the thread's CPU clock, if the platform provides them.
     id: Option<(Pid, ThreadClock)>,
     turn: Option<CurrentTurn>,
     priority: Priority,
-    /// Its processor time, as far as it is added to the loads of tenants. The time that has passed would not do: a
-    /// tenant that others keep from the cores is not busy.
+    /// The thread's CPU time that has been added to tenants' loads so far. Wall time would be wrong, because
+    /// a tenant that is starved of CPU is not busy.
     counted: Duration,
 }
 
 impl Thread {
     fn count(&mut self, computed: Duration) {
-        // The watch may have read the clock later, and counted sooner.
+        // The monitor may already have recorded a later reading of the clock.
         let more = computed.saturating_sub(self.counted);
         self.counted += more;
         if let Some(turn) = &self.turn {
@@ -57,7 +58,8 @@ impl Thread {
         }
     }
 
-    /// Counts what a turn that lasts has computed, and lowers the priority if that is much or its tenant gives way.
+    /// Records the CPU time of a long turn, and lowers the thread's priority if that time is high or the
+    /// tenant is throttled.
     fn look_at_long_turn(&mut self) {
         let Some((id, clock)) = self.id else { return };
         let computed = clock.read();
@@ -81,15 +83,15 @@ struct CurrentTurn {
     tenant: usize,
     load: Arc<Load>,
     begun: Instant,
-    /// Until when its tenant has been charged for it.
+    /// The time up to which the tenant has been charged for this turn.
     charged: Instant,
     is_long: bool,
-    /// The processor time of its thread when it was first seen to last.
+    /// The thread's CPU time when the turn was first found to be long.
     computed: Option<Duration>,
 }
 
 impl CurrentTurn {
-    /// What is to be charged now, in nanoseconds.
+    /// Returns the wall time since the last charge, in nanoseconds, and marks it as charged.
     fn charge(&mut self) -> u64 {
         let before = std::mem::replace(&mut self.charged, Instant::now());
         u64::try_from((self.charged - before).as_nanos()).unwrap_or(u64::MAX)
@@ -97,7 +99,7 @@ impl CurrentTurn {
 }
 
 impl Slots {
-    /// The thread that calls begins to work; its place.
+    /// Registers the calling thread, and returns its slot index.
     pub(super) fn enter(&mut self, id: Option<Pid>, priority: Priority) -> usize {
         let thread =
             Some(Thread { id: id.zip(ThreadClock::own()), turn: None, priority, counted: Duration::ZERO });
@@ -121,7 +123,7 @@ impl Slots {
         self.long
     }
 
-    /// How many turns a tenant has now.
+    /// Returns the number of turns that a tenant has in progress.
     pub(super) fn turns_of(&self, tenant: usize) -> usize {
         let turns = self.threads.iter().flatten().filter_map(|thread| thread.turn.as_ref());
         turns.filter(|turn| turn.tenant == tenant).count()
@@ -134,8 +136,8 @@ impl Slots {
         }
     }
 
-    /// Ends the turn of a thread that has computed for so long in all: what its tenant is still to be charged for it,
-    /// in nanoseconds, and the priority of the thread, which it cannot raise again.
+    /// Ends the turn of a thread whose total CPU time is `cpu_time`. Returns the time still to be charged to
+    /// the tenant, in nanoseconds, and the thread's priority, which it cannot raise again.
     pub(super) fn end(&mut self, place: usize, computed: Duration) -> (u64, Priority) {
         let Some(thread) = &mut self.threads[place] else { return (0, Priority::Usual) };
         thread.count(computed);
@@ -144,7 +146,7 @@ impl Slots {
         (turn.charge(), thread.priority)
     }
 
-    /// Looks which turns last, and charges their tenants for them. Whether any does.
+    /// Detects long turns, and charges their tenants. Returns whether any turn is long.
     fn look(&mut self, mut charge: impl FnMut(usize, u64)) -> bool {
         for thread in self.threads.iter_mut().flatten() {
             let Some(turn) = &mut thread.turn else { continue };
@@ -162,7 +164,7 @@ impl Slots {
     }
 }
 
-/// Looks less often while there is a thread that is free, nobody waits for one, and no turns last.
+/// Lets the monitor thread sleep longer while a thread is free, no mailbox waits, and no turn is long.
 #[derive(Default)]
 pub(super) struct LongTurns {
     asleep: AtomicBool,
@@ -190,8 +192,8 @@ impl LongTurns {
     }
 }
 
-/// Starts a thread for every turn that lasts, and charges its tenant for it, until all threads have ended: what others
-/// still have to do then is not to wait for it either.
+/// Starts a spare thread for each long turn, and charges its tenant. Runs until all threads have exited, so
+/// that a long turn does not delay other tenants' remaining work during shutdown either.
 pub(super) fn watch(shared: &Arc<Shared>) {
     let (mut is_told, mut lasted) = (false, None::<Instant>);
     loop {
@@ -203,7 +205,7 @@ pub(super) fn watch(shared: &Arc<Shared>) {
         if slots.look(|tenant, cost| mailboxes.charge(tenant, cost)) {
             lasted = Some(Instant::now());
         }
-        // Those that were kept back may have had less by now.
+        // After these charges, a tenant that was held back may be eligible to run.
         let sleeper = ready.take_sleeper(shared.turns_max);
         let ends = ready.stopped && ready.mailboxes.is_empty();
         let lacks = !ends && ready.threads < shared.threads() + ready.slots.long().min(SPARE_THREADS_MAX);
@@ -224,12 +226,12 @@ pub(super) fn watch(shared: &Arc<Shared>) {
         if is_free && lasted.is_none_or(|lasted| lasted.elapsed() >= EXPECTED_MAX) {
             shared.long_turns.sleep();
         }
-        // Whoever wakes it does so at most so often.
+        // Limits how often the monitor can be woken.
         thread::sleep(LONG);
     }
 }
 
-/// By what the system knows the thread that calls. None where threads have no priority of their own.
+/// Returns the OS ID of the calling thread, or `None` on platforms without per-thread priorities.
 pub(super) fn current_thread() -> Option<Pid> {
     let path = fs::read_link("/proc/thread-self").ok()?;
     Pid::from_raw(path.file_name()?.to_str()?.parse().ok()?)

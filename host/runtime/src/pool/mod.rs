@@ -1,9 +1,9 @@
-//! Threads that work off mailboxes: each mailbox in order, by one thread at a time, many side by side, in turns
-//! by tenant.
+//! Thread pools that process mailboxes, with fair queuing by tenant. Each mailbox runs in order on one thread
+//! at a time, and different mailboxes run concurrently.
 //!
-//! A turn ends after a moment, unless a plugin holds it up: one command may burn fuel for minutes. So a tenant has
-//! only so many turns at a time, and there is one thread more than that, and another for every turn that lasts:
-//! whoever comes meanwhile finds a thread that is free.
+//! A *turn* is one time slice of a mailbox. It is short unless a plugin prolongs it: one command may burn
+//! fuel for minutes. So each tenant has a limit on concurrent turns, and the pool has one thread more than
+//! that limit, plus one for each long turn. Another tenant therefore always finds a free thread.
 
 mod long_turns;
 mod mailbox;
@@ -30,45 +30,45 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A thread that is there because of long turns ends after so long without work.
+/// A spare thread exits after being idle for this long.
 const IDLE_MAX: Duration = Duration::from_secs(10);
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // What the mutexes of a pool guard is changed by single steps that cannot panic.
+    // Poisoning is harmless, because the pool's state is changed only in single steps that cannot panic.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 trait Turn: Send + Sync {
-    /// What its processor time is added to.
+    /// Returns the tenant's load, which is charged with the CPU time.
     fn load(&self) -> Arc<Load>;
 
-    /// The replica's account for the same time, if it works for one.
+    /// Returns the CPU account of the replica that the mailbox works for, if any.
     fn account(&self) -> Option<CpuAccount> {
         None
     }
 
-    /// Works off some of what waits, on a thread of this priority. Gives itself back if more waits for such a thread.
+    /// Runs one time slice on a thread of `priority`. Returns the mailbox if it must be queued again in the
+    /// same pool.
     fn turn(self: Arc<Self>, begun: Instant, priority: Priority) -> Option<Arc<dyn Turn>>;
 }
 
 #[derive(Default)]
 struct Ready {
     mailboxes: FairQueue<Arc<dyn Turn>>,
-    /// Their numbers, which their mailboxes share.
+    /// Each tenant's index in the fair queue, shared with the tenant's mailboxes.
     tenants: BTreeMap<String, Arc<usize>>,
-    /// Also of tenants without mailboxes: a job has one only until it is done.
+    /// Includes tenants without mailboxes, because a job's mailbox exists only until the job is done.
     weights: BTreeMap<String, u32>,
-    /// What each thread sleeps on that waits for a mailbox, in the order in which they fell asleep.
+    /// The condition variables of the idle threads, in the order in which the threads went to sleep.
     sleeping: Vec<Arc<Condvar>>,
-    /// Threads that there are, or that are being started.
+    /// The number of threads that are running or starting.
     threads: usize,
-    /// What each of them does.
     slots: Slots,
     stopped: bool,
 }
 
 impl Ready {
-    /// The number of a tenant.
+    /// Returns a tenant's index in the fair queue, and adds the tenant if it is new.
     fn tenant(&mut self, name: &str) -> Arc<usize> {
         if let Some(number) = self.tenants.get(name) {
             return number.clone();
@@ -79,8 +79,8 @@ impl Ready {
         number
     }
 
-    /// The thread that is to be woken, if one sleeps and a mailbox waits whose tenant may have another turn. It is the
-    /// one that worked last: its stack and its free memory are still in the processor's caches.
+    /// Returns a sleeping thread to wake, if a queued mailbox belongs to a tenant below its turn limit. Picks
+    /// the most recently active thread, whose stack and free memory are still in the CPU caches.
     fn take_sleeper(&mut self, turns_max: usize) -> Option<Arc<Condvar>> {
         let slots = &self.slots;
         let is_wanted = !self.sleeping.is_empty()
@@ -88,12 +88,12 @@ impl Ready {
         self.sleeping.pop_if(|_| is_wanted)
     }
 
-    /// Whether nothing waits that would be kept back until turns are over.
+    /// Whether a thread is idle and no mailbox is queued.
     fn has_free_thread(&self) -> bool {
         !self.sleeping.is_empty() && self.mailboxes.is_empty()
     }
 
-    /// Has all threads look whether there is something for them.
+    /// Wakes all sleeping threads.
     fn wake_all(&mut self) {
         self.sleeping.drain(..).for_each(|thread| thread.notify_one());
     }
@@ -101,24 +101,24 @@ impl Ready {
 
 struct Shared {
     name: String,
-    /// The most turns that a tenant has at a time.
+    /// The maximum number of concurrent turns per tenant.
     turns_max: usize,
-    /// That of its threads, unless a turn lasts.
+    /// The priority of the pool's threads, except during a long turn.
     priority: Priority,
     ready: Mutex<Ready>,
-    /// A thread has ended.
+    /// Notified when a thread exits.
     ended: Condvar,
     long_turns: LongTurns,
 }
 
-/// Where the mailboxes of one tenant wait for the threads of a pool.
+/// A tenant's handle to the run queue of a pool.
 struct Queue {
     shared: Arc<Shared>,
     tenant: Arc<usize>,
 }
 
 impl Queue {
-    /// Has a mailbox wait for its turn; gives it back if the threads have ended.
+    /// Queues a mailbox for a turn, or returns it if the pool has stopped.
     fn schedule(&self, mailbox: Arc<dyn Turn>) -> Result<(), Arc<dyn Turn>> {
         let shared = &self.shared;
         let mut ready = lock(&shared.ready);
@@ -126,8 +126,8 @@ impl Queue {
             return Err(mailbox);
         }
         ready.mailboxes.push(*self.tenant, mailbox);
-        // A thread that is awake looks before it sleeps. To wake nobody would cost a call of the system all
-        // the same.
+        // A running thread checks the queue before it sleeps. Notify only an actual sleeper, because a
+        // notification without one still costs a system call.
         let sleeper = ready.take_sleeper(shared.turns_max);
         drop(ready);
         if let Some(sleeper) = sleeper {
@@ -140,12 +140,12 @@ impl Queue {
 }
 
 impl Shared {
-    /// The threads that there are while no turn lasts.
+    /// Returns the number of threads while no turn is long.
     fn threads(&self) -> usize {
         self.turns_max + 1
     }
 
-    /// Works until the pool ends, or this thread is one too many.
+    /// Runs mailboxes until the pool stops, or this thread is no longer needed.
     fn work(&self) {
         let thread = current_thread();
         if self.priority == Priority::Usual {
@@ -177,7 +177,7 @@ impl Shared {
             let begun = Instant::now();
             slots.begin(slot, tenant, mailbox.load(), begun);
             let wakes_watch = !ready.has_free_thread() && self.long_turns.is_asleep();
-            // Nobody was woken for what came while its tenant had as many turns as it may.
+            // No thread was woken for mailboxes that arrived while their tenant was at its turn limit.
             let sleeper = ready.take_sleeper(self.turns_max);
             drop(ready);
             if let Some(sleeper) = sleeper {
@@ -187,7 +187,7 @@ impl Shared {
                 self.long_turns.wake();
             }
             let account = mailbox.account();
-            // Without the lock: the last of a mailbox takes a whole replica along.
+            // Runs without the lock, because dropping the last reference to a mailbox drops a whole replica.
             let mailbox = mailbox.turn(begun, self.priority);
             let computed = clock::of_thread();
             if let Some(account) = account {
@@ -206,7 +206,7 @@ impl Shared {
         }
         ready.slots.leave(slot);
         ready.threads -= 1;
-        // For what this one was woken for, or leaves behind.
+        // Another thread must take over the work that this thread was woken for or leaves behind.
         if ready.stopped {
             ready.wake_all();
         } else if let Some(sleeper) = ready.take_sleeper(self.turns_max) {
@@ -217,14 +217,15 @@ impl Shared {
     }
 }
 
-/// The threads.
+/// A set of threads with the same priority, and the monitor of their long turns.
 struct Pool {
     shared: Arc<Shared>,
     watch: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl Pool {
-    /// Starts threads of that name, on which a tenant has so many turns at a time.
+    /// Starts a pool whose threads are called `name`, and that allows each tenant `tenant_turns_max`
+    /// concurrent turns.
     fn start(name: &str, turns_max: usize, priority: Priority) -> io::Result<Self> {
         let shared = Arc::new(Shared {
             name: name.to_owned(),
@@ -247,7 +248,8 @@ impl Pool {
         Queue { shared: self.shared.clone(), tenant: lock(&self.shared.ready).tenant(tenant) }
     }
 
-    /// Gives tenants these weights, and all others the default. Those that have no mailbox any more are forgotten.
+    /// Sets the tenants' weights; unlisted tenants get the default. Also removes the tenants that have no
+    /// mailbox left.
     fn set_weights(&self, weights: &BTreeMap<String, u32>) {
         let mut ready = lock(&self.shared.ready);
         ready.weights.clone_from(weights);
@@ -263,12 +265,12 @@ impl Pool {
         });
     }
 
-    /// How many mailboxes wait for a thread.
+    /// Returns the number of mailboxes that wait for a thread.
     fn waiting(&self) -> usize {
         lock(&self.shared.ready).mailboxes.len()
     }
 
-    /// Works off what waits and ends the threads.
+    /// Finishes the queued work, and stops the threads.
     fn stop(&self) {
         let mut ready = lock(&self.shared.ready);
         ready.stopped = true;
@@ -279,7 +281,7 @@ impl Pool {
         drop(ready);
         self.shared.long_turns.wake();
         if let Some(watch) = lock(&self.watch).take() {
-            // It does nothing that could panic.
+            // The monitor thread cannot panic.
             let _ = watch.join();
         }
     }

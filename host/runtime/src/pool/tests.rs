@@ -1,3 +1,5 @@
+//! Tests of the thread pools: ordering, fairness, panics, long turns and throttling.
+
 use super::{
     mailbox::{Jobs, TURN_MAX},
     *,
@@ -6,7 +8,7 @@ use crate::thread_priority::takes_short_turns;
 use std::{sync::mpsc, time::Duration};
 
 impl Pool {
-    /// A mailbox of a tenant that never gives way.
+    /// Creates a mailbox for a tenant that is never throttled.
     fn mailbox<W: Worker>(&self, tenant: &str, worker: W) -> Arc<Mailbox<W>> {
         Mailbox::new(Arc::default(), self.queue(tenant), self.queue(tenant), worker)
     }
@@ -59,7 +61,7 @@ fn the_thread_that_worked_last_is_woken_first() {
         pool.spawn("acme", move || tell.send(thread::current().id()).expect("the test listens"));
         told.recv().expect("it is done")
     };
-    // Now and then the watch for long turns wakes a second thread.
+    // The long-turn monitor occasionally wakes a second thread.
     let is_one_thread = (0..100).map(|_| [(); 5].map(worker)).any(|threads| threads == [threads[0]; 5]);
     pool.stop();
     assert!(is_one_thread);
@@ -118,7 +120,7 @@ fn a_tenant_has_its_weight_from_its_first_mailbox_on() {
 
 #[test]
 fn a_thread_that_is_about_to_sleep_is_woken() {
-    /// Work for which nobody is woken is never done.
+    /// A lost wakeup would leave the work queued forever.
     const PATIENCE: Duration = Duration::from_secs(60);
     let pool = Pool::start("test", 2, Priority::Usual).expect("threads");
     let (seen, done) = mpsc::channel();
@@ -151,7 +153,7 @@ fn what_goes_with_a_mailbox_holds_up_nobody() {
     }
     impl Drop for Last {
         fn drop(&mut self) {
-            // This takes the lock under which threads find their next turn.
+            // Takes the pool's lock, so this deadlocks if the dropping thread holds it.
             self.0.waiting();
         }
     }
@@ -198,7 +200,7 @@ fn a_turn_ends_before_others_have_theirs_and_when_nothing_waits() {
     pool.stop();
     drop(mailbox);
     let mut seen: Vec<_> = seen.iter().collect();
-    // One that ended with work behind it begins once more to find nothing.
+    // A mailbox that used up its time slice is scheduled again, and may end a second turn without any work.
     seen.dedup();
     assert_eq!(seen, [Some(1), None, Some(2), None]);
 }
@@ -209,7 +211,7 @@ fn a_full_mailbox_gives_the_work_back() {
     impl Worker for Blocked {
         type Work = u32;
         fn work(&mut self, _: u32) {
-            // Until the test lets go.
+            // Blocks until the test drops the sender.
             let _ = self.0.recv();
         }
         fn panicked(&mut self, _: String) {}
@@ -225,7 +227,7 @@ fn a_full_mailbox_gives_the_work_back() {
     assert_eq!(refused, Err(3), "one or two wait already, and one may");
 }
 
-/// Turns that last until the test lets go, or are over at once.
+/// A worker whose turns block until the test drops the sender, and finish immediately after that.
 struct Lasting {
     begun: mpsc::Sender<()>,
     goes_on: Arc<Mutex<mpsc::Receiver<()>>>,
@@ -236,7 +238,7 @@ impl Worker for Lasting {
 
     fn work(&mut self, (): ()) {
         self.begun.send(()).expect("the test listens");
-        // Until the test lets go.
+        // Blocks until the test drops the sender.
         let _ = lock(&self.goes_on).recv();
     }
 
@@ -297,7 +299,7 @@ fn a_turn_that_lasts_keeps_nobody_back_when_the_pool_ends() {
 #[test]
 fn the_work_of_a_tenant_is_done_by_other_threads_while_it_gives_way() {
     use quorate_node::quotas::decide_who_gives_way;
-    /// Says its thread, and waits until the test lets go.
+    /// Reports the name of its thread, and blocks until the test releases it.
     struct Named(mpsc::Sender<Option<String>>, mpsc::Receiver<()>);
     impl Worker for Named {
         type Work = ();
@@ -364,7 +366,7 @@ fn a_turn_that_lasts_counts_before_its_end_and_gives_way_with_its_tenant() {
     while !is_lowest.load(Ordering::Relaxed) && begun.elapsed() < PATIENCE {
         thread::sleep(TURN_MAX);
         modest.note_request();
-        // Nothing fades, however slowly the turn gets on.
+        // With zero elapsed time the load does not decay, however slowly the turn runs.
         decide_who_gives_way(&[(&busy, 1), (&modest, 1)], Duration::ZERO);
     }
     pools.stop();

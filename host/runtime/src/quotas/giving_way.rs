@@ -1,4 +1,4 @@
-//! Has busy tenants give way to those that want little.
+//! Throttles busy tenants to protect the latency of lightly loaded tenants.
 
 use super::{TenantQuotas, look::weight};
 use crate::clock;
@@ -8,11 +8,12 @@ use quorate_node::quotas::decide_who_gives_way;
 use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 use tokio_util::sync::CancellationToken;
 
-/// How often it is decided.
+/// The interval between throttling decisions.
 const DECISION_INTERVAL: Duration = Duration::from_millis(100);
 
 impl TenantQuotas {
-    /// Decides who gives way and tells the shard, for as long as the node runs. The pools look for themselves.
+    /// Periodically decides which tenants are throttled and notifies the Raft workers, until the node stops.
+    /// The pools read the decision from each tenant's `Load`.
     pub(crate) async fn have_busy_tenants_give_way(self: Arc<Self>, stopping: CancellationToken) {
         if self.cluster.config.neighbour_delay_max.is_none() {
             return;
@@ -30,7 +31,7 @@ impl TenantQuotas {
             }
         };
         stopping.run_until_cancelled(decide).await;
-        // A node that ends does what is left at once.
+        // Lift all throttling, so that a stopping node finishes its remaining work quickly.
         self.groups_giving_way(Duration::MAX);
     }
 

@@ -1,4 +1,4 @@
-//! The look at all tenants that a node takes every second.
+//! Runs the periodic pass that reports the tenants' usage on this node and enforces their quotas.
 
 use super::{TELL_TIMEOUT, TenantQuotas, connections_key, rates_max};
 use crate::{Deadline, clock, inbox::ShardInbox, replicas::LocalReplica};
@@ -14,10 +14,10 @@ use quorate_types::{
 use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 use tokio_util::sync::CancellationToken;
 
-/// How often it is taken.
+/// The interval between enforcement passes.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What is known from one look to the next.
+/// The state that carries over from one enforcement pass to the next.
 #[derive(Default)]
 struct Known {
     looked: Duration,
@@ -27,11 +27,12 @@ struct Known {
     measuring: Measuring,
 }
 
-/// The groups that this node leads, by tenant, as far as there are records of those.
+/// The replicas that lead their groups on this node, by tenant. Includes only tenants that have a catalog
+/// record.
 type Leading = BTreeMap<TenantName, Vec<Arc<LocalReplica>>>;
 
 impl TenantQuotas {
-    /// Says what is used here and has the groups here keep to what may be used, for as long as the node runs.
+    /// Reports the local usage and enforces the quotas on the local groups, until the node stops.
     pub(crate) async fn keep(self: Arc<Self>, stopping: CancellationToken) {
         let keep = async {
             let mut known = Known { looked: clock::monotonic(), ..Known::default() };
@@ -63,14 +64,15 @@ impl TenantQuotas {
         self.inbox.set_weights(&weights);
         limit(&state, &known.parts, now, &meters);
         for group in fill(&state, known, now, &leading, &self.inbox) {
-            // A failure is retried at the next look.
+            // A failure is retried in the next pass.
             let evict = Change::Lifecycle(LifecycleChange::Evict(group));
             let _ = self.catalog.change(evict, Deadline::after(TELL_TIMEOUT)).await;
         }
         self.note_remote_activity().await;
     }
 
-    /// Adds the watches and connections of tenants that have a record, also if none of their groups is here.
+    /// Adds the watch and connection counts of tenants that have a catalog record, even if they have no local
+    /// replica.
     fn add_held(&self, state: &CatalogState, uses: &mut TenantUses) {
         for tenant in state.access().tenants() {
             let name = tenant.name.as_str();
@@ -117,19 +119,20 @@ impl TenantQuotas {
     }
 }
 
-/// The weights of tenants for which one is said, and of the catalog: all of them wait for what it decides.
+/// Returns the explicitly configured tenant weights. The catalog gets the maximum weight, because all tenants
+/// depend on it.
 fn weights(state: &CatalogState) -> BTreeMap<String, u32> {
     let weight = |tenant: &Tenant| Some((tenant.name.to_string(), tenant.quotas.weight?));
     let catalog = (catalog_group().name.tenant().to_owned(), u32::MAX);
     state.access().tenants().filter_map(weight).chain([catalog]).collect()
 }
 
-/// The weight of one tenant.
+/// Returns a tenant's configured weight, or the default.
 pub(super) fn weight(state: &CatalogState, tenant: &str) -> u32 {
     state.access().tenant(tenant).and_then(|tenant| tenant.quotas.weight).unwrap_or(WEIGHT_DEFAULT)
 }
 
-/// What tenants that have a record use here.
+/// Returns the local usage of each tenant that has a catalog record.
 fn uses(
     state: &CatalogState,
     meters: &[(String, Arc<Meter>)],

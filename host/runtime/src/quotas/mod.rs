@@ -1,5 +1,5 @@
-//! What tenants use, and may: each node counts what its own replicas lead, and the one that leads the catalog
-//! adds it up and divides the quotas.
+//! Tracks the tenants' usage and enforces their quotas. Each node measures the groups that it leads, and the
+//! catalog's leader sums the usage and divides the quotas among the nodes.
 
 mod giving_way;
 mod held;
@@ -28,18 +28,19 @@ use std::{
 };
 use tokio::runtime::Handle;
 
-/// How long the node that leads the catalog may take to say what tenants use.
+/// The timeout for a call to the catalog's leader about quota usage.
 const TELL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// So many watches of a tenant are served at once, whatever others want of the node.
+/// The number of watches per tenant that get their events immediately, regardless of the node's load.
 const WATCHES_SERVED_AT_ONCE: usize = 64;
-/// Further ones have events gather for so long: where many come, each watch costs by the time and not by the event.
+/// Further watches buffer their events for this long, so that their cost under load depends on time instead
+/// of the event rate.
 const GATHERING: Duration = Duration::from_millis(40);
-/// And up to so many steps longer, so that those of one group do not all wake at once.
+/// Buffering is extended by up to this many steps, so that the watches of one group do not all wake together.
 const GATHERING_STEPS: usize = 21;
 const GATHERING_STEP: Duration = Duration::from_millis(1);
 
-/// Keeps tenants to their quotas.
+/// Enforces the tenants' quotas.
 pub struct TenantQuotas {
     cluster: Arc<Cluster>,
     catalog: Arc<Catalog>,
@@ -48,13 +49,14 @@ pub struct TenantQuotas {
     meters: Arc<Meters>,
     workers: Arc<Workers>,
     background: Arc<Background>,
-    /// What all nodes have said, while this one leads the catalog.
+    /// The usage that all nodes have reported. Used only while this node leads the catalog.
     division: Mutex<Division>,
     watches: Arc<Holdings>,
     uploads: Arc<Holdings>,
     connections: Arc<Holdings>,
     management: Management,
-    /// Serves the connections of further watches while their tenant gives way.
+    /// The lowest-priority runtime. It serves the connections of buffered watches while their tenant is
+    /// throttled.
     lowest: Arc<Background>,
 }
 
@@ -71,7 +73,7 @@ impl TenantQuotas {
         let config = &cluster.config;
         let watches = Holdings::new("watches", "the pool of watch slots (watchers_max)", config.watchers_max);
         let uploads = Holdings::new("uploads", "the pool of upload slots (uploads_max)", config.uploads_max);
-        // How many there may be of all tenants is decided where they are accepted.
+        // The node-wide connection limit is enforced where connections are accepted.
         let connections = Holdings::new("connections", "the pool of connection slots", usize::MAX);
         let (division, lowest) = (Mutex::default(), Arc::new(tasks::lowest()));
         let management = Management::new(live_config);
@@ -92,24 +94,27 @@ impl TenantQuotas {
         }
     }
 
-    /// Changes how many watches and uploads this node allows in all.
+    /// Changes the node-wide limits on watches and uploads.
     pub(crate) fn set_node_limits(&self, watchers_max: usize, uploads_max: usize) {
         self.watches.set_max(watchers_max);
         self.uploads.set_max(uploads_max);
     }
 
-    /// What a tenant may hold on each node.
+    /// Returns a tenant's per-node quotas.
     fn per_node_max(&self, tenant: &str) -> PerNode<Option<u64>> {
         let state = self.cluster.catalog_state();
         state.access().tenant(tenant).map(|tenant| tenant.quotas.per_node_max).unwrap_or_default()
     }
 
-    /// Lets a group of this tenant be watched by one more, until what this returns is dropped. With the tasks by
-    /// which to pass events on, and how long to let them gather: each wakes all who watch the group, and where a
-    /// tenant has many of them they are to give way to commands. Their connections give way whenever the tenant does.
+    /// Admits one more watch of a tenant. Returns its slot, the spawner for the tasks that forward its
+    /// events, and how long to buffer events.
+    ///
+    /// Each event wakes all watchers of its group, so a tenant's watches beyond `UNBUFFERED_WATCHES_MAX` run
+    /// at a lower priority than commands. Their connections are throttled whenever the tenant is.
     ///
     /// # Errors
-    /// When the tenant has as many as it may, or there are as many as there may be and it has its part of them.
+    /// If the tenant has reached its quota, or the node's pool is exhausted and the tenant holds its fair
+    /// share.
     pub fn watch(
         &self,
         tenant: &str,
@@ -132,25 +137,25 @@ impl TenantQuotas {
         Ok((held, tasks, pause))
     }
 
-    /// The tasks that serve a connection which the runtime that calls has accepted.
+    /// Returns the task spawner for a connection that the current runtime has accepted.
     #[must_use]
     pub fn tasks(&self, connection: &ConnectionInfo) -> ConnectionTasks {
         ConnectionTasks::on(Handle::current()).giving_way(connection.clone(), self.lowest.clone())
     }
 
-    /// Lets one more plugin of this tenant be uploaded, until what this returns is dropped.
+    /// Admits one more plugin upload of a tenant, until the returned guard is dropped.
     ///
     /// # Errors
-    /// As [`watch`](Self::watch).
+    /// The same as [`admit_watch`](Self::admit_watch).
     pub fn upload(&self, tenant: &str) -> Result<Held, RequestError> {
         self.uploads.take(tenant, None)
     }
 
-    /// Counts a connection, until it is closed, for the tenant whose token is the first that comes over it. Those of
-    /// other nodes count for nobody.
+    /// Counts a connection, until it closes, for the tenant of the first token that is sent over it. Peer
+    /// connections count for no tenant.
     ///
     /// # Errors
-    /// When the tenant has as many as it may.
+    /// If the tenant has reached its connection quota.
     pub fn count_connection(
         &self,
         tenant: &TenantName,
@@ -166,10 +171,10 @@ impl TenantQuotas {
         })
     }
 
-    /// Refuses a tenant another group of a memory machine.
+    /// Checks whether a tenant may create another group of a memory machine.
     ///
     /// # Errors
-    /// When its instances have as much memory as they may on any node.
+    /// If the tenant's instances have reached the memory quota on any node.
     pub(crate) async fn admit_memory_machine(
         &self,
         tenant: &str,
@@ -188,14 +193,14 @@ impl TenantQuotas {
         Err(RequestError::QuotaExceeded { quota: "plugin_memory_bytes".to_owned(), max: Some(max), why })
     }
 
-    /// How many uploads and watches there are.
+    /// Returns the number of uploads and the number of watches in progress.
     #[must_use]
     pub fn in_use(&self) -> (usize, usize) {
         (self.uploads.count(), self.watches.count())
     }
 
-    /// Says what is used here, or nothing of that, to the node that leads the catalog. None: it does not
-    /// answer.
+    /// Requests the quota shares from the catalog's leader, and reports the local `usage`, if given. Returns
+    /// `None` if no leader responds.
     async fn ask(&self, uses: Option<TenantUses>, deadline: Deadline) -> Option<TenantShares> {
         let leader = self.catalog.leader()?;
         if leader == self.cluster.node() {
@@ -205,8 +210,8 @@ impl TenantQuotas {
         asked.inspect_err(|error| tracing::debug!(%leader, %error, "failed to get quota shares")).ok()
     }
 
-    /// Takes what tenants use on a node, if it says so, and tells what they may use there; none: this node
-    /// does not lead the catalog.
+    /// Records the `usage` that `node` reports, if any, and returns that node's quota shares. Returns `None`
+    /// if this node does not lead the catalog.
     pub(crate) fn shares(&self, node: NodeId, uses: Option<TenantUses>) -> Option<TenantShares> {
         if self.catalog.leader() != Some(self.cluster.node()) {
             return None;
@@ -228,7 +233,8 @@ impl TenantQuotas {
         Some(shares.collect())
     }
 
-    /// What tenants use on all nodes; none: nobody can tell. A tenant that is not among them uses nothing.
+    /// Returns the tenants' cluster-wide usage, or `None` if the catalog's leader is unavailable. Tenants
+    /// that use nothing are omitted.
     pub async fn used(&self, deadline: Deadline) -> Option<TenantShares> {
         self.ask(None, deadline.at_most(TELL_TIMEOUT)).await
     }
@@ -240,7 +246,7 @@ fn connections_key(state: &CatalogState, tenant: &str) -> String {
     format!("{tenant}@{}", state.access().tenant(tenant).map_or(0, |tenant| tenant.created_ms))
 }
 
-/// What a tenant may use in a second on all nodes.
+/// Returns a tenant's cluster-wide rate limits, per second.
 fn rates_max(state: &CatalogState, tenant: &str) -> Rates<Option<u64>> {
     state.access().tenant(tenant).map(|tenant| tenant.quotas.rates_max).unwrap_or_default()
 }

@@ -12,9 +12,9 @@ use std::{
     time::Duration,
 };
 
-/// The number of leaders that one listing asks at once.
+/// The maximum number of leaders that one listing queries concurrently.
 const CALLS_MAX: usize = 32;
-/// Figures that take longer are left out.
+/// Range statistics that take longer than this are omitted.
 const FIGURES_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Some ranges of a sharded group, and all its reshardings in flight.
@@ -25,35 +25,37 @@ pub struct RangesView {
     pub reshardings: Vec<ReshardingView>,
 }
 
-/// A range. Its figures are set only if they were requested, and its leader responded.
+/// One range of a sharded group. Its statistics are set only if they were requested and its leader responded.
 #[derive(Clone, Debug)]
 pub struct RangeView {
     pub group: Group,
-    /// Its entry in the map; none for a retired range, and for the target of a split in flight.
+    /// The range's entry in the range map. `None` for a retired range, and for the target of a split in
+    /// flight.
     pub entry: Option<Range>,
     pub leader: Option<NodeId>,
     /// The last measured size of the plugin's state.
     pub bytes: Option<u64>,
-    /// In microseconds of CPU time per second.
+    /// The range's load, in microseconds of CPU time per second.
     pub load: Option<u64>,
-    /// The obstacle to deleting a retired range; otherwise empty.
+    /// The reason why a retired range cannot be deleted yet; otherwise empty.
     pub waits_for: String,
 }
 
-/// A resharding in flight. Its progress is set only with figures.
+/// A resharding in flight. Its progress is set only if statistics were requested.
 #[derive(Clone, Debug)]
 pub struct ReshardingView {
     pub resharding: Resharding,
     pub moved_bytes: u64,
-    /// Empty unless it is blocked.
+    /// The reason why the resharding is blocked; otherwise empty.
     pub waits_for: String,
 }
 
 impl Ranges {
-    /// The ranges that `select` picks from a group, which a range's name identifies too; none if it is not sharded.
+    /// Returns the ranges that `select` picks from a group, or `None` if the group is not sharded. `name` may
+    /// also be the name of one of its ranges.
     ///
-    /// The map is this node's copy, which needs no quorum. `with_figures` refreshes it if the catalog is available, and
-    /// asks the ranges' leaders.
+    /// The range map is this node's copy, which needs no quorum. `with_stats` refreshes it if the catalog is
+    /// available, and queries the ranges' leaders.
     ///
     /// # Errors
     /// If there is no such group.

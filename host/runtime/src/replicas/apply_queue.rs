@@ -7,14 +7,15 @@ use quorate_types::CodeId;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-/// What the worker is handed.
-#[allow(clippy::large_enum_variant)] // Nearly all are inputs, which would only be boxed to be unboxed.
+/// A work item for a replica's apply worker.
+#[allow(clippy::large_enum_variant)] // Nearly all items are `Input`, so boxing it would only add an allocation.
 pub(crate) enum ApplyWork {
-    /// Something for the applier.
+    /// An input for the applier.
     Input(ApplyInput<Caller>),
-    /// A plugin that the replica may wait for is compiled. Held until the replica has been told.
+    /// A plugin that the replica may be waiting for has been compiled. `plugin` keeps it alive until the
+    /// replica has been notified.
     PluginReady { code: CodeId, plugin: Arc<dyn Plugin> },
-    /// The replica goes: everything that it holds is let go, and then this is told.
+    /// Closes the replica. The sender is notified once all of the replica's resources are released.
     Close(oneshot::Sender<()>),
 }
 

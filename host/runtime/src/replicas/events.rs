@@ -1,4 +1,4 @@
-//! The events of one group, for those who watch it on this node.
+//! Broadcasts the events of one group to its watchers on this node.
 
 use bytes::Bytes;
 use quorate_node::watching::{EventId, GroupEvent, RecentEvents};
@@ -23,27 +23,28 @@ use tokio::{
     time::timeout,
 };
 
-/// Events a slow watcher may lag behind before it loses the oldest.
+/// The number of events that a slow watcher may lag behind before it loses the oldest.
 const EVENTS_KEPT: usize = 1024;
-/// Whoever lets events gather is woken at the latest for so many: far from where the oldest are lost.
+/// A buffering watcher is woken after at most this many events, well before the channel overflows.
 const GATHERED_MAX: usize = EVENTS_KEPT / 4;
-/// How long events are kept for a watcher who has gone.
+/// How long recent events are kept after the last watcher has left, in case it reconnects.
 const ABSENCE_MAX: Duration = Duration::from_secs(60);
 
-/// About the processor time in which an event is passed on to one watcher, by threads that work for all tenants.
+/// The estimated CPU time to deliver one event to one watcher, on threads that all tenants share.
 pub(crate) const EVENT_DELIVERY: Duration = Duration::from_micros(4);
 
 /// Signals that the newest retained event has changed, and closes when watches must end.
 pub(crate) type StreamChanges = watch::Receiver<Option<Cursor>>;
 
-/// A channel that is only there while somebody watches, and a little longer: it takes memory for all the
-/// events that it may keep, and most groups are watched by nobody.
+/// The event channel of a group. It exists only while the group is watched, and briefly afterwards, because
+/// it allocates its full capacity and most groups have no watchers.
 #[derive(Default)]
 pub(crate) struct Events {
     watched: Mutex<Option<Watched>>,
-    /// Wakes the watchers of retained events, which read the replica's state instead of a copy. Locked after `watched`.
+    /// Wakes the watchers of retained events, which read the replica's state instead of a copy. Locked after
+    /// `channel`.
     stream: Mutex<Option<watch::Sender<Option<Cursor>>>>,
-    /// Whether replication to this replica has stalled. Accessed only while `watched` is locked.
+    /// Whether replication to this replica has stalled. Accessed only while `channel` is locked.
     is_stalled: AtomicBool,
 }
 
@@ -58,25 +59,25 @@ pub enum WatchItem {
 
 struct Watched {
     channel: broadcast::Sender<WatchItem>,
-    /// Wakes those who let events gather, for every so many.
+    /// Wakes the buffering watchers after every `BUFFERED_EVENTS_MAX` events.
     many: Arc<Notify>,
-    /// How many came since it last did.
+    /// The number of events since `flush` was last notified.
     gathered: usize,
     recent: RecentEvents,
-    /// When it was first seen that the last watcher has gone.
+    /// When a publish first found no watcher left.
     left: Option<Instant>,
 }
 
-/// The events behind one that a watcher has seen.
+/// The events after the last event that a resuming watcher has seen.
 #[derive(Debug)]
 pub(crate) struct EventsSince {
-    /// The events that were emitted meanwhile; none if some may be missing.
+    /// The events that were emitted in the meantime, or `None` if some may be missing.
     pub(crate) recent: Option<Vec<GroupEvent>>,
-    /// All others.
+    /// Receives all later events.
     pub(crate) next: EventReceiver,
 }
 
-/// The events of a group from some time on, for one who watches it.
+/// Receives a group's events for one watcher, from the time of its subscription.
 #[derive(Debug)]
 pub struct EventReceiver {
     events: broadcast::Receiver<WatchItem>,
@@ -85,25 +86,26 @@ pub struct EventReceiver {
 }
 
 impl EventReceiver {
-    /// Receives the events of a channel. `many` wakes whoever lets them gather, before some are lost.
+    /// Wraps a channel's receiver. `flush` ends the buffering delay early, before the channel overflows.
     #[must_use]
     pub fn new(events: broadcast::Receiver<WatchItem>, many: Arc<Notify>) -> Self {
         Self { events, many, pause: Duration::ZERO }
     }
 
-    /// Has events gather for so long once all that there were have been taken: what comes meanwhile wakes nobody.
+    /// Buffers events for up to `delay` whenever the receiver has caught up. Events that arrive during the
+    /// delay do not wake the task.
     #[must_use]
     pub fn gathering(self, pause: Duration) -> Self {
         Self { pause, ..self }
     }
 
-    /// Waits for the next event. As [`broadcast::Receiver::recv`] it loses none when it is given up.
+    /// Waits for the next event. Cancellation safe, like [`broadcast::Receiver::recv`].
     ///
     /// # Errors
-    /// If some were lost, or nothing more comes.
+    /// If events were lost, or the channel is closed.
     pub async fn recv(&mut self) -> Result<WatchItem, RecvError> {
         if !self.pause.is_zero() {
-            // Before it is looked what there is: it counts all that come from here on.
+            // Register before checking the channel, so that no notification is missed.
             let many = self.many.notified();
             if self.events.is_empty() {
                 let _ = timeout(self.pause, many).await;
@@ -112,10 +114,10 @@ impl EventReceiver {
         self.events.recv().await
     }
 
-    /// The next event, if it is there.
+    /// Returns the next event without waiting.
     ///
     /// # Errors
-    /// If it is not, or some were lost, or nothing more comes.
+    /// If there is no event, events were lost, or the channel is closed.
     pub fn try_recv(&mut self) -> Result<WatchItem, TryRecvError> {
         self.events.try_recv()
     }
@@ -137,7 +139,7 @@ impl Watched {
         EventReceiver::new(self.channel.subscribe(), self.many.clone())
     }
 
-    /// Gives an event to those who watch, and tells how many they are.
+    /// Broadcasts an item, and returns the number of watchers.
     fn send(&mut self, item: WatchItem) -> usize {
         let watchers = self.channel.send(item).unwrap_or_default();
         self.gathered += 1;
@@ -158,10 +160,10 @@ impl Events {
         self.stream.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Subscribes to changes of the retained events; none while replication has stalled.
+    /// Subscribes to changes of the retained events. Returns `None` while replication has stalled.
     pub(crate) fn stream_changes(&self) -> Option<StreamChanges> {
         let _watched = self.watched();
-        // The initial value matches no state, so the first one that is noted counts as a change.
+        // The initial value matches no state, so the first recorded state counts as a change.
         let new = || watch::Sender::new(Some(Cursor::default()));
         (!self.is_stalled.load(Ordering::Relaxed)).then(|| self.stream().get_or_insert_with(new).subscribe())
     }
@@ -176,7 +178,7 @@ impl Events {
         }
     }
 
-    /// Whether anybody watches them now.
+    /// Whether the group currently has a watcher.
     #[cfg(test)]
     pub(crate) fn are_watched(&self) -> bool {
         self.watched().as_ref().is_some_and(|watched| watched.channel.receiver_count() > 0)
@@ -190,12 +192,12 @@ impl Events {
             .then(|| subscribe(watched.get_or_insert_with(Watched::new)))
     }
 
-    /// All events from now on; none while replication has stalled.
+    /// Subscribes to all future events. Returns `None` while replication has stalled.
     pub(crate) fn subscribe(&self) -> Option<EventReceiver> {
         self.open(Watched::subscribe)
     }
 
-    /// All events after `last`; none while replication has stalled.
+    /// Subscribes to all events after `last`. Returns `None` while replication has stalled.
     pub(crate) fn since(
         &self,
         last: EventId,
@@ -207,7 +209,7 @@ impl Events {
         })
     }
 
-    /// Tells those who watch that nothing more comes: the replica does not go on.
+    /// Ends all watches, because the replica has stopped.
     pub(crate) fn end(&self) {
         *self.stream() = None;
         *self.watched() = None;
@@ -235,7 +237,8 @@ impl Events {
         }
     }
 
-    /// Sends all events of a command at once, so that no watch begins between them. Returns the number of deliveries.
+    /// Sends all events of a command atomically, so that no watch begins between them. Returns the number of
+    /// deliveries.
     pub(crate) fn publish(&self, position: Position, key: Option<&Bytes>, events: &[Event]) -> usize {
         self.publish_at(Instant::now, position, key, events)
     }
@@ -256,7 +259,7 @@ impl Events {
             here.left = None;
             return deliveries;
         }
-        // The last of them has gone, and may come back.
+        // The last watcher has left, but may reconnect within `ABSENCE_MAX`.
         let now = now();
         if now.saturating_duration_since(*here.left.get_or_insert(now)) >= ABSENCE_MAX {
             *watched = None;

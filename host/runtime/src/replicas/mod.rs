@@ -1,5 +1,5 @@
-//! Handles to the replicas on this node: their shared state, their work queues and their registry.
-//! The `applying` module has the workers behind them.
+//! Provides handles to the replicas on this node: their shared state, their work queues and their registry.
+//! Their workers are in the `applying` module.
 
 mod applied_index;
 mod apply_queue;

@@ -1,4 +1,4 @@
-//! A replica's most recent plugin log lines and traps, in bounded memory.
+//! Keeps a replica's most recent plugin log lines and traps, in bounded memory.
 
 use quorate_replica::ports::LogLevel;
 use std::collections::VecDeque;

@@ -1,4 +1,4 @@
-//! The summary of a replica's health.
+//! Summarizes a replica's health.
 
 use super::ReplicaShared;
 use crate::{clock, cluster::is_majority_gone, view::ReplicaState};
@@ -16,7 +16,8 @@ pub(crate) fn run(state: &ReplicaState) -> ReplicaRun {
     }
 }
 
-/// The source of both the cluster's problems and the metrics that alert on them.
+/// Builds a replica's report, from which both the cluster's problems and the metrics that alert on them are
+/// derived.
 pub(crate) fn report(
     shared: &ReplicaShared,
     state: &CatalogState,
@@ -24,7 +25,7 @@ pub(crate) fn report(
     reachable: &BTreeSet<NodeId>,
 ) -> ReplicaReport {
     let (lead, leads) = (shared.lead(), shared.leads());
-    // A copy, because counting unexpired keys can take too long to hold up the replica.
+    // Work on a copy, because counting unexpired keys is too slow to do while holding the replica's lock.
     let progress = shared.progress().clone();
     let (applied, size) = (&progress.applied, progress.range_size());
     let saved_bytes = if shared.kind == MachineKind::Memory { size.measured } else { 0 };

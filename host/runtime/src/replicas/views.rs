@@ -1,4 +1,4 @@
-//! How the replicas on this node are, for those who ask.
+//! Builds status views of the replicas on this node.
 
 use super::{LocalReplica, LocalWitness, Registry};
 use crate::{
@@ -17,10 +17,10 @@ use quorate_types::{GroupId, MemberRole, NodeId, ReplicaId};
 use std::{collections::BTreeMap, convert::Infallible, path::PathBuf, sync::Arc, time::Duration};
 use tokio::time::timeout;
 
-/// What a disk that stalls does not tell in this time is left out.
+/// Disk information that takes longer than this to read is omitted, because the disk may be stalled.
 const DISK_PATIENCE: Duration = Duration::from_secs(1);
 
-/// Shows the replicas that this node holds, or is to hold.
+/// Describes the replicas that this node holds, or is assigned to hold.
 pub(crate) struct ReplicaViews {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) registry: Arc<Registry>,
@@ -30,7 +30,7 @@ pub(crate) struct ReplicaViews {
 }
 
 impl ReplicaViews {
-    /// All of them by group, with what the shard says of them.
+    /// Returns the views of all replicas by group, including the Raft workers' `statuses`.
     pub(crate) fn all(&self, statuses: &BTreeMap<GroupId, ReplicaStatus>) -> BTreeMap<GroupId, ReplicaView> {
         let mut replicas: BTreeMap<GroupId, ReplicaView> = self
             .registry
@@ -51,7 +51,7 @@ impl ReplicaViews {
         replicas
     }
 
-    /// None works when the node takes no part, whatever it was doing when that came out.
+    /// Marks a running replica as failed if the node is unavailable, because then no replica works.
     fn stop_with_node(&self, replica: &mut ReplicaView) {
         if replica.state == ReplicaState::Running
             && let Err(failure) = self.health.check(self.cluster.node())
@@ -60,7 +60,7 @@ impl ReplicaViews {
         }
     }
 
-    /// The replica of the catalog.
+    /// Returns the view of the local catalog replica.
     pub(crate) fn of_catalog(&self, statuses: &BTreeMap<GroupId, ReplicaStatus>) -> Option<ReplicaView> {
         let replica = self.registry.get(GroupId::CATALOG)?;
         let mut view = self.replica_view(&replica, statuses.get(&GroupId::CATALOG));
@@ -68,7 +68,7 @@ impl ReplicaViews {
         Some(view)
     }
 
-    /// The replica of a group, with what is on this node's disk of it.
+    /// Returns the view of a group's local replica, including information about its files on disk.
     pub(crate) async fn of_group(
         &self,
         group: &Group,
@@ -89,21 +89,22 @@ impl ReplicaViews {
         Some(ReplicaView { log_bytes, evidence, ..view })
     }
 
-    /// The bytes of a group's log, and the folders of what is kept of its replicas. Nothing of what cannot be read; what
-    /// is wrong with it is told elsewhere.
+    /// Returns the size of a group's log, and the directories to which its replicas' snapshots were moved as
+    /// evidence. Omits unreadable information, because disk failures are reported elsewhere.
     async fn on_disk(&self, group: GroupId) -> (Option<u64>, Vec<PathBuf>) {
         let folder = self.folder.clone();
         let read = move || Ok::<_, Infallible>((folder.raft().log_bytes(group).ok(), folder.evidence(group)));
         timeout(DISK_PATIENCE, run_blocking(read)).await.ok().and_then(Result::ok).unwrap_or_default()
     }
 
-    /// Replicas that this node is to hold, or holds, and that do not run.
+    /// Returns the replicas that this node holds or is assigned, but that are not running.
     pub(crate) fn not_running(&self) -> Vec<(GroupId, ReplicaId, ReplicaState)> {
         let state = self.cluster.catalog_state();
         let mine = |group: &Group| group.replica_on(self.cluster.node()).map(|replica| (group.id, replica));
         let mut idle: BTreeMap<GroupId, ReplicaId> = state.groups().filter_map(mine).collect();
         let held = self.control.lock().hosting().held().clone();
-        // A replica whose records are damaged may have no number: then only the catalog can know of it.
+        // A replica with damaged records may have no known ID. It is then listed only if the catalog assigns
+        // it.
         idle.extend(held.into_iter().filter_map(|(group, replica)| Some((group, replica?))));
         idle.into_iter()
             .filter(|(group, _)| self.registry.number(*group).is_none())
@@ -141,7 +142,7 @@ impl ReplicaViews {
             role,
             term: lead.term,
             leader: lead.leader,
-            // The shard was asked earlier: more may be committed, and applied, by now.
+            // The Raft status was read earlier, so the applied index may be ahead of its commit index.
             commit: status.map_or(0, |status| status.commit).max(progress.applied.index),
             applied: progress.applied.index,
             log_first: status.map_or(0, |status| status.truncated.index + 1),
@@ -194,8 +195,8 @@ impl ReplicaViews {
         }
     }
 
-    /// The members as the shard knows them: none unless it leads. A node that is gone holds none that live,
-    /// whatever raft has heard: it hears nothing while the group sleeps.
+    /// Returns the members as the leader tracks them; empty on other replicas. A member on an unreachable
+    /// node never counts as alive, because Raft's own activity flags are stale while the group hibernates.
     fn member_views(&self, status: &ReplicaStatus) -> Vec<MemberView> {
         let view = |progress: &MemberProgress| MemberView {
             member: progress.member,
@@ -247,7 +248,8 @@ fn idle_view(group: GroupId, replica: ReplicaId, node: NodeId, state: ReplicaSta
     }
 }
 
-/// Explains why raft cannot go on with a replica. Most often its disk has lost entries that it acknowledged.
+/// Explains why Raft cannot continue with a replica. The usual cause is that its disk has lost acknowledged
+/// entries.
 pub(crate) fn raft_failed(cause: &str) -> String {
     format!(
         "raft cannot continue from this replica's log ({cause}): if this recurs after a node restart, the \

@@ -1,4 +1,4 @@
-//! The pending commands of one stream, which share a reply channel and a timer.
+//! Tracks the pending commands of one stream, which share a reply channel and a timer.
 
 use super::{
     Requests,
@@ -15,43 +15,41 @@ use tokio::{
     time::{Instant, Sleep, sleep},
 };
 
-/// The time until the deadlines are looked at while there is none.
+/// The timer interval while no command is pending.
 const LOOK_AGAIN: Duration = Duration::from_secs(3600);
 
-/// One command of many.
+/// One command of a batch.
 #[derive(Debug)]
 pub struct BatchedCommand {
-    /// What its caller calls it, which is returned with the answer.
+    /// The caller's sequence number for the command, which is returned with its outcome.
     pub sequence: u64,
-    /// The command.
     pub command: Command,
-    /// Its answer is waited for until then.
+    /// When the command times out.
     pub deadline: Instant,
-    /// What it is in a trace.
+    /// The command's tracing span.
     pub span: Option<Span>,
 }
 
-/// What became of a command, with what its caller calls it.
+/// A command's sequence number and its outcome.
 pub type BatchedOutcome = (u64, Result<Submitted, RequestError>);
 
-/// The commands of one client that are not answered. They are forgotten when this is dropped, and applied all
-/// the same.
+/// The unanswered commands of one client. Dropping this discards their outcomes, but does not cancel the
+/// commands.
 pub struct Batches {
     requests: Arc<Requests>,
-    /// What commands belong to that have no span of their own.
+    /// The trace for commands that have no span of their own.
     trace: Option<TraceContext>,
     reply: mpsc::UnboundedSender<BatchAnswers>,
     answers: mpsc::UnboundedReceiver<BatchAnswers>,
-    /// By the number of the first request.
+    /// Keyed by the ID of each batch's first request.
     batches: BTreeMap<RequestId, Batch>,
     unanswered: usize,
     unanswered_bytes: usize,
-    /// Not later than the first deadline of a command that is not answered.
+    /// Fires no later than the earliest deadline of an unanswered command.
     alarm: Pin<Box<Sleep>>,
 }
 
 impl Batches {
-    /// Of one client.
     #[must_use]
     pub fn new(requests: Arc<Requests>) -> Self {
         let (reply, answers) = mpsc::unbounded_channel();
@@ -67,26 +65,26 @@ impl Batches {
         }
     }
 
-    /// The same, where each command without a span is a part of this trace.
+    /// Sets the trace for commands that have no span of their own.
     #[must_use]
     pub fn in_trace(self, trace: Option<TraceContext>) -> Self {
         Self { trace, ..self }
     }
 
-    /// How many commands are not answered.
+    /// Returns the number of unanswered commands.
     #[must_use]
     pub fn unanswered(&self) -> usize {
         self.unanswered
     }
 
-    /// How many bytes they have.
+    /// Returns the total size of the unanswered commands.
     #[must_use]
     pub fn unanswered_bytes(&self) -> usize {
         self.unanswered_bytes
     }
 
-    /// Hands commands on to their group, which gets them in this order, and does not wait. Returns those that
-    /// are refused at once; behind one that is beyond its tenant's rate, none is taken.
+    /// Queues commands for their group in order, without waiting. Returns the commands that are refused
+    /// immediately. Once a command exceeds its tenant's rate limit, all later commands are refused too.
     pub fn submit(&mut self, group: GroupId, mut commands: Vec<BatchedCommand>) -> Vec<BatchedOutcome> {
         if let Err(error) = refuse_catalog(group) {
             return refuse_all(&commands, &error);
@@ -131,8 +129,8 @@ impl Batches {
         self.batches.insert(batch.waiting.request(), batch);
     }
 
-    /// What became of commands, as soon as that is known of some. Waits for ever while there are none. This
-    /// method is cancellation safe.
+    /// Waits until at least one command has an outcome, and returns all available outcomes. Never completes
+    /// while no command is pending. Cancellation safe.
     pub async fn next(&mut self) -> Vec<BatchedOutcome> {
         loop {
             let mut outcomes = tokio::select! {
@@ -140,7 +138,7 @@ impl Batches {
                 answers = self.answers.recv() => self.outcomes(answers.unwrap_or_default()),
                 () = self.alarm.as_mut(), if self.unanswered > 0 => self.late(),
             };
-            // Those of further entries travel along.
+            // Also collect the answers of further entries that have already arrived.
             while let Ok(answers) = self.answers.try_recv() {
                 outcomes.append(&mut self.outcomes(answers));
             }
@@ -156,7 +154,7 @@ impl Batches {
         for (request, answer) in answers {
             let Some((first, batch)) = self.batches.range_mut(..=request).next_back() else { continue };
             let place = usize::try_from(request.0 - first.0).unwrap_or(usize::MAX);
-            // Of one that was late is told already.
+            // A timed-out command has already been answered.
             let Some(command) = batch.commands.get_mut(place).and_then(Option::take) else { continue };
             let (first, group) = (*first, batch.group);
             let took = batch.begun.zip(now).map(|(begun, now)| now.saturating_duration_since(begun));
@@ -180,7 +178,7 @@ impl Batches {
         outcomes
     }
 
-    /// Gives up on commands whose time is over, and finds out when the next one's is.
+    /// Times out the commands whose deadline has passed, and resets the timer to the next deadline.
     fn late(&mut self) -> Vec<BatchedOutcome> {
         let now = Instant::now();
         let (mut next, mut late) = (now + LOOK_AGAIN, Vec::new());

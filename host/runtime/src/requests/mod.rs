@@ -1,4 +1,4 @@
-//! Commands and queries on their way through raft and back.
+//! Routes commands and queries through Raft, and returns their outcomes.
 
 mod admission;
 mod batches;
@@ -30,14 +30,15 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-/// The pause before a read that nobody could answer is tried again.
+/// The delay before a read that no replica could serve is retried.
 const READ_RETRY_PAUSE: Duration = Duration::from_millis(25);
-/// A read whose messages were lost is asked again after so many election timeouts.
+/// The timeout of one read attempt, in election timeouts. The read is then retried, since its messages may
+/// have been lost.
 const READ_ATTEMPT_ELECTIONS: u32 = 2;
-/// The timeout of a session that asks for none, unless its group's limit is lower.
+/// The timeout of a session that requests none, unless its group's limit is lower.
 const SESSION_TIMEOUT_MS_DEFAULT: u64 = 60_000;
 
-/// Hands requests to the replicas on this node, and waits for what comes of them.
+/// Passes requests to the replicas on this node, and waits for their outcomes.
 pub struct Requests {
     pub(crate) router: Arc<Router>,
     inbox: Arc<ShardInbox>,
@@ -75,12 +76,14 @@ impl Requests {
         Self { router, inbox, waiters, metrics, traces, attempts, stopping }
     }
 
-    /// Replicates a command and answers once it is applied, now or before. Only at the leader of the group.
-    /// The command is handed on before this first waits, so that futures polled one behind the other keep
-    /// their order, unless it is not [available](Self::is_available) yet.
+    /// Replicates a command, and returns once it is applied or found to be a duplicate. Works only on the
+    /// group's leader.
+    ///
+    /// The command is queued before the first `await`, so futures that are polled in order keep their order,
+    /// unless the command is not [available](Self::is_available) yet.
     ///
     /// # Errors
-    /// When this did not have the command applied, or nobody can tell: [`RequestError::OutcomeUnknown`]. A command
+    /// If the command was not applied, or [`RequestError::OutcomeUnknown`] if that is uncertain. A command
     /// with a ticket or an idempotency key may then be submitted again.
     pub async fn submit(
         &self,
@@ -114,7 +117,7 @@ impl Requests {
         self.submit(group, command, deadline).await
     }
 
-    /// What came of a command of so many bytes, for whoever has submitted it.
+    /// Converts the answer to a command of size `bytes` into the result for its caller.
     fn submitted(
         &self,
         group: GroupId,
@@ -135,7 +138,7 @@ impl Requests {
         }
     }
 
-    /// Asks raft for something else than a command, and returns what came of it.
+    /// Sends a request other than a command to Raft, and returns its outcome.
     pub(crate) async fn ask(
         &self,
         group: GroupId,
@@ -148,11 +151,11 @@ impl Requests {
         answered(deadline, answer).await
     }
 
-    /// Takes a snapshot of the replica on this node: a store machine's at once, a memory machine's at a
-    /// checkpoint that the leader proposes, so that it works at the leader only.
+    /// Takes a snapshot of the local replica, which must be the leader. A store machine takes it immediately,
+    /// and a memory machine at a checkpoint that the leader proposes.
     ///
     /// # Errors
-    /// When this node does not lead the group, or the snapshot fails.
+    /// If this node does not lead the group, or the snapshot fails.
     pub async fn snapshot(&self, group: GroupId, deadline: Deadline) -> Result<SnapshotTaken, RequestError> {
         let replica = self.router.leading_replica(group)?;
         let (reply, answer) = oneshot::channel();
@@ -168,16 +171,16 @@ impl Requests {
         }
     }
 
-    /// The events of a group from now on, as this node's replica applies it. A slow receiver loses the
-    /// oldest.
+    /// Subscribes to a group's events, as this node's replica applies them. A slow receiver loses the oldest
+    /// events.
     ///
     /// # Errors
-    /// When this node holds no working replica of the group, or replication to it has stalled.
+    /// If this node holds no working replica of the group, or replication to it has stalled.
     pub fn watch(&self, group: GroupId) -> Result<EventReceiver, RequestError> {
         self.begin_watch(group, |replica| replica.events.subscribe())
     }
 
-    /// Subscribes to the replica with `begin`, which returns none while replication has stalled.
+    /// Subscribes to the replica with `begin`, which returns `None` while replication has stalled.
     pub(crate) fn begin_watch<T>(
         &self,
         group: GroupId,
@@ -192,17 +195,17 @@ impl Requests {
         })
     }
 
-    /// Whether raft is driven, or was until the node was told to end.
+    /// Whether the Raft workers are running, or stopped only because the node is shutting down.
     pub(crate) fn is_driven(&self) -> bool {
         self.stopping.is_cancelled() || !self.inbox.is_stopped()
     }
 
-    /// Waits for the shard's next step. False if the shard has stopped.
+    /// Waits for each Raft worker's next step. Returns `false` if a worker has stopped.
     pub(crate) async fn shard_steps(&self) -> bool {
         self.inbox.survey().await.is_ok()
     }
 
-    /// How raft drives the replicas on this node, by group.
+    /// Returns the Raft status of each local replica, by group.
     pub(crate) async fn statuses(&self) -> Result<BTreeMap<GroupId, ReplicaStatus>, RequestError> {
         let statuses = self.inbox.statuses().await.map_err(|_| RequestError::ShuttingDown)?;
         Ok(statuses.into_iter().map(|status| (status.group, status)).collect())
@@ -219,7 +222,7 @@ impl Requests {
     }
 }
 
-/// Clients have no business in the catalog's own group.
+/// Hides the catalog's group from clients.
 fn refuse_catalog(group: GroupId) -> Result<(), RequestError> {
     if group.is_catalog() {
         return Err(RequestError::GroupNotFound { name: group.to_string() });

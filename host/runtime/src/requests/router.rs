@@ -1,4 +1,4 @@
-//! The replica on this node that a request is for, or what whoever made the request is told instead.
+//! Finds the local replica for a request, or builds the error or redirect that the caller gets instead.
 
 use crate::{
     Deadline, RequestError,
@@ -24,14 +24,14 @@ pub(crate) struct Router {
 }
 
 impl Router {
-    /// The replica of a group on this node, in working order.
+    /// Returns the group's local replica, if it can serve requests.
     pub(crate) fn replica(&self, group: GroupId) -> Result<Arc<LocalReplica>, RequestError> {
         self.health.check(self.cluster.node())?;
         if self.stopping.is_cancelled() {
             return Err(RequestError::ShuttingDown);
         }
         if let Some(witness) = self.registry.witness(group) {
-            // It has nothing to say, and no more to do with a command than to name the leader.
+            // A witness has no state, so it can only redirect the caller.
             return Err(match witness.failure() {
                 Some(why) => RequestError::ReplicaFailed { group, why },
                 None => {
@@ -46,7 +46,7 @@ impl Router {
         }
     }
 
-    /// Waits until this node belongs to a cluster and works with its catalog.
+    /// Waits until this node is a cluster member and its catalog replica is open.
     pub(crate) async fn entered(&self, deadline: Deadline) -> Result<(), RequestError> {
         let mut standing = self.cluster.standing.subscribe();
         let decided = standing.wait_for(|standing| *standing == Standing::Inside || !self.health.is_sound());
@@ -67,7 +67,7 @@ impl Router {
         Err(self.cluster.outside().unwrap_or_else(opening))
     }
 
-    /// The replica of a group on this node, if it leads.
+    /// Returns the group's local replica, if it is the leader.
     pub(crate) fn leading_replica(&self, group: GroupId) -> Result<Arc<LocalReplica>, RequestError> {
         let replica = self.replica(group)?;
         if !replica.shared.leads() {
@@ -77,7 +77,7 @@ impl Router {
         Ok(replica)
     }
 
-    /// Whom to ask instead of a witness: the leader, or else whoever holds data.
+    /// Returns the member to which a witness redirects: the leader, or else a reachable data replica.
     fn beside(&self, witness: &LocalWitness) -> Option<Member> {
         witness.lead().leader.or_else(|| {
             let state = self.cluster.catalog_state();
@@ -87,7 +87,7 @@ impl Router {
         })
     }
 
-    /// Why there is no replica of that group here.
+    /// Returns the error for a group that has no replica on this node.
     fn not_here(&self, group: GroupId) -> RequestError {
         let state = self.cluster.catalog_state();
         let Some(known) = state.group(group) else {
@@ -97,14 +97,14 @@ impl Router {
             let why = self.control.why_not_running(group);
             return RequestError::GroupNotReady { group, why };
         }
-        // One of those that hold it knows better who leads.
+        // Redirect to a data replica, which is more likely to know the leader.
         let with_data = || known.members.iter().filter(|member| !member.role.is_witness());
         let holder = with_data().find(|member| self.cluster.is_reachable(member.node));
         let holder = holder.or(with_data().next()).copied();
         RequestError::NotLeader { group, leader: self.cluster.leader_hint(holder) }
     }
 
-    /// The error of a group that takes no commands.
+    /// Returns the error for a command to a frozen group.
     pub(super) fn frozen(&self, group: GroupId) -> RequestError {
         match self.registry.get(group) {
             Some(replica) => RequestError::GroupFrozen { name: replica.shared.info.name.clone() },
@@ -128,7 +128,7 @@ impl Router {
         }
     }
 
-    /// The error of a command by which a full group would get fuller.
+    /// Returns the error for a command that would grow a group whose tenant has reached a quota.
     pub(super) fn full(&self, group: GroupId) -> RequestError {
         let Some(replica) = self.registry.get(group) else { return self.not_here(group) };
         let (name, state) = (&replica.shared.info.name, self.cluster.catalog_state());
@@ -140,7 +140,7 @@ impl Router {
             && (replica.shared.meter.is_memory_full() || (stored_max.is_none() && memory_max.is_some()));
         let (quota, max) =
             if is_for_memory { ("plugin_memory_bytes", memory_max) } else { ("stored_bytes", stored_max) };
-        // The quota may have been removed just now.
+        // The quota may have just been removed.
         let amount = max.map(|max| format!(" of {max}")).unwrap_or_default();
         let why = format!(
             "tenant {tenant} has reached its quota{amount} for {quota}: group {name} accepts only commands that \
@@ -149,7 +149,7 @@ impl Router {
         RequestError::QuotaExceeded { quota: quota.to_owned(), max, why }
     }
 
-    /// What it means for whoever made a request of so many bytes that there is no answer.
+    /// Returns the caller's error for a request of size `bytes` that got no answer.
     pub(crate) fn unanswered(&self, group: GroupId, bytes: usize, unanswered: Unanswered) -> RequestError {
         match unanswered {
             Unanswered::Refused(refusal) => self.refused(group, bytes, refusal),
@@ -157,7 +157,7 @@ impl Router {
         }
     }
 
-    /// What raft's refusal of a request of so many bytes, which was not appended, is to whoever made it.
+    /// Returns the caller's error for a request of size `bytes` that Raft refused without appending it.
     pub(super) fn refused(&self, group: GroupId, bytes: usize, refusal: Refusal) -> RequestError {
         match refusal {
             Refusal::NotLeader { leader } => {

@@ -24,17 +24,17 @@ use tokio::{
     time::sleep,
 };
 
-/// The longest and the shortest time between two searches for work.
+/// The maximum time between two searches for work. `SEARCH_INTERVAL_MIN` is the minimum.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 const SEARCH_PAUSE: Duration = Duration::from_millis(25);
-/// The time after which a step is repeated.
+/// The timeout after which a step is retried.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs a [`Resharder`] for each range that needs one, and serves the calls of those on other nodes.
 pub(crate) struct Resharders {
     catalog: Arc<Catalog>,
     config: LiveConfig,
-    /// See [`Resharder::waits_for`].
+    /// The reason why each blocked range's resharding cannot proceed. See [`Resharder::waits_for`].
     obstacles: Mutex<BTreeMap<GroupId, &'static str>>,
     /// The node that last answered for each range.
     leaders: Mutex<BTreeMap<GroupId, NodeId>>,
@@ -43,7 +43,7 @@ pub(crate) struct Resharders {
 
 crate::thread_safety::threads_share!(Resharders { catalog, config, obstacles, leaders, counters });
 
-/// The work of this node as the leader of source ranges.
+/// Counts the resharding work that this node has done as the leader of source ranges.
 #[derive(Default)]
 pub(crate) struct ReshardingCounters {
     pub(crate) slices: Counter,

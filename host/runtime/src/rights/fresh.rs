@@ -1,4 +1,4 @@
-//! Keeps what a node knows of rights up to date while nobody calls.
+//! Runs the background task that keeps the node's tokens, permissions and authentication mode up to date.
 
 use super::{CONFIRM_WAIT_MAX, Rights};
 use crate::{Deadline, NodeConfig, blocking::run_blocking, clock};
@@ -8,12 +8,12 @@ use quorate_types::{Level, SecurityStep};
 use std::{sync::Arc, time::Duration};
 use tokio_util::sync::CancellationToken;
 
-/// How often it is looked whether there is anything to do.
+/// The interval at which the task checks for work.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Rights {
-    /// Confirms what this node knows, and keeps on its disk what the cluster does with clients that show no
-    /// token, for as long as the node runs.
+    /// Confirms the local copy of the catalog, and persists the cluster's authentication mode, until the node
+    /// stops.
     pub(crate) async fn keep_fresh(self: Arc<Self>, stopping: CancellationToken) {
         let keep = async {
             let mut is_told = false;
@@ -30,7 +30,7 @@ impl Rights {
         stopping.run_until_cancelled(keep).await;
     }
 
-    /// Has the catalog know that this node has on its disk that clients may be asked for tokens.
+    /// Records in the catalog that this node has persisted the fact that tokens may become required.
     async fn tell_security(&self) {
         let (state, node) = (self.state(), self.cluster.node());
         let is_to_tell = self.kept().is_some_and(|kept| kept.changes > 0)
@@ -39,7 +39,7 @@ impl Rights {
             && !state.access().is_security_kept_by(node);
         if is_to_tell {
             let change = Change::Access(AccessChange::NoteSecurityKept { node });
-            // Without a majority it is tried again.
+            // A failure, such as a missing quorum, is retried in the next round.
             let _ = self.catalog.change(change, Deadline::after(CONFIRM_WAIT_MAX)).await;
         }
     }
@@ -48,7 +48,7 @@ impl Rights {
         let (security, now) = (self.security(), clock::now().wall_ms);
         self.strangers.listen(security.step == SecurityStep::Listed, now);
         let kept = self.kept();
-        // What a new node has of the catalog may be old.
+        // A new node's copy of the catalog may be stale until a quorum has confirmed it.
         if kept == Some(security) || kept.is_none() && !self.confirmed.is_there() {
             return;
         }
@@ -65,7 +65,7 @@ impl Rights {
     }
 }
 
-/// Says at a node's start what its port means.
+/// Logs at startup whether clients or peers can connect without authenticating.
 fn tell_what_is_open(step: SecurityStep, config: &NodeConfig) {
     if step != SecurityStep::Required {
         tracing::info!(

@@ -1,6 +1,8 @@
-//! Refusals and failed logins, written down on the node that refused, with what was done there and stands in no
-//! entry of the catalog. Nobody waits for that: while the disk takes nothing more than a few are lost, and
-//! counted.
+//! Writes this node's audit log: denied calls, failed logins, and administrative actions that no catalog
+//! entry records.
+//!
+//! Requests never wait for these writes. While the disk is unavailable, records that exceed a small buffer
+//! are lost, and counted.
 
 use crate::{RequestError, blocking::run_blocking, clock, counters::Metrics};
 use quorate_catalog::{Act, Caller, CatalogState, Denied, Of, Who};
@@ -19,29 +21,31 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// How often they are written down.
+/// The interval at which buffered records are flushed.
 const WRITE_INTERVAL: Duration = Duration::from_secs(5);
-/// Whoever listens may lag behind by so many.
+/// The number of records that a subscriber may lag behind.
 const TOLD_MAX: usize = 512;
-/// What the disk has not taken by then counts as lost.
+/// Records whose write takes longer than this count as lost.
 const WRITE_PATIENCE: Duration = Duration::from_secs(1);
 
-/// The trail of refusals of a node.
+/// The audit log of one node.
 pub struct RefusalTrail {
     folder: Arc<DataFolder>,
     metrics: Arc<Metrics>,
     known: Mutex<Refusals>,
     unknown: Mutex<Refusals>,
     allowed: Mutex<Refusals>,
-    /// Those that are written down, for whoever listens.
+    /// Broadcasts each flushed record to the subscribers.
     told: broadcast::Sender<Refusal>,
-    /// Allows one write at a time: behind one that hangs none is begun.
+    /// Allows one write at a time, so that no further write starts while one hangs.
     writing: Arc<Semaphore>,
-    /// Held while some go from memory to the disk, and while both are read: on the way they are in neither.
+    /// Held during a flush and while listing, because records that are being flushed are neither in memory
+    /// nor on disk.
     handing_over: tokio::sync::Mutex<()>,
 }
 
-/// Something that is being done by those who may. It is written down once this is gone, however that comes about.
+/// The audit record of an authorized action in progress. It is added to the log when dropped, however the
+/// action ends.
 pub struct ActNote {
     trail: Arc<RefusalTrail>,
     act: Option<Refusal>,
@@ -49,16 +53,16 @@ pub struct ActNote {
 }
 
 impl ActNote {
-    /// The same of something that an entry of the catalog tells of, unless it fails.
+    /// Marks the action as one that a catalog entry records, so that it is logged here only if it fails.
     #[must_use]
     pub fn unless_in_catalog(mut self) -> Self {
         self.is_in_catalog = true;
         self
     }
 
-    /// It was done, or has failed for this reason.
+    /// Records that the action has succeeded, or has failed with the reason `failure`.
     pub fn end(mut self, failed: Option<&'static str>) {
-        // Whoever asks goes on to the leader, which writes it down.
+        // After `NOT_LEADER`, the client retries at the leader, which records the action.
         let is_told_elsewhere = failed.map_or(self.is_in_catalog, |why| why == reason::NOT_LEADER);
         if is_told_elsewhere {
             self.act = None;
@@ -93,9 +97,9 @@ impl RefusalTrail {
         }
     }
 
-    /// Somebody was not let do something.
+    /// Records a denied call.
     pub(super) fn note(&self, state: &CatalogState, caller: &Caller, act: Act, on: Of<'_>, denied: &Denied) {
-        // Who finds a group paused may do what was asked for.
+        // A caller that finds a group paused does have the permission, so this is not a denial.
         if matches!(denied, Denied::Paused { .. }) {
             return;
         }
@@ -104,7 +108,7 @@ impl RefusalTrail {
         self.add(if refusal.token.is_some() { RefusalsOf::Known } else { RefusalsOf::Unknown }, refusal);
     }
 
-    /// Somebody has shown a token that is of no use.
+    /// Records a login with an invalid token.
     pub(super) fn note_login(&self, from: Option<SocketAddr>, act: Act, error: &RequestError) {
         if let RequestError::Denied(_) = error {
             let refusal = Refusal {
@@ -117,7 +121,7 @@ impl RefusalTrail {
         }
     }
 
-    /// Somebody who may does something.
+    /// Starts the record of an authorized action.
     pub(crate) fn note_act(
         self: &Arc<Self>,
         state: &CatalogState,
@@ -125,7 +129,7 @@ impl RefusalTrail {
         act: Act,
         on: Of<'_>,
     ) -> ActNote {
-        // Unless it is said how it ended.
+        // The default, unless `PendingAuditRecord::finish` reports the outcome.
         let reason = reason::OUTCOME_UNKNOWN.to_owned();
         let act = Refusal { reason, tenant: tenant_of(on), ..by(state, caller, act, on) };
         ActNote { trail: self.clone(), act: Some(act), is_in_catalog: false }
@@ -138,7 +142,7 @@ impl RefusalTrail {
         }
     }
 
-    /// Writes them down for as long as the node runs.
+    /// Flushes the records periodically, and once more when the node stops.
     pub(crate) async fn keep(self: Arc<Self>, stopping: CancellationToken) {
         let folder = self.folder.clone();
         if let Err(error) = run_blocking(move || folder.mend_refusals()).await {
@@ -154,9 +158,10 @@ impl RefusalTrail {
         self.write(Duration::MAX).await;
     }
 
-    /// Writes those down that are due by then.
+    /// Writes the records that are due at `now`.
     async fn write(&self, now: Duration) {
-        // Whoever reads a disk that does not answer holds up no write for longer than that disk would.
+        // Use a timeout, so that a reader that is stuck on the disk delays a flush no longer than the disk
+        // itself would.
         let _turn = timeout(WRITE_PATIENCE, self.handing_over.lock()).await;
         for of in RefusalsOf::ALL {
             let due = self.waiting(of).lock().unwrap_or_else(PoisonError::into_inner).take_due(now);
@@ -164,7 +169,7 @@ impl RefusalTrail {
                 continue;
             }
             for refusal in &due {
-                // Mostly nobody listens.
+                // Usually there is no subscriber.
                 let _ = self.told.send(refusal.clone());
             }
             let count = due.len();
@@ -174,7 +179,7 @@ impl RefusalTrail {
         }
     }
 
-    /// Those that are written down from now on.
+    /// Subscribes to the records that are flushed from now on.
     #[must_use]
     pub fn subscribe(&self) -> broadcast::Receiver<Refusal> {
         self.told.subscribe()
@@ -183,7 +188,7 @@ impl RefusalTrail {
     async fn append(&self, of: RefusalsOf, due: Vec<Refusal>) -> Result<(), String> {
         let (folder, writing) = (self.folder.clone(), self.writing.clone());
         let write = async move {
-            // A node that ends may have left one under way, which is over in a moment.
+            // At shutdown, an earlier write may still be in progress, and will finish shortly.
             let permit = writing.acquire_owned().await.map_err(|error| error.to_string())?;
             let append = move || {
                 let _permit = permit;
@@ -194,10 +199,10 @@ impl RefusalTrail {
         timeout(WRITE_PATIENCE, write).await.unwrap_or_else(|_| Err("the disk write timed out".to_owned()))
     }
 
-    /// All that are kept, the latest last.
+    /// Returns all retained records, oldest first.
     ///
     /// # Errors
-    /// When the disk cannot be read.
+    /// If the disk cannot be read.
     pub async fn list(&self) -> Result<Vec<Refusal>, RequestError> {
         let _turn = self.handing_over.lock().await;
         let folder = self.folder.clone();
@@ -214,7 +219,7 @@ impl RefusalTrail {
     }
 }
 
-/// Who asks for what, and on what.
+/// Builds a record with the caller, the action and its target.
 fn by(state: &CatalogState, caller: &Caller, act: Act, on: Of<'_>) -> Refusal {
     let token = match caller.who {
         Who::Token(id) => state.access().token(id),
@@ -309,7 +314,7 @@ mod tests {
         mkfifoat(CWD, &pipe, Mode::RUSR | Mode::WUSR).expect("there is room");
         assert_eq!(lost().await, 2, "nobody reads what is written there");
         assert_eq!(lost().await, 3, "behind a write that hangs none is begun");
-        // Lets the write go on, for whose end the test would wait.
+        // Unblock the hung write, or the test would wait for it forever.
         assert!(!fs::read(&pipe).expect("somebody writes").is_empty());
     }
 }

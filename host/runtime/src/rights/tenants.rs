@@ -1,52 +1,52 @@
-//! Tenants and tokens: made, listed, changed and taken away.
+//! Creates, lists, changes and deletes tenants and tokens.
 
 use crate::{Deadline, RequestError, catalog::Catalog, clock};
 use quorate_catalog::{AccessChange, CatalogReply, CatalogState, Change, Grant, NewToken, Tenant, Token};
 use quorate_types::{GroupId, Level, NodeId, Secret, SecurityStep, TokenId, TokenText};
 use std::{sync::Arc, time::Duration};
 
-/// How long nodes may take to note that clients may be asked for tokens.
+/// How long to wait for all nodes to acknowledge that tokens may become required.
 const NOTE_WAIT_MAX: Duration = Duration::from_secs(10);
-/// The pause between looks at that.
+/// The interval between checks for those acknowledgments.
 const LOOK_PAUSE: Duration = Duration::from_millis(50);
 
-/// A token that is to be made.
+/// The parameters of a token to create.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TokenToMake {
-    /// What people call it.
+    /// A human-readable name.
     pub name: String,
-    /// What it may do, and where.
+    /// The token's role, and the scope in which it applies.
     pub grant: Grant,
-    /// For how long it is of use.
+    /// How long the token is valid. `None` means that it never expires.
     pub valid_for: Option<Duration>,
-    /// A token that is revoked by this.
+    /// A token to revoke when the new token is created.
     pub replaces: Option<TokenId>,
 }
 
-/// Answers what is asked of tenants and tokens.
+/// Serves the API calls about tenants and tokens.
 pub struct Tenants {
     pub(crate) catalog: Arc<Catalog>,
 }
 
 impl Tenants {
-    /// The catalog as it is now.
+    /// Reads the catalog linearizably.
     ///
     /// # Errors
-    /// When nobody can tell.
+    /// If the catalog is unavailable.
     pub async fn state(&self, deadline: Deadline) -> Result<Arc<CatalogState>, RequestError> {
         self.catalog.requests.barrier(GroupId::CATALOG, deadline).await?;
         Ok(self.catalog.cluster.catalog_state())
     }
 
-    /// The catalog as this node has applied it.
+    /// Returns this node's copy of the catalog, which may be stale.
     pub fn known(&self) -> Arc<CatalogState> {
         self.catalog.cluster.catalog_state()
     }
 
-    /// Makes a token. Its text is given here and nowhere else.
+    /// Creates a token, and returns it with its secret text, which cannot be retrieved later.
     ///
     /// # Errors
-    /// When there is no such tenant, it has as many as it may, or the catalog cannot be changed in time.
+    /// If there is no such tenant, it has reached its token limit, or the catalog cannot be changed in time.
     pub async fn make_token(
         &self,
         make: TokenToMake,
@@ -84,10 +84,10 @@ impl Tenants {
         }
     }
 
-    /// Has a token do something else where it is, and shows it as it is then.
+    /// Changes a token's role within its scope, and returns the updated token.
     ///
     /// # Errors
-    /// When there is no such token, or the catalog cannot be changed in time.
+    /// If there is no such token, or the catalog cannot be changed in time.
     pub async fn change_token(
         &self,
         token: TokenId,
@@ -100,10 +100,10 @@ impl Tenants {
         }
     }
 
-    /// Changes a tenant, and shows it as it is then.
+    /// Changes a tenant, and returns the updated tenant.
     ///
     /// # Errors
-    /// When there is no such tenant, or the catalog cannot be changed in time.
+    /// If there is no such tenant, or the catalog cannot be changed in time.
     pub async fn change_tenant(
         &self,
         change: AccessChange,
@@ -115,13 +115,13 @@ impl Tenants {
         }
     }
 
-    /// Says what nodes do with clients that show no token. They are refused only once every node but those
-    /// `without` which it is to be done has noted on its disk that it may come to that: any other would serve
-    /// them whenever it starts and reaches nobody.
+    /// Sets how nodes treat clients without a token. Tokens are required only after every node, except those
+    /// in `without`, has persisted that they may be. Any other node would serve such clients whenever it
+    /// starts without reaching its peers.
     ///
     /// # Errors
-    /// When a node has not noted it in time, there is none of a number in `without`, or the catalog cannot be changed
-    /// in time.
+    /// If a node does not acknowledge in time, `without` contains an unknown node ID, or the catalog cannot
+    /// be changed in time.
     pub async fn set_security(
         &self,
         step: SecurityStep,
@@ -142,7 +142,7 @@ impl Tenants {
     async fn await_notes(&self, without: &[NodeId], deadline: Deadline) -> Result<(), RequestError> {
         let patience = deadline.at_most(NOTE_WAIT_MAX);
         let mut state = self.state(deadline).await?;
-        // Older nodes do not note it.
+        // Nodes of older releases do not acknowledge.
         while state.level() >= Level::NOTED {
             let has_noted = |node: &NodeId| state.access().is_security_kept_by(*node);
             let nodes = state.nodes().map(|node| node.id);
@@ -154,7 +154,7 @@ impl Tenants {
                 break;
             }
             if state.access().security().step == SecurityStep::Open {
-                // There is nothing to note yet.
+                // Nodes have nothing to acknowledge until the cluster has left the `Open` step.
                 self.change(AccessChange::SetSecurity { step: SecurityStep::Listed }, deadline).await?;
             } else if patience.remaining() <= LOOK_PAUSE {
                 let why = format!(
@@ -170,10 +170,10 @@ impl Tenants {
         Ok(())
     }
 
-    /// Changes who may do what, once all nodes can read that.
+    /// Applies an access control change, once all nodes support it.
     ///
     /// # Errors
-    /// When the catalog refuses it, or cannot be changed in time.
+    /// If the catalog refuses the change, or cannot be changed in time.
     pub async fn change(
         &self,
         change: AccessChange,

@@ -1,19 +1,19 @@
-//! How long a majority takes to have an entry, measured of one entry at a time: that costs next to nothing.
+//! Measures commit latency. Samples one entry at a time, so the overhead is negligible.
 
 use quorate_consensus::Effect;
 use quorate_types::GroupId;
 use std::time::Duration;
 
-/// An entry that is not committed after so long is measured no further: its group has no majority, or another
-/// leader.
+/// A sample is abandoned if its entry is not committed in this time, because its group has then lost its
+/// quorum or changed its leader.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// The entry that is measured, if one is: its group, its index and when it was given to the disk.
+/// The entry that is being sampled, if any: its group, its index, and when it was passed to the log writer.
 #[derive(Debug, Default)]
 pub(super) struct CommitTime(Option<(GroupId, u64, Duration)>);
 
 impl CommitTime {
-    /// Looks through the effects of one step. Gives the time of an entry that is committed by now.
+    /// Scans the effects of one step. Returns the latency of the sampled entry if it has now been committed.
     pub(super) fn watch(
         &mut self,
         effects: &[Effect],

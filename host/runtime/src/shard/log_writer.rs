@@ -1,4 +1,4 @@
-//! The thread that writes to the log's disk.
+//! Runs the thread that writes the Raft logs of all groups to disk.
 
 use crate::{
     counters::Metrics,
@@ -18,10 +18,10 @@ use std::{
 };
 use tokio::sync::oneshot;
 
-/// The thread stops collecting work for a write once it has this many pieces.
+/// The thread stops batching work for a write once it has this many items.
 const WORK_MAX: usize = 1024;
 
-/// Work for this thread, and who is told that a replica is removed.
+/// A work item for the log writer, with the channel type that reports the removal of a replica.
 pub(crate) type LogWork = quorate_node::LogWork<oneshot::Sender<Result<(), StorageError>>>;
 
 /// Starts the thread. It ends when all senders are dropped and everything is written.
@@ -32,7 +32,7 @@ pub(crate) fn start(
     metrics: Arc<Metrics>,
     registry: Arc<Registry>,
 ) -> io::Result<(mpsc::Sender<Vec<LogWork>>, JoinHandle<()>)> {
-    // The queue has no bound of its own: raft bounds what is not yet persisted of each group.
+    // The queue needs no bound, because Raft limits the unpersisted entries of each group.
     let (sender, receiver) = mpsc::channel();
     let mut writer = LogThread { writer: LogWriter::default(), store, inbox, health, metrics, registry };
     let run = move || {
@@ -70,7 +70,8 @@ impl LogThread {
             }
             let work = turns.next(came, |group| self.owner(group));
             if !self.health.is_sound() {
-                // Another folder may be the one that holds what this node promised.
+                // Persist nothing more: another data directory may hold this node's votes and
+                // acknowledgments.
                 self.writer.stop();
             }
             self.write(work);
@@ -109,7 +110,8 @@ impl LogThread {
         }
     }
 
-    /// The tenant of a group, with its weight. Nobody is asked whose a witness is: it writes little.
+    /// Returns a group's tenant and its weight. Witnesses write little, so they all count under the empty
+    /// tenant name.
     fn owner(&self, group: GroupId) -> (String, u32) {
         let replica = self.registry.get(group);
         let tenant = replica.map(|replica| replica.shared.info.name.tenant().to_owned()).unwrap_or_default();
@@ -159,7 +161,8 @@ mod tests {
         LogWork::Persist(Persist { group, number: 4, restored: None, entries: vec![entry], hard_state })
     }
 
-    /// Writes this work at once, and gives what the shard is told, and whether the disk passes for sound.
+    /// Writes `work` as one batch. Returns the inputs sent to the Raft worker, and whether the disk is still
+    /// considered healthy.
     fn told(work: Vec<LogWork>) -> (Vec<Input>, bool) {
         let disk = tempfile::tempdir().expect("a folder");
         let identity = NodeIdentity { cluster: "test".to_owned(), node: NodeId(1) };

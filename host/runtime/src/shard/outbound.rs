@@ -1,5 +1,5 @@
-//! The way out of the shard thread to the network and to the disk's readers. Nothing here makes the shard
-//! wait.
+//! Executes a Raft worker's outbound effects: messages, snapshot transfers and log reads. Nothing here blocks
+//! the worker.
 
 use crate::{
     blocking::run_blocking,
@@ -46,7 +46,7 @@ impl Transfers {
 }
 
 impl Outbound {
-    /// Sends messages, or loses them; raft repeats what is lost.
+    /// Sends messages on a best-effort basis. Raft retransmits lost messages.
     pub(crate) fn send(&self, messages: impl IntoIterator<Item = RaftMessage>) {
         self.peers.send_all(messages.into_iter().map(|message| {
             let lane = match lane(&message) {
@@ -57,7 +57,7 @@ impl Outbound {
         }));
     }
 
-    /// Reads entries back from disk, away from the shard thread.
+    /// Reads log entries from disk on a blocking thread, and returns them through the inbox.
     pub(crate) fn fetch(&self, group: GroupId, first: u64, last: u64, bytes_max: usize) {
         let (store, inbox) = (self.store.clone(), self.inbox.clone());
         self.runtime.spawn_blocking(move || {
@@ -69,7 +69,7 @@ impl Outbound {
         });
     }
 
-    /// Sends a snapshot, and tells raft what became of it: raft waits for nothing else.
+    /// Sends a snapshot, and always reports the outcome to Raft, which would otherwise wait forever.
     pub(crate) fn send_snapshot(
         &self,
         replica: Option<Arc<LocalReplica>>,
@@ -82,9 +82,9 @@ impl Outbound {
         let (transfers, cancelled) = (self.transfers.clone(), CancellationToken::new());
         transfers.lock().insert(id, cancelled.clone());
         self.runtime.spawn(async move {
-            // Raft is told also when the task is cut off by the end of the runtime, or panics.
+            // The guard notifies Raft even if the task panics, or is canceled by the runtime's shutdown.
             let mut report = Report { inbox, transfers, id, delivered: false };
-            // The replica may go while the transfer waits for its turn.
+            // Hold only a weak reference, because the replica may be closed while the transfer is queued.
             let Some(replica) = replica.map(|replica| Arc::downgrade(&replica)) else { return };
             let transfer = async move {
                 let replica =
@@ -110,10 +110,10 @@ impl Outbound {
     }
 }
 
-/// A snapshot to be sent, and raft's message for it.
+/// A snapshot that is ready to send, and the Raft message that announces it.
 type Opened = (Box<dyn SnapshotSource>, RaftMessage);
 
-/// The snapshot that the message names, from the disk.
+/// Opens the stored snapshot that `message` refers to.
 async fn stored(replica: &LocalReplica, message: RaftMessage) -> Result<Opened, String> {
     let index = message.snapshot.as_ref().map_or(0, |point| point.index);
     let snapshots = replica.shared.snapshots.clone();
@@ -121,7 +121,8 @@ async fn stored(replica: &LocalReplica, message: RaftMessage) -> Result<Opened, 
     Ok((Box::new(source), message))
 }
 
-/// The state of a store machine as it is now, which is at the place that the message names or behind it.
+/// Opens the current state of a store machine, which is at or after the index in `message`, and updates the
+/// message to match.
 async fn state_now(replica: &LocalReplica, message: RaftMessage) -> Result<Opened, String> {
     let (reply, state) = oneshot::channel();
     replica.apply(ApplyInput::StateAsked(Caller::State(reply)));
@@ -135,7 +136,7 @@ async fn state_now(replica: &LocalReplica, message: RaftMessage) -> Result<Opene
     Ok((Box::new(source), message))
 }
 
-/// Tells raft what became of a snapshot, however the sending ended.
+/// Reports the outcome of a snapshot transfer to Raft when dropped, however the transfer ended.
 struct Report {
     inbox: Arc<ShardInbox>,
     transfers: Arc<Transfers>,
@@ -146,7 +147,7 @@ struct Report {
 impl Drop for Report {
     fn drop(&mut self) {
         let (id, delivered) = (self.id, self.delivered);
-        // First, because the report may start another transfer with this ID.
+        // Remove the transfer first, because the report may start another transfer with the same ID.
         self.transfers.lock().remove(&id);
         self.inbox.feedback([Input::group(id.group, GroupInput::SnapshotSent { id, delivered })]);
     }

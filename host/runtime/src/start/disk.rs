@@ -1,4 +1,4 @@
-//! What a node finds on its disk when it starts.
+//! Opens the data directory at startup, and finds the replicas in it.
 
 use crate::NodeConfig;
 use quorate_node::{control::HeldReplica, ordinal::is_same_pod};
@@ -6,8 +6,8 @@ use quorate_storage::{DataFolder, NodeIdentity, StorageError, StorageOptions};
 use quorate_types::{GroupId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Opens the data folder, of which each database holds at most so many table files open. A pod takes over the
-/// ID that it finds there.
+/// Opens the data directory. Each database keeps at most `table_files_max` table files open. A pod adopts the
+/// node ID that it finds there.
 pub(super) fn open_folder(config: &mut NodeConfig, table_files_max: u16) -> Result<DataFolder, StorageError> {
     let NodeConfig { snapshots_kept, block_cache_bytes, .. } = *config;
     let options =
@@ -20,7 +20,7 @@ pub(super) fn open_folder(config: &mut NodeConfig, table_files_max: u16) -> Resu
         Err(StorageError::OtherNode { found, expected, .. })
             if config.is_ordinal && is_same_pod(found, expected) =>
         {
-            // The entry of its first ID has this node's own address.
+            // The entry for the pod's original ID has this node's own address, so it is not a peer.
             config.founders.retain(|(node, _)| *node != expected);
             config.node = found;
             open(config)?
@@ -28,13 +28,14 @@ pub(super) fn open_folder(config: &mut NodeConfig, table_files_max: u16) -> Resu
         opened => opened?,
     };
     if folder.cluster().is_none() && folder.raft().replica(GroupId::CATALOG)?.is_none() {
-        // It may join a cluster that asks for tokens.
+        // Mark the authentication mode as unknown, because a new node may join a cluster that requires
+        // tokens.
         folder.keep_security(None)?;
     }
     Ok(folder)
 }
 
-/// Finds the replicas on the disk, and removes what a crash has left of those that were to go.
+/// Finds the replicas on disk, and deletes the leftovers of removals that a crash interrupted.
 pub(super) fn take_stock(folder: &DataFolder) -> Result<BTreeMap<GroupId, HeldReplica>, StorageError> {
     let loaded = folder.raft().load()?;
     let mut kept: BTreeSet<GroupId> = loaded.replicas.iter().map(|replica| replica.group).collect();

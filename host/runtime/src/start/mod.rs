@@ -1,4 +1,4 @@
-//! Starts a node and ends it.
+//! Starts a node's threads and tasks, and shuts them down.
 
 mod address_space;
 mod disk;
@@ -46,36 +46,36 @@ use tokio::{
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-/// How often the engine's watchdog is told that time passes: what its limits are counted in.
+/// The interval between ticks of the engine's watchdog, which is the unit of its time limits.
 const ENGINE_TICK: Duration = Duration::from_millis(100);
-/// The longest the plugins' last callbacks and what waits to be applied may hold up the end of the node.
+/// The maximum time for which shutdown waits for the plugins' final callbacks and for pending applies.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Why a node does not start.
+/// The reason why a node failed to start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// Its configuration does not fit.
+    /// The configuration is invalid.
     #[error("invalid configuration: {why}")]
     Config {
-        /// What is wrong with it.
+        /// A description of the problem.
         why: String,
     },
-    /// Its data folder cannot be used.
+    /// The data directory cannot be used.
     #[error("{0}")]
     Storage(#[from] StorageError),
-    /// The engine for plugins does not start.
+    /// The plugin engine failed to start.
     #[error("{0}")]
     Engine(#[from] EngineError),
-    /// An address among the nodes is none.
+    /// A node address is invalid.
     #[error("{0}")]
     Address(#[from] AddressError),
-    /// The operating system gives no thread.
+    /// The operating system failed to create a thread.
     #[error("failed to start a thread: {0}")]
     Thread(#[source] io::Error),
-    /// The catalog's own replica cannot be opened.
+    /// The local catalog replica cannot be opened.
     #[error("failed to open this node's catalog replica: {why}")]
     Catalog {
-        /// What is wrong with it.
+        /// A description of the problem.
         why: String,
     },
 }
@@ -83,14 +83,14 @@ pub enum StartError {
 impl From<OpenError> for StartError {
     fn from(error: OpenError) -> Self {
         match error {
-            // Whoever starts nodes tries again once there is room.
+            // Keep a full disk distinguishable, so that the caller can retry once there is free space.
             OpenError::Storage(error) if error.is_disk_full() => Self::Storage(error),
             error => Self::Catalog { why: error.to_string() },
         }
     }
 }
 
-/// A node at work. Dropping it without [`shut_down`](Self::shut_down) leaves its threads behind.
+/// A running node. Dropping it without [`shut_down`](Self::shut_down) leaks its threads.
 pub struct RunningNode {
     shared: Shared,
     parts: Parts,
@@ -99,27 +99,27 @@ pub struct RunningNode {
 }
 
 impl RunningNode {
-    /// Starts a node on the current tokio runtime: opens its data folder, takes up the replicas in it, and
-    /// makes itself known to the cluster. What other nodes send comes by
-    /// [`peer_service`](Self::peer_service), which is for the caller to serve at the node's address.
+    /// Starts a node on the current tokio runtime: opens its data directory and its replicas, and joins the
+    /// cluster. The caller must serve [`peer_service`](Self::peer_service) at the node's address, so that
+    /// peers can reach the node.
     ///
     /// # Errors
-    /// When the folder, the configuration or the machine does not allow it.
+    /// If the configuration is invalid, the data directory is unusable, or the machine lacks resources.
     pub async fn start(config: NodeConfig) -> Result<Self, StartError> {
         Self::start_with(config, None).await
     }
 
-    /// As [`start`](Self::start), with another way from a plugin's bytes to what replicas run, for
-    /// benchmarks. Uploads are checked by the engine all the same.
+    /// Like [`start`](Self::start), but with a custom plugin loader, for benchmarks. Uploads are still
+    /// validated by the engine.
     ///
     /// # Errors
-    /// As [`start`](Self::start).
+    /// The same as [`start`](Self::start).
     pub async fn start_with(
         config: NodeConfig,
         loader: Option<Arc<dyn PluginLoader>>,
     ) -> Result<Self, StartError> {
         let runtime = tokio::runtime::Handle::current();
-        // Opens databases and replays logs: not on a thread that others wait for.
+        // Opening databases and replaying logs blocks, so it must not run on an async worker thread.
         let started = tokio::task::spawn_blocking(move || {
             let _guard = runtime.enter();
             Self::start_blocking(config, loader)
@@ -181,7 +181,7 @@ impl RunningNode {
             return Err(StartError::Config { why });
         }
         config.founders.iter().try_for_each(|(_, address)| check_address(address))?;
-        // The threads are there already when another node has started in this process.
+        // This fails harmlessly if another node in this process has already built the global pool.
         let _ = compilers(Priority::Lower).build_global();
         let machine = Machine::detect(config.compiled_folder.as_ref().unwrap_or(&config.data_folder));
         resources::resolve(&mut config, machine);
@@ -210,7 +210,7 @@ impl RunningNode {
         let inbound = Inbound::default();
         let identity = peer_identity(&config, &folder);
         let peers_config = peers_config(&config, certificates.clone());
-        // It speaks to nobody before it belongs to a cluster.
+        // Start without peers, because a node connects to none before it is a cluster member.
         let peers = Peers::start(identity.clone(), peers_config.clone(), [], Arc::new(inbound.clone()))?;
         let shared = Shared {
             cluster: Arc::new(cluster(config.clone(), peers.clone(), &identity)),
@@ -249,7 +249,7 @@ impl RunningNode {
         Ok(Self { shared, parts, shards, log_writer })
     }
 
-    /// The handle for whoever serves the node's API.
+    /// Returns the handle for the API layer.
     #[must_use]
     pub fn handle(&self) -> NodeHandle {
         self.parts.node.clone()
@@ -260,15 +260,17 @@ impl RunningNode {
         self.parts.joining.renumbered.clone().cancelled_owned()
     }
 
-    /// The service that other nodes call, to be served at the node's address.
+    /// Returns the gRPC service for peers, which must be served at the node's address.
     #[must_use]
     pub fn peer_service(&self) -> quorate_proto::peer::v1::peer_server::PeerServer<PeerServer> {
         self.shared.peer_server.clone().into_service()
     }
 
-    /// Ends the node in good order: plugins are told, what is committed here is applied, everything is
-    /// written. To be called before the server of [`peer_service`](Self::peer_service) is asked to end
-    /// gracefully, which would wait for streams that do not end on their own.
+    /// Shuts the node down gracefully: hands over leadership, notifies the plugins, applies the locally
+    /// committed entries, and finishes all writes.
+    ///
+    /// Call this before the graceful shutdown of the server of [`peer_service`](Self::peer_service), which
+    /// would otherwise wait for streams that never end.
     pub async fn shut_down(self) {
         self.parts.node.leadership.hand_over().await;
         for replica in self.shared.registry.all() {
@@ -277,7 +279,7 @@ impl RunningNode {
         self.halt().await;
     }
 
-    /// Ends the node without a word to its plugins and the other nodes.
+    /// Stops the node without notifying its plugins or its peers.
     pub(crate) async fn halt(self) {
         let Self { shared, shards, log_writer, .. } = self;
         shared.stopping.cancel();
@@ -290,7 +292,7 @@ impl RunningNode {
         }
         let workers = shared.workers.clone();
         let drain = tokio::task::spawn_blocking(move || {
-            // In this order: the shards feed the others.
+            // Join the Raft workers first, because they feed the other threads.
             for shard in shards {
                 let _ = shard.join();
             }
@@ -306,7 +308,7 @@ impl RunningNode {
     }
 }
 
-/// What tests reach of a node from inside.
+/// Accessors for tests.
 #[cfg(test)]
 impl RunningNode {
     pub(crate) fn registry(&self) -> &crate::replicas::Registry {
@@ -322,7 +324,7 @@ impl RunningNode {
     }
 }
 
-/// Starts a thread for each shard, and the one that writes their logs.
+/// Starts a thread for each Raft worker, and the log writer thread.
 fn start_threads(shared: &Shared, shards: Vec<Shard>) -> io::Result<(Vec<JoinHandle<()>>, JoinHandle<()>)> {
     let Shared { config, folder, cluster, registry, .. } = shared;
     let store = folder.raft();
@@ -359,7 +361,7 @@ fn start_threads(shared: &Shared, shards: Vec<Shard>) -> io::Result<(Vec<JoinHan
     Ok((threads.inspect_err(|_| shared.inbox.stop())?, log_writer))
 }
 
-/// The certificates of a node that is told to speak TLS.
+/// Loads the node's certificates, if TLS is configured.
 fn load_certificates(config: &NodeConfig) -> Result<Option<Arc<Certificates>>, StartError> {
     let loaded = config.tls.clone().map(|settings| Certificates::load(settings, config.node));
     let loaded = loaded.transpose().map_err(|error| StartError::Config { why: error.to_string() })?;

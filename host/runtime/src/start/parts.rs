@@ -1,4 +1,4 @@
-//! The parts that a node consists of, each made of those before it.
+//! Builds the components of a node, in dependency order.
 
 use super::shared::Shared;
 use crate::{
@@ -32,7 +32,7 @@ use crate::{
 };
 use std::sync::{Arc, atomic::AtomicBool};
 
-/// The parts that others call, or that run by themselves.
+/// The top-level components, which are called from outside or run as tasks.
 pub(super) struct Parts {
     pub(super) node: NodeHandle,
     pub(super) joining: Arc<Joining>,
@@ -41,7 +41,7 @@ pub(super) struct Parts {
 }
 
 impl Shared {
-    /// Makes all parts. Plugins are loaded by the engine, if by nothing else.
+    /// Builds all components. Plugins are loaded by `loader`, or by the engine if that is `None`.
     pub(super) fn parts(&self, loader: Option<Arc<dyn PluginLoader>>) -> Parts {
         let Self { config, folder, engine, cluster, registry, stopping, tasks, .. } = self;
         let (store, control, health) = (folder.raft(), &self.control, &self.health);
@@ -153,7 +153,7 @@ impl Shared {
         Parts { node: Arc::new(node), joining, control, receiver }
     }
 
-    /// Makes the parts that answer calls of the API.
+    /// Builds the components that serve API calls.
     fn node(
         &self,
         router: &Arc<Router>,

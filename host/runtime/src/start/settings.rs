@@ -1,4 +1,4 @@
-//! What consensus, the streams between nodes and the engine are told of a node's configuration.
+//! Derives the settings of the Raft workers, the transport and the engine from the node's configuration.
 
 use crate::NodeConfig;
 use quorate_consensus::ShardConfig;
@@ -13,22 +13,22 @@ use std::{
     time::Duration,
 };
 
-/// What stands around the largest command in a message between nodes, with room to spare.
+/// A generous allowance for the framing around the largest command in a peer message.
 const MESSAGE_FRAME_BYTES: usize = 1024 * 1024;
-/// A lease is shorter than the election timeout by this part of it, if nothing else is said.
+/// By default, a lease is shorter than the election timeout by that timeout divided by this.
 const LEASE_MARGIN_PART: u32 = 10;
 
-/// The largest command that any group may take.
+/// Returns the size of the largest command that any group may accept.
 fn command_bytes_max() -> usize {
     usize::try_from(COMMAND_BYTES_MAX).unwrap_or(usize::MAX)
 }
 
-/// A number that differs between nodes and runs.
+/// Returns a random nonzero number, which differs between nodes and between restarts.
 fn drawn() -> u64 {
     RandomState::new().build_hasher().finish().max(1)
 }
 
-/// Steps of three eighths of a tick keep nodes apart whose numbers follow each other.
+/// Returns the node's tick offset. Steps of 3/8 of a tick stagger the ticks of nodes with consecutive IDs.
 fn tick_phase(config: &NodeConfig) -> Duration {
     config.heartbeat_interval * u32::try_from(config.node.0 % 8 * 3 % 8).unwrap_or_default() / 8
 }
@@ -48,7 +48,7 @@ pub(super) fn shard_config(config: &NodeConfig) -> ShardConfig {
     }
 }
 
-/// What the node says of itself to others.
+/// Returns the identity that the node presents to its peers.
 pub(super) fn peer_identity(config: &NodeConfig, folder: &DataFolder) -> PeerIdentity {
     PeerIdentity {
         cluster: config.cluster.clone(),
@@ -74,14 +74,16 @@ pub(super) fn peers_config(config: &NodeConfig, certificates: Option<Arc<Certifi
         snapshot_receives_max: config.snapshot_receives_max,
         certificates,
         append_lanes,
-        // More lanes share the same memory, as long as each has room for the largest message.
+        // Additional lanes share the same total memory, provided that each can still hold the largest
+        // message.
         lane_bytes_max: (defaults.lane_bytes_max * defaults.append_lanes / append_lanes)
             .max(message_bytes_max),
         ..defaults
     }
 }
 
-/// The engine, with compiled code from the folder that is shared, if it can be.
+/// Starts the engine with the shared compilation cache if that is usable, and otherwise with the cache in the
+/// data directory.
 pub(super) fn start_engine(config: &NodeConfig, folder: &DataFolder) -> Result<Engine, EngineError> {
     let bytes_max = config.compiled_bytes_max;
     if let Some(folder) = config.compiled_folder.clone() {
@@ -92,7 +94,8 @@ pub(super) fn start_engine(config: &NodeConfig, folder: &DataFolder) -> Result<E
             done => return done,
         }
     }
-    // Also when folders are copied or swapped, a node takes no code but its own.
+    // Tag the cache with its owner, so that a node loads only its own code even if directories are copied or
+    // swapped.
     let owner = Some(format!("{} {}", folder.id(), folder.identity().node));
     Engine::new(&engine_config(config, CodeCacheConfig { folder: folder.compiled_code(), owner, bytes_max }))
 }

@@ -1,4 +1,4 @@
-//! A cluster in one process: each node with its own folder and its own port on the loopback interface.
+//! Provides an in-process test cluster, in which each node has its own directory and its own loopback port.
 
 use crate::{
     Consistency, CreateGroup, Deadline, GroupView, NodeConfig, NodeHandle, ReplicaState, ReplicaView,
@@ -22,9 +22,9 @@ use tokio::{
 use tokio_stream::wrappers::TcpListenerStream;
 use tokio_util::sync::CancellationToken;
 
-/// Long enough for the slowest machine; nothing waits for it to pass.
+/// A timeout that is long enough for the slowest machine. Passing tests never wait for it to expire.
 pub(super) const PATIENCE: Duration = Duration::from_secs(60);
-/// How long a session of a test lives that nobody uses.
+/// The idle timeout of the tests' sessions.
 const SESSION_TIMEOUT_MS: u64 = 60_000;
 
 pub(super) fn soon() -> Deadline {
@@ -35,7 +35,7 @@ pub(super) fn name(text: &str) -> GroupName {
     text.parse().expect("a name")
 }
 
-/// A name that whoever runs the test may do anything to.
+/// Returns a group name that has passed authorization, as in a cluster that requires no tokens.
 pub(super) fn allowed(text: &str) -> Allowed<GroupName> {
     let anyone = Caller { who: Who::Anyone, from: None };
     let allowed = CatalogState::default().allow(&anyone, Act::Submit, name(text), &At::default());
@@ -59,19 +59,19 @@ struct Running {
 struct Seat {
     folder: TempDir,
     address: SocketAddr,
-    /// Keeps the port for the node while that does not run.
+    /// Reserves the node's port while the node is stopped.
     port: Option<TcpSocket>,
     running: Option<Running>,
 }
 
-/// The nodes 1 to n.
+/// A test cluster of the nodes 1 to n.
 pub(super) struct Cluster {
     seats: Vec<Seat>,
     tune: fn(&mut NodeConfig),
 }
 
 impl Cluster {
-    /// Nodes that do not run yet.
+    /// Creates a cluster whose nodes are not started yet.
     pub(super) async fn stopped(nodes: usize, tune: fn(&mut NodeConfig)) -> Self {
         let mut seats = Vec::new();
         for _ in 0..nodes {
@@ -83,13 +83,13 @@ impl Cluster {
             seats.push(Seat { folder, address, port: Some(port), running: None });
         }
         if !cfg!(target_os = "linux") {
-            // Elsewhere no node could listen beside it.
+            // On other platforms, a node could not listen on a port that this socket has bound.
             seats.iter_mut().for_each(|seat| drop(seat.port.take()));
         }
         Self { seats, tune }
     }
 
-    /// Nodes that run.
+    /// Creates a cluster, and starts all its nodes.
     pub(super) async fn start(nodes: usize) -> Self {
         Self::start_with(nodes, |_| {}).await
     }
@@ -118,22 +118,20 @@ impl Cluster {
         config
     }
 
-    /// How many instances of plugins live on a node.
+    /// Returns the number of live plugin instances on a node.
     pub(super) fn instances(&self, number: usize) -> u32 {
         self.engine(number).instances()
     }
 
-    /// The engine of a node.
     pub(super) fn engine(&self, number: usize) -> Engine {
         self.running_node(number).engine().clone()
     }
 
-    /// The replicas of a node.
     pub(super) fn registry(&self, number: usize) -> &Registry {
         self.running_node(number).registry()
     }
 
-    /// What takes in what others bring to a node.
+    /// Returns a node's handler of inbound peer traffic.
     pub(super) fn receiver(&self, number: usize) -> &Arc<PeerReceiver> {
         self.running_node(number).receiver()
     }
@@ -142,39 +140,38 @@ impl Cluster {
         &self.seats[number - 1].running.as_ref().expect("it runs").node
     }
 
-    /// Has a group let go of all instances on a node, as if it slept.
+    /// Makes a group release all its instances on a node, as if it had hibernated.
     pub(super) fn rest(&self, number: usize, group: GroupId) {
         let registry = self.registry(number);
         registry.get(group).expect("its replica").apply(ApplyInput::FellAsleep);
     }
 
-    /// Stops the replica on a node, as a fault does.
+    /// Stops a node's replica, as a host fault would.
     pub(super) fn stop_replica(&self, number: usize, group: GroupId) {
         let registry = self.registry(number);
         let stop = ApplyInput::Failed("the test stops it".to_owned());
         registry.get(group).expect("its replica").apply(stop);
     }
 
-    /// Whether the newest snapshot of a memory machine on a node was saved in the background: then entries of
-    /// the log follow it.
+    /// Whether a memory machine's latest snapshot on a node was saved in the background. Such a snapshot has
+    /// a tail of log entries.
     pub(super) fn was_saved_in_the_background(&self, number: usize, group: GroupId) -> bool {
         let registry = self.registry(number);
         let snapshots = registry.get(group).expect("its replica").shared.snapshots.clone();
         snapshots.latest().expect("a snapshot").header.tail.is_some()
     }
 
-    /// How the replica on a node takes checkpoints while it leads.
+    /// Returns the checkpoint mode of a node's replica.
     pub(super) fn checkpoint_mode(&self, number: usize, group: GroupId) -> CheckpointMode {
         let registry = self.registry(number);
         registry.get(group).expect("its replica").shared.checkpoint_mode()
     }
 
-    /// Where a node keeps its data.
     pub(super) fn data(&self, number: usize) -> PathBuf {
         self.config(number).data_folder
     }
 
-    /// Starts a node, for the first time or again.
+    /// Starts or restarts a node.
     pub(super) async fn run(&mut self, number: usize) {
         let config = self.config(number);
         let seat = &mut self.seats[number - 1];
@@ -191,7 +188,7 @@ impl Cluster {
         seat.running = Some(Running { node, stop_server, server });
     }
 
-    /// Ends a node in good order.
+    /// Shuts a node down gracefully.
     pub(super) async fn stop(&mut self, number: usize) {
         let Running { node, stop_server, server } = self.seats[number - 1].running.take().expect("it runs");
         node.shut_down().await;
@@ -199,7 +196,7 @@ impl Cluster {
         server.await.expect("the server ends");
     }
 
-    /// Ends a node without a word, as far as that can be done within one process.
+    /// Stops a node abruptly, which is as close to a crash as one process can get.
     pub(super) async fn halt(&mut self, number: usize) {
         let Running { node, stop_server, server } = self.seats[number - 1].running.take().expect("it runs");
         node.halt().await;
@@ -207,7 +204,7 @@ impl Cluster {
         server.await.expect("the server ends");
     }
 
-    /// Takes a node that does not run its disk.
+    /// Deletes the data directory of a stopped node.
     pub(super) fn wipe(&self, number: usize) {
         let data = self.seats[number - 1].folder.path().join("data");
         std::fs::remove_dir_all(data).expect("its data are gone");
@@ -229,11 +226,11 @@ impl Cluster {
         (1..=self.seats.len()).filter(|number| self.seats[number - 1].running.is_some()).collect()
     }
 
-    /// Uploads a plugin and creates a group of it.
+    /// Uploads a plugin, and creates a group that runs it.
     pub(super) async fn group(&self, group: &str, plugin: Bytes) -> GroupView {
         let (node, reference) = (self.node(self.running()[0]), reference(&format!("{group}@1")));
         let published = (reference.clone(), plugin);
-        // Either may be asked for again when the catalog's leader has lost the lead before it could answer.
+        // Both calls are safe to retry if the catalog's leader loses its leadership before it responds.
         until("the plugin is published", || async {
             let (reference, plugin) = published.clone();
             known(node.plugins.upload(reference, plugin, soon()).await)
@@ -245,11 +242,11 @@ impl Cluster {
         .await
     }
 
-    /// Submits where the group is led, wherever that is, until it is answered. It is applied once, also when a leader
-    /// has lost the lead before it could answer.
+    /// Submits a command to the group's leader, and retries until it is answered. A session ensures that it
+    /// is applied exactly once, even across a leader change.
     pub(super) async fn submit(&self, group: GroupId, text: &'static str) -> Submitted {
         if self.seats.len() == 1 {
-            // Nobody else can be elected.
+            // A single node cannot lose its leadership, so no session is needed.
             return self.bring(group, &Command::new(command(text))).await;
         }
         let opened = self
@@ -265,7 +262,8 @@ impl Cluster {
         submitted
     }
 
-    /// Brings a command that may be applied twice to whoever leads the group, until it is answered.
+    /// Submits a command to each running node in turn, until the leader answers. The command may be applied
+    /// more than once.
     async fn bring(&self, group: GroupId, command: &Command) -> Submitted {
         until("the group answers", || async {
             for number in self.running() {
@@ -286,7 +284,7 @@ impl Cluster {
         .await
     }
 
-    /// The node that leads a group and can show it.
+    /// Waits for a node to report itself as the group's leader, and returns that node.
     pub(super) async fn leader(&self, group: GroupId) -> usize {
         until("the group has a leader", || async {
             for number in self.running() {
@@ -303,13 +301,13 @@ impl Cluster {
         .await
     }
 
-    /// A node's replica of a group.
+    /// Returns the view of a node's replica of a group.
     pub(super) async fn replica(&self, number: usize, group: GroupId) -> Option<ReplicaView> {
         let status = self.node(number).nodes.status().await.expect("a status");
         status.replicas.into_iter().find(|replica| replica.group == group)
     }
 
-    /// Waits until the first node knows every other one, and is known itself.
+    /// Waits until node 1 is registered, and lists all running nodes.
     pub(super) async fn registered(&self) {
         until("all are registered", || async {
             let nodes = &self.node(1).nodes;
@@ -319,8 +317,8 @@ impl Cluster {
         .await;
     }
 
-    /// Waits until all running nodes have applied the same of a group, and says that they came to the same
-    /// state.
+    /// Waits until all running nodes have applied the group's whole log, and asserts that their digests
+    /// match.
     pub(super) async fn converge(&self, group: GroupId) -> Vec<ReplicaView> {
         let replicas = until("all replicas are at the same index", || async {
             let mut replicas = Vec::new();
@@ -364,7 +362,7 @@ pub(super) fn create(group: &str, plugin: &PluginReference) -> CreateGroup {
     }
 }
 
-/// Asks until there is an answer.
+/// Polls until `poll` returns a value. Panics with `condition` on timeout.
 pub(super) async fn until<T, F: Future<Output = Option<T>>>(what: &str, mut ask: impl FnMut() -> F) -> T {
     let deadline = soon();
     loop {
@@ -376,7 +374,7 @@ pub(super) async fn until<T, F: Future<Output = Option<T>>>(what: &str, mut ask:
     }
 }
 
-/// What was answered, unless that was lost.
+/// Unwraps a result, or returns `None` if its outcome is unknown.
 fn known<T>(answer: Result<T, RequestError>) -> Option<T> {
     match answer {
         Err(RequestError::OutcomeUnknown { .. }) => None,
@@ -384,7 +382,7 @@ fn known<T>(answer: Result<T, RequestError>) -> Option<T> {
     }
 }
 
-/// The bytes of a reply.
+/// Returns the bytes of a reply. Panics on any other outcome.
 pub(super) fn reply(outcome: Outcome) -> Bytes {
     match outcome {
         Outcome::Reply(bytes) => bytes,
@@ -392,13 +390,13 @@ pub(super) fn reply(outcome: Outcome) -> Bytes {
     }
 }
 
-/// A counter's reply.
+/// Decodes the count from a reply of the counter plugin.
 pub(super) fn count(outcome: Outcome) -> u64 {
     u64::from_le_bytes(reply(outcome)[..8].try_into().expect("8 bytes"))
 }
 
-/// A counter's answer to a query: how far it counted, and how often it was told to lead. Waits for a replica that
-/// still gets its plugin.
+/// Queries the counter plugin for its count and its number of `leader-start` callbacks. Retries while the
+/// replica is still loading its plugin.
 pub(super) async fn counted(node: &NodeHandle, group: GroupId, consistency: Consistency) -> (u64, u64) {
     let queried = until("the replica is ready", || async {
         match node.requests.query(group, Bytes::new(), None, consistency, soon()).await {

@@ -1,17 +1,21 @@
-//! Two small machines, written in text so that no toolchain is needed.
+//! Provides two small test plugins, written in WebAssembly text format so that no toolchain is needed.
 
 use bytes::Bytes;
 
-/// A memory machine that counts. An empty command is rejected, `t` traps, `e` counts and emits an event of
-/// the topic `e`, `L` counts how often its plugin was told to lead (it proposes that itself), and all else
-/// counts. A reply is the count, 8 bytes in little endian; a query answers the count and how often it led.
+/// Returns a memory machine that counts commands.
+///
+/// An empty command is rejected, and `t` traps. `e` increments the count and emits an event with the topic
+/// `e`. `L`, which the plugin proposes in its `leader-start` callback, increments a separate leadership
+/// count. Any other command increments the count.
+///
+/// A reply is the count, as 8 little-endian bytes. A query returns the count and the leadership count.
 pub(super) fn counter() -> Bytes {
     component(COUNTER_IMPORTS, COUNTER_LOWERED, COUNTER_MAIN, COUNTER_WITH, COUNTER_EXPORTS)
 }
 
-/// A store machine that keeps each command under its first byte and replies with what stood there before. An
-/// empty command is rejected, after a write that must not stay. A query answers what stands under its first
-/// byte.
+/// Returns a store machine that stores each command under its first byte, and replies with the previous
+/// value. An empty command is rejected after a write, which must be discarded. A query returns the value
+/// under its first byte.
 pub(super) fn shelf() -> Bytes {
     component(SHELF_IMPORTS, SHELF_LOWERED, SHELF_MAIN, SHELF_WITH, "")
 }
@@ -74,7 +78,7 @@ const COUNTER_WITH: &str = r#"
         (export "write" (func $write)) (export "read" (func $read))))
 "#;
 
-/// The count stands at 64, how often it led at 72, and both make the snapshot.
+/// The count is at address 64 and the leadership count at 72. The snapshot consists of both.
 const COUNTER_MAIN: &str = r#"
     (import "host" "emit" (func $emit (param i32 i32 i32 i32)))
     (import "host" "propose" (func $propose (param i32 i32)))
@@ -148,7 +152,7 @@ const SHELF_WITH: &str = r#"
     (with "store" (instance (export "get" (func $get)) (export "put" (func $put))))
 "#;
 
-/// `get` leaves an option at 48: a byte that says whether, a pointer, a length.
+/// `get` writes an option at address 48: a presence byte, a pointer and a length.
 const SHELF_MAIN: &str = r#"
     (import "store" "get" (func $get (param i32 i32 i32)))
     (import "store" "put" (func $put (param i32 i32 i32 i32)))

@@ -1,4 +1,4 @@
-//! What a single node does.
+//! Tests of a single-node cluster.
 
 use super::{
     cluster::{
@@ -368,7 +368,8 @@ async fn a_group_that_sleeps_holds_no_instance_and_wakes_to_the_same_state() {
     cluster.stop(1).await;
     cluster.run(1).await;
     let node = cluster.node(1);
-    // What it had applied last it applies again once it leads: until then a local answer may be older.
+    // The last entries are applied again only once the replica leads, so until then a local query may be
+    // stale.
     until("it answers what it did before", || async {
         let answered =
             node.requests.query(group, Bytes::new(), None, Consistency::Local, soon()).await.ok()?;
@@ -383,7 +384,7 @@ async fn a_group_that_sleeps_holds_no_instance_and_wakes_to_the_same_state() {
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
 async fn metrics_are_written_by_a_thread_that_gives_way() {
-    /// The lowest priority that there is: nothing gives way to it.
+    /// The lowest possible priority, below which no thread can go.
     const NICENESS_MAX: i32 = 19;
     let niceness = || rustix::process::getpriority_process(None).expect("it is known");
     let own = niceness();

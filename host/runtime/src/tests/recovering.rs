@@ -1,4 +1,4 @@
-//! A replica's way back from its disk, wherever the process ended.
+//! Tests of a replica's recovery from disk after a crash at any point.
 
 use crate::{
     applying::{OpenError, open_stored, write_durably},
@@ -26,9 +26,9 @@ use std::{
 use tempfile::TempDir;
 
 const GROUP: GroupId = GroupId(7);
-/// Where the snapshot of the other node stands.
+/// The log position of the snapshot that the other node sends.
 const SENT: LogPoint = LogPoint { index: 8, term: 2 };
-/// How often a disk is copied anew because something changed meanwhile.
+/// How many times a copy of the disk is attempted, if files keep changing during it.
 const ATTEMPTS_MAX: u32 = 1_000;
 const BOTH: [MachineKind; 2] = [MachineKind::Memory, MachineKind::Store];
 
@@ -52,8 +52,8 @@ fn spec(kind: MachineKind) -> ReplicaSpec {
     }
 }
 
-/// The entry at an index: what is added is 1 in the first term and 10 later. The one at the snapshot is a
-/// checkpoint.
+/// Returns the entry at an index. Commands add 1 in the first term, and 10 in later terms. The entry at the
+/// snapshot's position is a checkpoint.
 fn entry(index: u64, term: u64) -> CommittedEntry {
     let body = if (LogPoint { index, term }) == SENT {
         EntryBody::Checkpoint { time_ms: 5 }
@@ -64,7 +64,7 @@ fn entry(index: u64, term: u64) -> CommittedEntry {
     CommittedEntry { index, term, body }
 }
 
-/// A replica that was opened, and what it has on disk.
+/// A reopened replica, with its stores.
 struct Recovered {
     stores: ReplicaStores,
     replica: Replica,
@@ -78,14 +78,14 @@ fn recover(folder: &DataFolder, kind: MachineKind) -> Result<Recovered, OpenErro
     Ok(Recovered { stores, replica, inputs })
 }
 
-/// The disk of a node.
+/// A node's data directory, in a temporary location.
 struct Disk {
     root: TempDir,
     kind: MachineKind,
 }
 
 impl Disk {
-    /// With a replica whose log has the entries at these points.
+    /// Creates a disk with a replica whose log has entries at the given `(index, term)` positions.
     fn with_log(kind: MachineKind, log: &[(u64, u64)]) -> (Self, DataFolder) {
         let disk = Self { root: TempDir::new().expect("a folder"), kind };
         let folder = disk.open();
@@ -105,10 +105,10 @@ impl Disk {
         DataFolder::open(self.root.path().join("data"), identity).expect("a data folder")
     }
 
-    /// As a process that is killed now leaves it.
+    /// Returns a copy of the disk as killing the process now would leave it.
     fn crash(&self) -> Self {
-        // RocksDB removes files in the background: a copy is of one moment only if nothing came or went
-        // meanwhile.
+        // RocksDB removes files in the background, so a copy is consistent only if the listing did not change
+        // during it.
         for _ in 0..ATTEMPTS_MAX {
             let before = listing(self.root.path()).ok();
             let copy = Self { root: TempDir::new().expect("a folder"), kind: self.kind };
@@ -126,7 +126,8 @@ impl Disk {
         recover(&self.open(), self.kind)
     }
 
-    /// Opens what is here, has raft take it up as well, and says how far it is and what it holds.
+    /// Recovers the replica, and checks that Raft accepts it. Returns its applied index and the value of key
+    /// `a`.
     fn comes_back(&self) -> (u64, String) {
         let Recovered { replica, inputs, .. } = self.recover().expect("its own disk opens");
         let applied = replica.applied().clone();
@@ -147,7 +148,7 @@ fn taken_up(mut inputs: Vec<Input>, applied: u64) {
     assert_eq!(shard.status(GROUP).expect("it is open").applied, applied);
 }
 
-/// Every file below a folder with its size, in order; none while files come and go.
+/// Lists every file below a directory with its size, sorted. May fail while files are being removed.
 fn listing(folder: &Path) -> io::Result<Vec<(PathBuf, u64)>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder)? {
@@ -176,7 +177,7 @@ fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Applies these entries, and takes a snapshot behind the last.
+/// Applies `entries`. If `snapshot` is set, a store machine then takes a snapshot.
 fn apply(folder: &DataFolder, kind: MachineKind, entries: &[(u64, u64)], snapshot: bool) -> Recovered {
     let mut recovered = recover(folder, kind).expect("it opens");
     for (index, term) in entries {
@@ -190,7 +191,7 @@ fn apply(folder: &DataFolder, kind: MachineKind, entries: &[(u64, u64)], snapsho
     recovered
 }
 
-/// Another node, which has the entries of the cluster and a snapshot.
+/// Creates the disk of another node, which has the committed entries and a snapshot.
 fn sender(kind: MachineKind) -> (Disk, DataFolder) {
     let log: Vec<_> = (2..=8).map(|index| (index, if index <= 5 { 1 } else { 2 })).collect();
     let (disk, folder) = Disk::with_log(kind, &log);
@@ -211,7 +212,7 @@ fn receive_rest(mut incoming: IncomingSnapshot, from: &DataFolder) {
     incoming.finish().expect("whole");
 }
 
-/// Begins the log behind the snapshot, as raft asks for when it takes one.
+/// Resets the log to start after the snapshot, as Raft requests when it accepts a snapshot.
 fn begin_log_behind(folder: &DataFolder) {
     let mut batch = RaftBatch::new();
     batch.restore(GROUP, SENT, Configuration::new(members()));
@@ -225,7 +226,8 @@ fn a_crash_at_any_step_of_installing_a_snapshot_comes_back_before_or_behind_it()
         let (_sender_disk, sender) = sender(kind);
         let before = if kind == MachineKind::Store { (5, "4".to_owned()) } else { (1, "0".to_owned()) };
         let behind = (SENT.index, "24".to_owned());
-        // What this node has behind entry 5 was never committed: it is too short, or is of another leader.
+        // The log either ends at entry 5, before the snapshot, or continues with uncommitted entries of
+        // another leader.
         for log_end in [5, 9] {
             let log: Vec<_> = (2..=log_end).map(|index| (index, 1)).collect();
             let (disk, folder) = Disk::with_log(kind, &log);
@@ -266,8 +268,8 @@ fn a_snapshot_that_came_of_what_the_log_holds_is_used() {
     }
 }
 
-/// A node that has cut its log behind its snapshot, after a power failure that took all of the state that was
-/// not synced.
+/// Returns the disk of a node that has compacted its log up to its snapshot, after a power failure that lost
+/// all unsynced state.
 fn cut_and_without_state() -> Disk {
     let (disk, folder) = sender(MachineKind::Store);
     let mut batch = RaftBatch::new();
@@ -308,7 +310,7 @@ fn a_snapshot_is_not_taken_before_the_state_is_as_durable() {
     let (first, again) = (snapshot(), snapshot());
     let state = recovered.stores.state.clone();
     assert_eq!(write_durably(first, &state, |_| {}).map(|info| info.header.point.index), Ok(3));
-    // Now the state cannot be made durable any more.
+    // Opening the state for another replica makes further syncs of this one fail.
     folder.state(GROUP, ReplicaId(99)).expect("another one's");
     write_durably(again, &state, |_| {}).expect_err("the log must not be cut");
     assert!(recovered.stores.snapshots.newest().expect("no fault").is_some());

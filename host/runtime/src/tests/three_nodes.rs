@@ -1,4 +1,4 @@
-//! What several nodes do together.
+//! Tests of a three-node cluster.
 
 use super::{
     cluster::{Cluster, allowed, command, count, counted, create, name, reference, reply, soon, until},
@@ -18,9 +18,9 @@ async fn a_command_is_taken_by_the_leader_and_others_name_it() {
     let mut cluster = Cluster::start(3).await;
     let group = cluster.group("acme/counter", counter()).await.id;
     assert_eq!(count(cluster.submit(group, "a").await.outcome), 1);
-    // Some nodes compile the plugin longer than others.
+    // Some nodes take longer than others to compile the plugin.
     cluster.converge(group).await;
-    // Another one may be elected between two questions.
+    // Retry, because the leader may change between two requests.
     until("one node takes commands, and all others name it", || async {
         let mut named = Vec::new();
         for number in cluster.running() {
@@ -40,7 +40,7 @@ async fn a_command_is_taken_by_the_leader_and_others_name_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_applies_what_nobody_asks_it_for() {
-    // A group that falls asleep would have it applied by that.
+    // Disable hibernation, which would also cause the entry to be applied.
     let mut cluster = Cluster::start_with(3, |config| config.hibernate_after = None).await;
     let group = cluster.group("acme/counter", counter()).await.id;
     cluster.converge(group).await;
@@ -52,7 +52,8 @@ async fn a_follower_applies_what_nobody_asks_it_for() {
     cluster.stop_all().await;
 }
 
-/// Who leads a group, as a node says that is given a command: itself, if it takes that. None while there is nobody.
+/// Submits a command to a node, and returns the leader according to that node: the node itself if it accepts
+/// the command. Returns `None` while there is no leader.
 async fn leader_by(cluster: &Cluster, number: usize, group: GroupId) -> Option<NodeId> {
     let node = cluster.node(number);
     match node.requests.submit(group, command("a"), soon()).await {
@@ -75,7 +76,7 @@ async fn a_group_goes_on_without_its_leader_and_takes_it_back() {
     for expected in 1..=10 {
         assert_eq!(count(cluster.submit(group, "a").await.outcome), expected);
     }
-    // One that compiles the plugin for longer than that would be told of the second leader alone.
+    // Wait for all replicas, because one that is still compiling the plugin would see only the second leader.
     cluster.converge(group).await;
     let leader = cluster.leader(group).await;
     cluster.halt(leader).await;
@@ -94,7 +95,7 @@ async fn a_group_goes_on_without_its_leader_and_takes_it_back() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_is_shut_down_hands_its_groups_over() {
-    // Far longer than a node takes to end: whoever leads by then was not elected because it was missed.
+    // Far longer than a shutdown takes, so that a new leader cannot be the result of an election timeout.
     let tune = |config: &mut NodeConfig| config.election_timeout = Duration::from_secs(2);
     let mut cluster = Cluster::start_with(3, tune).await;
     let group = cluster.group("acme/counter", counter()).await.id;
@@ -109,7 +110,7 @@ async fn a_leader_that_is_shut_down_hands_its_groups_over() {
     cluster.stop(leader).await;
     let mut newest = 0;
     for survivor in cluster.running() {
-        // One that only follows may have yet to hear of it.
+        // A follower may not have learned of the new term yet.
         newest = newest.max(cluster.replica(survivor, group).await.expect("a replica").term);
     }
     assert!(newest > term, "another one was elected before the node was gone");
@@ -218,7 +219,7 @@ async fn a_group_is_created_while_the_cluster_is_still_starting() {
     cluster.run(3).await;
     let group = creating.await.expect("no panic").expect("created");
     assert_eq!(group.members.len(), 3);
-    // From a node that may not have heard of it yet.
+    // Resolve on a node that may not have learned of the group yet.
     let resolved =
         cluster.node(3).routing.resolve(&allowed("acme/counter"), soon()).await.expect("the group").id();
     assert_eq!(resolved, group.id);
@@ -226,7 +227,8 @@ async fn a_group_is_created_while_the_cluster_is_still_starting() {
     cluster.stop_all().await;
 }
 
-/// Asks again when no majority was there for so long that the node has told what it knew before.
+/// Repeats `request` until it returns within `CATALOG_WAIT_MAX`. A slower call has timed out waiting for a
+/// quorum, and may have returned stale data.
 async fn told_in_time<T, F: Future<Output = Result<T, RequestError>>>(ask: impl Fn() -> F) -> T {
     until("a majority tells in time what there is", || async {
         let asked = Instant::now();
@@ -251,7 +253,7 @@ async fn lists_are_whole_though_their_node_has_just_started() {
     let (listed, ()) = tokio::join!(told_in_time(|| node.groups.list_all(None, soon())), cluster.run(1));
     drop(node);
     assert_eq!(listed.into_iter().map(|group| group.id).collect::<Vec<_>>(), groups);
-    // The same is waited for before plugins are listed.
+    // The API waits for the catalog in the same way before it lists plugins.
     cluster.run(3).await;
     let node = cluster.node(3);
     told_in_time(|| node.groups.hear_catalog(soon())).await;
@@ -277,7 +279,8 @@ async fn a_follower_that_was_away_too_long_gets_a_snapshot() {
         for _ in 0..60 {
             cluster.submit(group, "b").await;
         }
-        // Whoever leads by then: it would send the entries if it had them.
+        // Check every node, because any of them may be the leader, which would send entries if it still had
+        // them.
         for number in cluster.running() {
             until("the log is cut behind a snapshot", || async {
                 let replica = cluster.replica(number, group).await?;
@@ -347,7 +350,7 @@ async fn a_node_that_lost_its_disk_takes_no_part_under_its_old_number() {
         .await;
     }
     drop(wiped);
-    // Its vote would be a majority together with the other's.
+    // The wiped node's vote would now form a quorum with node 1, so it must not count.
     cluster.stop(2).await;
     let short = Deadline::after(Duration::from_secs(2));
     let submitted =
@@ -387,7 +390,7 @@ async fn a_node_that_has_yet_to_hear_that_a_group_was_deleted_creates_it_anew() 
     node.plugins.upload(plugin, counter(), soon()).await.expect("the plugin is published");
     let deleted = node.groups.create(asked.clone(), soon()).await.expect("the group is created").id;
     drop(node);
-    // Alone, a node knows of the catalog at least what its snapshot holds.
+    // Without a quorum, a restarted node knows at least the catalog state in its snapshot.
     let saved = until("the catalog is saved", || async {
         let leader = cluster.leader(GroupId::CATALOG).await;
         cluster.node(leader).requests.snapshot(GroupId::CATALOG, soon()).await.ok()

@@ -1,4 +1,4 @@
-//! Watches on followers that lag or are cut off.
+//! Tests of watches on followers that lag or are isolated.
 
 use super::{
     cluster::{Cluster, create, reference, soon, until},
