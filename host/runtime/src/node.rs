@@ -1,4 +1,4 @@
-//! What a running node offers to whoever serves its API.
+//! Defines the interface that a running node offers to the API layer.
 
 use crate::{
     LiveConfig, Reloader,
@@ -24,19 +24,19 @@ use crate::{
 use quorate_tls::Certificates;
 use std::sync::Arc;
 
-/// A running node. Each part answers calls of one kind.
+/// A running node. Each field serves one kind of API call.
 pub struct Node {
     /// The configuration in effect.
     pub config: LiveConfig,
     /// Applies a changed configuration.
     pub reloader: Reloader,
-    /// Commands, queries, events and snapshots of groups.
+    /// Serves the commands, queries, events and snapshots of groups.
     pub requests: Arc<Requests>,
     /// Resolves names and routing keys.
     pub routing: Routing,
     /// Watches of groups' events.
     pub watches: Watches,
-    /// Groups: created, found, shown and deleted.
+    /// Creates, looks up, describes and deletes groups.
     pub groups: Arc<Groups>,
     /// The ranges of sharded groups.
     pub ranges: Ranges,
@@ -44,31 +44,31 @@ pub struct Node {
     pub imports: Imports,
     /// Exports of groups, logs and plugins.
     pub backups: Backups,
-    /// The members of groups.
+    /// Changes the membership of groups.
     pub members: Members,
-    /// The leaders of groups.
+    /// Transfers the leadership of groups.
     pub leadership: Leadership,
     /// The placement driver.
     pub placement: Arc<Placement>,
-    /// The versions that groups run.
+    /// Manages the plugin versions that groups run.
     pub versions: Versions,
-    /// Published plugins.
+    /// Uploads, lists and removes plugins.
     pub plugins: PublishedPlugins,
-    /// The nodes of the cluster.
+    /// Reports on the cluster's nodes, and drains or removes them.
     pub nodes: Nodes,
-    /// What the node has counted and measured.
+    /// The node's counters, gauges and histograms.
     pub metrics: Arc<NodeMetrics>,
     /// Summaries of the local replicas, for the cluster-wide views.
     pub monitor: Monitor,
-    /// The traces that go over the node.
+    /// The distributed traces that pass through this node.
     pub traces: Arc<Traces>,
-    /// Who may do what.
+    /// Authenticates clients and authorizes their calls.
     pub rights: Arc<Rights>,
-    /// Tenants and tokens.
+    /// Manages tenants and tokens.
     pub tenants: Tenants,
-    /// What it shows over TLS, if it speaks that.
+    /// The node's TLS certificates, or `None` if it does not use TLS.
     pub certificates: Option<Arc<Certificates>>,
-    /// What tenants use, and may.
+    /// Tracks the tenants' resource usage and enforces their quotas.
     pub quotas: Arc<TenantQuotas>,
 }
 
@@ -101,8 +101,8 @@ crate::thread_safety::threads_share!(Node {
 pub type NodeHandle = Arc<Node>;
 
 impl Node {
-    /// What `write` makes of all metrics of this node; none: it panicked. With many groups that takes a core for tens
-    /// of milliseconds, so a thread does it that gives way to commands.
+    /// Passes all metrics of this node to `write`, and returns its result, or `None` if it panicked. With
+    /// many groups this takes tens of milliseconds of CPU time, so it runs on a low-priority thread.
     pub async fn write_metrics<T: Send + 'static>(
         self: &Arc<Self>,
         write: impl FnOnce(Vec<Family>) -> T + Send + 'static,

@@ -15,13 +15,13 @@ use quorate_replica::ports::SessionRefusal;
 use quorate_types::{Caller, GroupId, GroupName, NodeId, RangeRefusal, RangeState, Route};
 use std::{sync::Arc, time::Duration};
 
-/// The bounds of the pause before a request for a moving key is retried.
+/// The bounds of the backoff before a request for a moving key is retried.
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(5);
 const RETRY_PAUSE_MAX: Duration = Duration::from_millis(200);
 
 type Run = (Result<GroupId, RequestError>, Vec<BatchedCommand>);
 
-/// The group behind a name.
+/// The group that a name resolves to.
 #[derive(Clone, Debug)]
 pub enum Destination {
     /// An unsharded group, or one range.
@@ -79,7 +79,7 @@ impl Routing {
         found.ok_or_else(|| RequestError::GroupNotFound { name: name.get().to_string() })
     }
 
-    /// Resolves a name that is in this node's catalog.
+    /// Resolves a name from this node's copy of the catalog, without refreshing it.
     #[must_use]
     pub fn known(&self, name: &Allowed<GroupName>) -> Option<Destination> {
         Destination::find(&self.catalog.cluster.catalog_state(), name.get())

@@ -1,22 +1,24 @@
-//! A disk that was full and has room again.
+//! Detects when a full disk has enough free space again for the node to restart.
 
 use super::Nodes;
 use crate::health::StorageFailure;
 use rustix::fs::statvfs;
 use std::{future, path::Path, time::Duration};
 
-/// The pause between two looks at a full disk.
+/// The interval between checks of a full disk.
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
-/// The part of a disk that must be free before a node begins anew, and the least and the most that is. What
-/// the node has set aside for its logs comes free when it does.
+/// A node restarts once `1 / FREE_SPACE_DIVISOR` of its disk is free, clamped to the two bounds below. The
+/// restart also releases the space that the node has preallocated for its logs.
 const FREE_PART: u64 = 20;
 const FREE_BYTES_MIN: u64 = 1 << 20;
 const FREE_BYTES_MAX: u64 = 1 << 30;
 
 impl Nodes {
-    /// Waits until this node, which takes no part because its disk was full, could take part again if it were
-    /// started anew. What was promised when the disk was full nobody knows but the disk, so it has to be read
-    /// again.
+    /// Waits until a node that failed because of a full disk has enough free space to restart. Never
+    /// completes after any other failure.
+    ///
+    /// A restart is required because only the disk knows which writes succeeded, so the node must read its
+    /// state again.
     pub async fn has_room_again(&self) {
         self.health.failed().await;
         if !matches!(self.health.failure(), Some(StorageFailure::Full(_))) {
@@ -28,7 +30,8 @@ impl Nodes {
     }
 }
 
-/// Whether there is room for more than a moment. A disk that does not say has none.
+/// Whether the disk has enough free space not to fill up again immediately. Returns `false` if `statvfs`
+/// fails.
 fn has_room(folder: &Path) -> bool {
     statvfs(folder).is_ok_and(|disk| {
         let (free, all) =

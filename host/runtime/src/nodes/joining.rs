@@ -1,5 +1,5 @@
-//! How this node comes to belong to a cluster: it asks the other nodes that are listed, and opens its replica
-//! of the catalog once it does.
+//! Bootstraps or joins a cluster: queries the other initial nodes, and opens the local catalog replica once
+//! this node is a member.
 
 use crate::{
     applying::{OpenError, ReplicaOpener},
@@ -15,17 +15,17 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-/// How long a node may take to say to which cluster it belongs.
+/// The timeout for asking a peer which cluster it belongs to.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
-/// The pauses before the others are asked again.
+/// The bounds of the backoff between rounds of peer queries.
 const PAUSE_MIN: Duration = Duration::from_millis(25);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
-/// The pause before the others are asked again for the id of a cluster that had none.
+/// The interval at which peers are polled for the ID of a cluster that had none when this node joined.
 const NAME_PAUSE: Duration = Duration::from_secs(1);
-/// Obstacles that are remembered as logged.
+/// How many distinct wait reasons are remembered, so that each is logged only once.
 const TOLD_MAX: usize = 16;
 
-/// Has the node belong to a cluster.
+/// Makes this node a member of a cluster, by bootstrapping or joining it.
 pub(crate) struct Joining {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) opener: Arc<ReplicaOpener>,
@@ -37,7 +37,8 @@ pub(crate) struct Joining {
 }
 
 impl Joining {
-    /// Has the node belong to its cluster if nobody has to be asked. Blocks.
+    /// Enters the cluster if that needs no peer: the node is already a member, or is the only initial node.
+    /// Blocks.
     pub(crate) fn enter_unasked(&self) -> Result<(), OpenError> {
         let cluster = self.opener.folder.cluster();
         if cluster.is_some() || self.opener.folder.raft().replica(GroupId::CATALOG)?.is_some() {
@@ -51,11 +52,11 @@ impl Joining {
         self.enter(Some(&ClusterIdentity { id, founders }))
     }
 
-    /// Has the node belong to this cluster from now on, and opens its replica of the catalog. None: the
-    /// cluster has no id. Blocks.
+    /// Makes this node a member of `cluster`, and opens its catalog replica. `None` stands for a cluster that
+    /// has no ID yet. Blocks.
     fn enter(&self, cluster: Option<&ClusterIdentity>) -> Result<(), OpenError> {
-        // Whoever asks is told so from here on, before anything is done in the name of the cluster: nobody
-        // founds another one with this node. The id comes first, for whoever sees that there is a cluster.
+        // Publish the membership before acting for the cluster, so that no peer bootstraps a second cluster
+        // with this node. Set the ID first, so that any reader that sees the membership also sees the ID.
         if let Some(cluster) = cluster {
             let _ = self.cluster.member_of.set(cluster.clone());
         }
@@ -65,14 +66,14 @@ impl Joining {
         }
         self.opener.open_catalog(self.cluster.catalog.clone(), cluster)?;
         for (node, address) in &self.cluster.config.founders {
-            // Each was looked at when the node started.
+            // The addresses were validated at startup.
             let _ = self.cluster.peers.add_address(*node, address);
         }
         self.cluster.standing.send_replace(Standing::Inside);
         Ok(())
     }
 
-    /// Asks the other nodes that are listed until this one belongs to a cluster, or never will.
+    /// Queries the other initial nodes until this node has entered a cluster or is permanently refused.
     pub(crate) async fn run(self: Arc<Self>) {
         let (name, node) = (self.cluster.config.cluster.clone(), self.cluster.node());
         let mut bootstrap = Bootstrap::new(name, node, self.cluster.folder, self.cluster.listed());
@@ -94,7 +95,7 @@ impl Joining {
         };
         let id = cluster.as_ref().map(|cluster| cluster.id);
         let joining = self.clone();
-        // A node whose disk was full begins anew once there is room, and so the error is kept as it is.
+        // Preserve the error's type, because a node restarts after a full disk once there is free space.
         let entered = run_blocking(move || Ok::<_, OpenError>(joining.enter(cluster.as_ref()))).await;
         let entered = entered.map_err(StorageFailure::Failed);
         match entered.and_then(|entered| entered.map_err(StorageFailure::from)) {
@@ -111,11 +112,11 @@ impl Joining {
         }
     }
 
-    /// Takes down what the node waits for. Each obstacle is logged once.
+    /// Records why the node is still outside the cluster. Each distinct reason is logged once.
     fn wait_outside(&self, wait: BootstrapWait, told: &mut Vec<BootstrapWait>) {
         let why = wait.to_string();
         if !told.contains(&wait) {
-            // Nodes are started one after the other.
+            // These are normal while the nodes start one after another.
             if matches!(wait, BootstrapWait::Silent(_) | BootstrapWait::NotFounded(_)) {
                 tracing::info!("waiting to bootstrap or join a cluster: {why}");
             } else {
@@ -132,14 +133,15 @@ impl Joining {
         });
     }
 
-    /// Asks all others that are listed to which cluster they belong.
+    /// Asks all other initial nodes which cluster they belong to.
     async fn ask_others(&self) -> Answers {
         let others = self.cluster.config.founders.iter().filter(|founder| founder.0 != self.cluster.node());
         let asked = others.map(|(node, address)| self.ask(*node, address));
         join_all(asked).await.into_iter().flatten().collect()
     }
 
-    /// Asks a listed node. A replacement answers in addition to it, so it never counts towards bootstrapping.
+    /// Queries one initial node. If it was replaced, the replacement's response is returned in addition to
+    /// the failure, so it never counts towards bootstrapping.
     async fn ask(&self, node: NodeId, address: &str) -> Vec<(NodeId, Result<Met, NotMet>)> {
         match self.cluster.peers.meet(node, address, ANSWER_TIMEOUT).await {
             Ok(met) => vec![(node, met.ok_or(NotMet::Older))],
@@ -151,10 +153,11 @@ impl Joining {
         }
     }
 
-    /// Learns the id of a cluster that had none when this node came. It may be given one before it knows this
-    /// node, which then is a stranger until it says that id.
+    /// Polls the peers for the ID of a cluster that had none when this node joined. The cluster may get its
+    /// ID before it has registered this node, and then treats the node as an unknown peer until it presents
+    /// that ID.
     pub(crate) async fn learn_cluster(&self) {
-        // Whoever has the catalog of a cluster hears its id from that.
+        // A node that has received the catalog learns the ID from there.
         let is_stranger = || {
             self.cluster.member_of.get().is_none() && self.cluster.catalog_state().nodes().next().is_none()
         };
@@ -173,7 +176,7 @@ impl Joining {
         }
     }
 
-    /// Takes down the id of the cluster that this node belongs to, and says it to others from then on.
+    /// Persists the identity of this node's cluster, and presents it to peers from then on.
     pub(crate) async fn keep_cluster(&self, cluster: ClusterIdentity) -> Result<(), String> {
         let (folder, kept) = (self.opener.folder.clone(), cluster.clone());
         run_blocking(move || folder.join(&kept)).await?;

@@ -1,4 +1,4 @@
-//! Whether load balancers should send requests to this node.
+//! Decides whether load balancers should send requests to this node.
 
 use super::Nodes;
 use crate::{LiveConfig, clock, cluster::is_majority_gone};
@@ -13,8 +13,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 impl Nodes {
     /// Yields the current readiness immediately, and then every change. Never ends.
     ///
-    /// A node is ready if it [takes part](Self::takes_part), unless it has had no catalog leader for
-    /// `ready_without_leader_ms`.
+    /// A node is ready if it [is participating](Self::is_participating), unless it has had no catalog leader
+    /// for `ready_without_leader_ms`.
     pub fn readiness<'a>(&'a self, config: &'a LiveConfig) -> impl Stream<Item = bool> + Send + 'a {
         stream::unfold((Isolation::default(), None), move |(mut isolation, reported)| async move {
             loop {

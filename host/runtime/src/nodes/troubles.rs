@@ -1,5 +1,5 @@
-//! What is wrong with this node and with the groups that it leads. The other nodes are told of it while it
-//! lasts, so that each of them shows the same to whoever asks.
+//! Reports this node's storage failure, and the snapshot failures of the groups that it leads, to its peers.
+//! Reports repeat while a problem lasts, so that every node shows the same status.
 
 use crate::{
     cluster::Cluster,
@@ -13,14 +13,14 @@ use quorate_transport::{NodeFailure, SnapshotFailure, Troubles};
 use std::{sync::Arc, time::Duration};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-/// How often it is told.
+/// The interval between health reports.
 const TELL_INTERVAL: Duration = Duration::from_secs(5);
-/// How long a node may take to hear it.
+/// The timeout for sending a report to one peer.
 const TELL_TIMEOUT: Duration = Duration::from_secs(3);
-/// Groups without snapshots that are told of.
+/// The maximum number of snapshot failures in one report.
 const SNAPSHOTS_TOLD_MAX: usize = 1_000;
 
-/// Tells the other nodes what is wrong with this one.
+/// Reports this node's problems to its peers.
 pub(crate) struct TroubleReporter {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) registry: Arc<Registry>,
@@ -36,7 +36,7 @@ impl TroubleReporter {
             StorageFailure::Full(why) => Some(NodeFailure::DiskFull(why)),
             StorageFailure::Failed(why) => Some(NodeFailure::DiskFailed(why)),
             StorageFailure::Stalled => Some(NodeFailure::DiskStalled),
-            // The others found it out, and tell it themselves.
+            // The peers detected this failure, and report it themselves.
             StorageFailure::Disowned(_) => None,
         });
         let leading = self.registry.all_that(|replica| replica.shared.leads());
@@ -48,7 +48,7 @@ impl TroubleReporter {
         Troubles { failure, snapshots: snapshots.take(SNAPSHOTS_TOLD_MAX).collect() }
     }
 
-    /// Tells all other nodes what is wrong here, for as long as the node runs.
+    /// Sends health reports to all peers until the node stops.
     pub(crate) async fn run(self) {
         let (mut told, mut has_left) = (Troubles::default(), false);
         loop {
@@ -61,7 +61,7 @@ impl TroubleReporter {
                 }
             }
             let troubles = self.troubles();
-            // That it is over is told once.
+            // Send one empty report when the problems have cleared.
             if !troubles.is_empty() || !told.is_empty() {
                 self.tell_all(&troubles);
             }
@@ -69,11 +69,12 @@ impl TroubleReporter {
         }
     }
 
-    /// Lets all groups go on without this node, whoever found out that it takes no part.
+    /// Closes all local replicas, so that their groups continue without this node, whichever component
+    /// detected the failure.
     fn leave_groups(&self) {
         let groups = self.registry.groups().into_iter();
         self.inbox.feedback(groups.map(|group| Input::Close { group }));
-        // Whoever watches them here would wait for ever, and gets their events elsewhere.
+        // End the local watches, which would otherwise wait forever. Their clients resume on another node.
         self.registry.all().iter().for_each(|replica| replica.shared.events.end());
     }
 

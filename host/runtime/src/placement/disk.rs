@@ -4,12 +4,12 @@ use crate::clock;
 use rustix::fs::statvfs;
 use std::{collections::BTreeSet, fs, os::unix::fs::MetadataExt, path::Path, time::Duration};
 
-/// The pause after a directory scan is this many times its CPU time, which limits scans to 0.002 cores.
+/// The delay after a directory scan is this multiple of its CPU time, which limits scans to 0.002 cores.
 const SCAN_PAUSE_FACTOR: u32 = 500;
 /// The unit of `st_blocks`.
 const BLOCK_BYTES: u64 = 512;
 
-/// Both figures are 0 if the usage is unknown.
+/// The capacity and the used space of the disk. Both are 0 if unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DiskUsage {
     pub(crate) capacity_bytes: u64,

@@ -22,7 +22,8 @@ use tokio::{
 use tokio_util::task::TaskTracker;
 
 const DISK_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a message counts as a sign of life. It exceeds the survey interval, so that every message is reported.
+/// How long a message counts as recent contact with its sender. Exceeds the survey interval, so that every
+/// message is reported.
 const HEARD_WINDOW: Duration = Duration::from_secs(2);
 
 /// Measures this node, and starts the leader transfers that the driver requests.
@@ -33,7 +34,7 @@ pub(crate) struct Reports {
     started: Duration,
     has_applied_logs: AtomicBool,
     disk: watch::Sender<DiskUsage>,
-    /// Locked before a thread is taken, so that surveys never occupy more than one.
+    /// Locked before a background thread is requested, so that surveys never occupy more than one.
     samples: Arc<Mutex<Samples>>,
 }
 
@@ -113,7 +114,8 @@ impl Reports {
         }
     }
 
-    /// Includes nodes that only reach this one, so that a one-way partition does not look like a death.
+    /// Returns the healthy peers that this node is in contact with. Includes peers with only inbound traffic,
+    /// so that a one-way partition does not look like a dead node.
     fn heard_nodes(&self) -> Vec<NodeId> {
         let cluster = &self.leadership.cluster;
         let mut nodes = cluster.reachable();

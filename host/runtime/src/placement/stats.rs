@@ -1,10 +1,10 @@
-//! The figures behind the driver's metrics.
+//! Collects the statistics that the placement driver exports as metrics.
 
 use quorate_node::placement::DriverMetrics;
 use quorate_types::{PlacementAction, PlacementDecision, PlacementRule};
 use std::{collections::BTreeMap, time::Duration};
 
-/// The counters cover all terms in which this process ran the driver.
+/// Statistics of the placement driver. The counters cover all terms in which this process ran it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PlacementStats {
     /// `None` unless this node runs a driver that has planned at least once.

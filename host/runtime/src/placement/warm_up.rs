@@ -7,7 +7,8 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// One stuck replica must not keep all leaders away. Each transfer also checks its own target.
+/// Limits the wait, so that one stuck replica cannot keep the node from leading any group. Each leadership
+/// transfer also checks its own target.
 const WAIT_MAX: Duration = Duration::from_secs(300);
 
 /// Completes once the replicas on disk have opened and applied their committed entries, or have failed.

@@ -1,4 +1,4 @@
-//! What a plugin goes through before it is published: the same at an upload and in `quorate plugin check`.
+//! Validates a plugin before it is published. Uploads and `quorate plugin check` run the same checks.
 
 use crate::RequestError;
 use bytes::Bytes;
@@ -10,28 +10,28 @@ use quorate_replica::{
 };
 use quorate_types::ExecutionVersion;
 
-/// A plugin that passed.
+/// The results for a plugin that passed validation.
 pub struct Examined {
-    /// What its bytes say of it.
+    /// The result of the static checks of its bytes.
     pub checked: CheckedPlugin,
-    /// What its determinism check came to.
+    /// The result of its determinism check.
     pub determinism: DeterminismReport,
 }
 
-/// Checks a plugin, compiles it and tries it with these commands; with derived ones when there are none.
-/// Takes seconds, so never on a thread that others wait for.
+/// Checks and compiles a plugin, and runs a trial with `commands`, or with generated commands if that is
+/// empty. Takes seconds, so it must not run on a latency-sensitive thread.
 ///
 /// # Errors
-/// Why it must not be published.
+/// The reason why the plugin must not be published.
 pub fn examine(engine: &Engine, bytes: &[u8], commands: &[Bytes]) -> Result<Examined, RequestError> {
     examine_and_log(engine, bytes, ExecutionVersion::LATEST, commands, &mut |_| {})
 }
 
-/// Does what [`examine`] does, and tells what the plugin printed and logged, whatever comes of it: as
-/// [`check_determinism_and_log`]. The trial uses no newer execution version than `newest`.
+/// Like [`validate`], but passes the plugin's output and log lines to `on_log` even if it fails, as
+/// [`check_determinism_and_log`] does. The trial uses no newer execution version than `newest`.
 ///
 /// # Errors
-/// As [`examine`].
+/// The same as [`validate`].
 pub fn examine_and_log(
     engine: &Engine,
     bytes: &[u8],
@@ -54,7 +54,7 @@ pub fn examine_and_log(
     }
 }
 
-/// Why a plugin would be of no use in any group: doing the same everywhere is not enough.
+/// Returns the reason why a deterministic plugin is still unusable in any group, if it is.
 fn broken(determinism: &DeterminismReport) -> Option<String> {
     if let Some(Err(why)) = &determinism.snapshot {
         return Some(format!("the plugin failed to resume from its own saved state: {why}"));
@@ -89,7 +89,7 @@ mod tests {
             .expect("the engine starts")
     }
 
-    /// Counts at an address of its memory and replies with the count.
+    /// WAT that increments a counter in linear memory and replies with its value.
     const COUNT: &str = "(i64.store (i32.const 256) (i64.add (i64.load (i32.const 256)) (i64.const 1)))
         (call $ok (i32.const 256) (i32.const 8))";
 

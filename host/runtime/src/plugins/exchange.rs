@@ -1,4 +1,4 @@
-//! The bytes of plugins: on this node's disk, and on their way between nodes.
+//! Stores plugin bytes on this node's disk, and transfers them between nodes.
 
 use super::StoredPlugins;
 use crate::{Deadline, RequestError, blocking::run_blocking, cluster::Cluster, health::StorageFailure};
@@ -8,10 +8,10 @@ use quorate_types::{NodeId, PluginDigest};
 use std::{sync::Arc, time::Duration};
 use tokio_util::sync::CancellationToken;
 
-/// The pause before a node that did not take the bytes is asked again.
+/// The delay before a failed push to a peer is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-/// Keeps the bytes of plugins, and exchanges them with other nodes.
+/// Stores plugin bytes, and exchanges them with other nodes.
 pub(crate) struct PluginBytes {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) stored: Arc<StoredPlugins>,
@@ -30,13 +30,14 @@ impl PluginBytes {
         }
     }
 
-    /// The bytes of a plugin, if they are on this node's disk.
+    /// Returns the bytes of a plugin, if they are on this node's disk.
     pub(crate) async fn get(&self, digest: PluginDigest) -> Result<Option<Bytes>, String> {
         let stored = self.stored.clone();
         run_blocking(move || stored.get(digest)).await
     }
 
-    /// Fetches a plugin from whoever has it first. Whether this node holds it now.
+    /// Fetches a plugin from the first node in `from` that has it. Returns whether the plugin is now stored
+    /// locally.
     pub(crate) async fn fetch(&self, digest: PluginDigest, from: &[NodeId]) -> bool {
         for node in from {
             match self.cluster.peers.fetch_plugin(*node, digest).await {
@@ -57,7 +58,8 @@ impl PluginBytes {
         false
     }
 
-    /// Brings the bytes to another node until it holds them: that node. None: not in time.
+    /// Pushes a plugin to `node`, retrying until it is stored there. Returns `node`, or `None` on timeout or
+    /// shutdown.
     pub(super) async fn push_until_held(
         &self,
         node: NodeId,

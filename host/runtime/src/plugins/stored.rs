@@ -1,4 +1,4 @@
-//! The bytes of plugins on this node's disk, and since when nobody has asked for them.
+//! Stores plugin bytes on this node's disk, and tracks when each plugin was last used.
 
 use bytes::Bytes;
 use quorate_storage::{RaftStore, StorageError};
@@ -9,19 +9,20 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A plugin is removed only after nobody has brought or asked for it for so long. An upload has nodes hold the bytes
-/// before the catalog knows of them, and no request takes longer than an hour (`request_max_ms`).
+/// How long a plugin must be neither stored nor read before it may be removed. An upload stores the bytes
+/// before the catalog refers to them, and no request takes longer than an hour (`request_max_ms`).
 const UNUSED_MIN: Duration = Duration::from_secs(2 * 60 * 60);
-/// The same for a development node, whose uploads wait for no other node.
+/// Replaces `UNUSED_MIN` on a development node, whose uploads wait for no other node.
 const DEVELOPMENT_UNUSED_MIN: Duration = Duration::from_secs(60);
 
-/// The bytes of plugins on the disk. To be called where blocking holds up nobody.
+/// The plugin bytes on disk. All methods block, so call them from a blocking thread.
 pub(crate) struct StoredPlugins {
     store: Arc<RaftStore>,
     unused_min: Duration,
-    /// What was asked for before nobody knows.
+    /// The assumed last use of plugins without an entry in `last_used`, because uses before a restart are
+    /// unknown.
     started: Instant,
-    /// When each was last brought or asked for, of the last `unused_min`.
+    /// When each plugin was last stored or read, within the last `unused_min`.
     asked: Mutex<BTreeMap<PluginDigest, Instant>>,
 }
 
@@ -41,23 +42,23 @@ impl StoredPlugins {
         asked.insert(digest, now);
     }
 
-    /// Stores a plugin, unless it is there.
+    /// Stores a plugin, unless it is already stored.
     pub(super) fn put(&self, digest: PluginDigest, bytes: &Bytes) -> Result<(), StorageError> {
-        // Before it is found to be there: from now on it is not removed.
+        // Record the use before the existence check, so that the plugin cannot be removed after it.
         self.note(digest);
         self.store.put_plugin(digest, bytes)
     }
 
-    /// The bytes of a plugin, if they are there.
+    /// Returns the bytes of a plugin, if it is stored.
     pub(super) fn get(&self, digest: PluginDigest) -> Result<Option<Bytes>, StorageError> {
         self.note(digest);
         self.store.plugin(digest)
     }
 
-    /// Removes a plugin to which nothing referred at this time, unless somebody had asked for it lately. Whether it is
-    /// gone.
+    /// Removes a plugin that was unreferenced at time `at`, unless it was used recently. Returns whether it
+    /// was removed.
     pub(crate) fn remove_unused(&self, digest: PluginDigest, at: Instant) -> Result<bool, StorageError> {
-        // Locked until it is gone: who brings it meanwhile stores it anew.
+        // Hold the lock during the removal, so that a concurrent `put` stores the plugin again.
         let mut asked = self.asked();
         let last = asked.get(&digest).copied().unwrap_or(self.started);
         if at.saturating_duration_since(last) < self.unused_min {
@@ -68,7 +69,7 @@ impl StoredPlugins {
         Ok(true)
     }
 
-    /// Gives the disk back the room of what was removed. Takes a while.
+    /// Reclaims the disk space of removed plugins. May be slow.
     pub(crate) fn free_removed(&self) {
         self.store.free_removed_plugins();
     }
@@ -95,7 +96,7 @@ mod tests {
 
         let unused_since_start = plugins.started + UNUSED_MIN;
         assert!(!is_removed(unused_since_start - Duration::from_secs(1)), "it came just before the restart");
-        // So that the clock goes on.
+        // Let the clock advance.
         thread::sleep(Duration::from_millis(1));
         plugins.put(digest, &bytes).expect("it is there");
         assert!(!is_removed(unused_since_start), "it was brought again, though not written again");

@@ -1,4 +1,4 @@
-//! Work that is done in order, by one thread of a pool at a time.
+//! Defines mailboxes: queues whose work runs in order, on one pool thread at a time.
 
 use super::{Queue, Turn, lock};
 use crate::{counters::CpuAccount, thread_priority::Priority};
@@ -10,40 +10,41 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A mailbox is worked off for so long before the next one has its turn.
+/// The time slice for which a thread processes one mailbox before it moves on to the next.
 pub(super) const TURN_MAX: Duration = Duration::from_millis(2);
 
-/// Does the work of one mailbox.
+/// Processes the work items of one mailbox.
 pub(crate) trait Worker: Send + 'static {
-    /// A piece of work.
+    /// One work item.
     type Work: Send;
 
-    /// For how many pieces this one counts while it waits.
+    /// Returns how much of the mailbox's capacity a queued item uses.
     fn count(_work: &Self::Work) -> usize {
         1
     }
 
-    /// Where its CPU time is recorded, besides the tenant's load.
+    /// Returns the account that is charged with the worker's CPU time, in addition to the tenant's load.
     fn account(&self) -> Option<CpuAccount> {
         None
     }
 
-    /// Does it, or begins it.
+    /// Processes a work item, or starts it for `resume` to continue.
     fn work(&mut self, work: Self::Work);
 
-    /// Does the next part of what it has begun. False: there is none.
+    /// Runs the next step of a work item in progress. Returns `false` if there is none.
     fn go_on(&mut self) -> bool {
         false
     }
 
-    /// Lets go of what it holds for the work that follows at once: nothing more waits, or others have their turn.
+    /// Releases the resources that are held across consecutive work items. Called when the mailbox is empty
+    /// or its time slice ends.
     fn end_turn(&mut self) {}
 
-    /// The work panicked with this message; what `self` holds may be half changed.
+    /// Handles a panic of the worker, which may have left `self` in an inconsistent state.
     fn panicked(&mut self, message: String);
 }
 
-/// Work that has no state.
+/// A stateless worker that runs closures.
 pub(super) struct Jobs;
 
 impl Worker for Jobs {
@@ -60,7 +61,7 @@ impl Worker for Jobs {
 
 struct WaitingWork<W: Worker> {
     queue: VecDeque<W::Work>,
-    /// What all of it [counts](Worker::count) for.
+    /// The total [weight](Worker::weight) of the queued items.
     count: usize,
     scheduled: bool,
 }
@@ -76,13 +77,13 @@ impl<W: Worker> WaitingWork<W> {
     }
 }
 
-/// Work for one worker, done in order.
+/// A queue of work that one worker processes in order.
 pub(crate) struct Mailbox<W: Worker> {
-    /// That of its tenant.
+    /// The load of the mailbox's tenant.
     load: Arc<Load>,
     account: Option<CpuAccount>,
     usual: Queue,
-    /// Where it waits instead while its tenant gives way.
+    /// The queue to use instead while the tenant is throttled.
     giving_way: Queue,
     waiting: Mutex<WaitingWork<W>>,
     worker: Mutex<W>,
@@ -101,15 +102,15 @@ impl<W: Worker> Mailbox<W> {
         })
     }
 
-    /// Adds work at the end.
+    /// Appends work, and schedules the mailbox.
     pub(crate) fn push(self: &Arc<Self>, work: W::Work) {
         let mut waiting = lock(&self.waiting);
         waiting.push(work);
         self.wake_locked(waiting);
     }
 
-    /// Adds work at the end unless so much waits already; gives it back then. The caller must [wake](Self::wake) the
-    /// mailbox afterwards.
+    /// Appends work, or returns it if the queued weight has reached `waiting_max`. The caller must
+    /// [wake](Self::wake) the mailbox afterwards.
     pub(crate) fn try_push(self: &Arc<Self>, work: W::Work, waiting_max: usize) -> Result<(), W::Work> {
         let mut waiting = lock(&self.waiting);
         if waiting.count >= waiting_max {
@@ -119,7 +120,7 @@ impl<W: Worker> Mailbox<W> {
         Ok(())
     }
 
-    /// Has what lies there done.
+    /// Schedules the mailbox if it has queued work.
     pub(crate) fn wake(self: &Arc<Self>) {
         self.wake_locked(lock(&self.waiting));
     }
@@ -132,41 +133,44 @@ impl<W: Worker> Mailbox<W> {
         }
     }
 
-    /// Where it is to wait now.
+    /// Returns the run queue that matches the tenant's current throttling state.
     fn queue(&self) -> &Queue {
         if self.load.gives_way() { &self.giving_way } else { &self.usual }
     }
 
     fn schedule(self: &Arc<Self>) {
-        // The threads of those that give way end first. Behind the others nothing is done any more.
+        // The throttled pool stops first, so fall back to the normal pool. Once that has stopped too, no more
+        // work runs.
         let _ = self.queue().schedule(self.clone()).or_else(|mailbox| self.usual.schedule(mailbox));
     }
 
-    /// Has it wait for other threads than those of this priority, if it is to and they are there. Whether it does.
+    /// Moves the mailbox to the other pool, if it no longer belongs on a thread of `priority` and that pool
+    /// is running. Returns whether it moved.
     fn leaves(self: &Arc<Self>, priority: Priority) -> bool {
         let queue = self.queue();
         queue.shared.priority != priority && queue.schedule(self.clone()).is_ok()
     }
 
-    /// The next piece of work; none: nobody is to come for more until there is some.
+    /// Pops the next work item. If there is none, marks the mailbox as unscheduled and returns `None`.
     fn next(&self, worker: &mut W) -> Option<W::Work> {
         let work = lock(&self.waiting).pop();
         if work.is_some() {
             return work;
         }
-        // Before another thread may come, which would wait for it.
+        // End the turn before unscheduling, or another thread could pick up the mailbox and block on the
+        // worker's lock.
         worker.end_turn();
         let mut waiting = lock(&self.waiting);
         let work = waiting.pop();
         if work.is_none() {
             waiting.scheduled = false;
-            // There are several for every replica, and most of them have nothing to do for long.
+            // Each replica has several mailboxes, and most are idle for long periods.
             waiting.queue.shrink_to_fit();
         }
         work
     }
 
-    /// Works off some of what waits; true when more waits.
+    /// Processes queued work for one time slice. Returns `true` if more work may remain.
     pub(super) fn work_off(&self, begun: Instant) -> bool {
         let mut worker = lock(&self.worker);
         loop {
@@ -201,7 +205,8 @@ impl<W: Worker> Turn for Mailbox<W> {
     }
 
     fn turn(self: Arc<Self>, begun: Instant, priority: Priority) -> Option<Arc<dyn Turn>> {
-        // Its tenant may have begun or ceased to give way since it began to wait: one turn can take minutes.
+        // The tenant's throttling state may have changed since the mailbox was queued, and one turn can take
+        // minutes.
         if self.leaves(priority) {
             return None;
         }
@@ -209,7 +214,7 @@ impl<W: Worker> Turn for Mailbox<W> {
     }
 }
 
-/// Has a worker do something. None if it panicked, which it has been told then.
+/// Runs `step` on the worker. If it panics, notifies the worker and returns `None`.
 fn attempt<W: Worker, T>(worker: &mut W, part: impl FnOnce(&mut W) -> T) -> Option<T> {
     match catch_unwind(AssertUnwindSafe(|| part(worker))) {
         Ok(done) => Some(done),
@@ -220,7 +225,7 @@ fn attempt<W: Worker, T>(worker: &mut W, part: impl FnOnce(&mut W) -> T) -> Opti
     }
 }
 
-/// What a panic said.
+/// Extracts the message from a panic payload.
 pub(crate) fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
     panic
         .downcast_ref::<&str>()

@@ -1,19 +1,20 @@
-//! Two pools for the same work: a thread cannot raise its priority again, so tenants that give way have their own.
+//! Pairs a normal pool with a low-priority pool for throttled tenants. Two pools are needed because a thread
+//! cannot raise its priority again.
 
 use super::{Mailbox, Pool, Worker, mailbox::Jobs};
 use crate::thread_priority::{Priority, cores_of_lowest_priority};
 use quorate_node::quotas::Load;
 use std::{collections::BTreeMap, io, sync::Arc};
 
-/// The threads of all tenants.
+/// The normal pool and the throttled pool for one kind of work.
 pub(crate) struct Pools {
     usual: Pool,
     giving_way: Pool,
 }
 
 impl Pools {
-    /// Starts threads whose names begin so, on which a tenant has so many turns at a time, with this priority unless it
-    /// gives way.
+    /// Starts both pools, with `name` as the prefix of their thread names. Each tenant may have
+    /// `tenant_turns_max` concurrent turns, at `priority` unless it is throttled.
     pub(crate) fn start(name: &str, turns_max: usize, priority: Priority) -> io::Result<Self> {
         Ok(Self {
             usual: Pool::start(name, turns_max, priority)?,
@@ -25,28 +26,28 @@ impl Pools {
         })
     }
 
-    /// A mailbox of the tenant with this load, to which its work is added.
+    /// Creates a mailbox for a tenant. Its CPU time is added to `load`.
     pub(crate) fn mailbox<W: Worker>(&self, tenant: &str, load: &Arc<Load>, worker: W) -> Arc<Mailbox<W>> {
         Mailbox::new(load.clone(), self.usual.queue(tenant), self.giving_way.queue(tenant), worker)
     }
 
-    /// Does something once, when it is the turn of this tenant.
+    /// Runs a one-off job in one of the tenant's turns.
     pub(crate) fn spawn(&self, tenant: &str, load: &Arc<Load>, job: impl FnOnce() + Send + 'static) {
         self.mailbox(tenant, load, Jobs).push(Box::new(job));
     }
 
-    /// Gives tenants these weights, and all others the default.
+    /// Sets the tenants' weights; unlisted tenants get the default.
     pub(crate) fn set_weights(&self, weights: &BTreeMap<String, u32>) {
         self.usual.set_weights(weights);
         self.giving_way.set_weights(weights);
     }
 
-    /// How many mailboxes wait for a thread.
+    /// Returns the number of mailboxes that wait for a thread.
     pub(crate) fn waiting(&self) -> usize {
         self.usual.waiting() + self.giving_way.waiting()
     }
 
-    /// Works off what waits and ends the threads.
+    /// Finishes the queued work, and stops the threads.
     pub(crate) fn stop(&self) {
         self.giving_way.stop();
         self.usual.stop();

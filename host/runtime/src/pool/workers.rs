@@ -1,16 +1,16 @@
-//! The threads on which replicas are applied and observed.
+//! Owns the thread pools that apply entries, run queries and write snapshots.
 
 use super::Pools;
 use crate::{NodeConfig, thread_priority::Priority};
 use std::{collections::BTreeMap, io};
 
-/// Snapshots of one tenant that are written at a time. Most of that is waiting for the disk, for which the log of
-/// others waits then, too.
+/// The maximum number of concurrent snapshot writes per tenant. They mostly wait for the disk, and so delay
+/// the log writes of other tenants.
 const SNAPSHOTS_WRITTEN_MAX: usize = 1;
 
-/// The pools that do the work of all replicas of a node.
+/// The thread pools that all replicas of a node share.
 pub(crate) struct Workers {
-    /// Applies what is committed.
+    /// Applies committed entries.
     pub(crate) apply: Pools,
     /// Runs queries and callbacks.
     pub(crate) observe: Pools,
@@ -21,7 +21,6 @@ pub(crate) struct Workers {
 crate::thread_safety::threads_share!(Workers { apply, observe, write });
 
 impl Workers {
-    /// Starts their threads.
     pub(crate) fn start(config: &NodeConfig) -> io::Result<Self> {
         Ok(Self {
             apply: Pools::start("apply", config.apply_threads, Priority::Usual)?,
@@ -30,14 +29,14 @@ impl Workers {
         })
     }
 
-    /// Gives tenants these weights, and all others the default.
+    /// Sets the tenants' weights; unlisted tenants get the default.
     pub(crate) fn set_weights(&self, weights: &BTreeMap<String, u32>) {
         for pool in [&self.apply, &self.observe, &self.write] {
             pool.set_weights(weights);
         }
     }
 
-    /// Works off what waits and ends the threads.
+    /// Finishes the queued work, and stops the threads.
     pub(crate) fn stop(&self) {
         self.apply.stop();
         self.observe.stop();

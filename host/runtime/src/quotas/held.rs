@@ -1,4 +1,4 @@
-//! What tenants hold on this node for as long as they want, and of which it has only so much.
+//! Limits the per-node resources that tenants may hold indefinitely, such as watches and connections.
 
 use crate::RequestError;
 use quorate_types::shares::SharedRoom;
@@ -10,12 +10,12 @@ use std::{
     },
 };
 
-/// All of one kind, such as the watches.
+/// The slots for one kind of resource, such as watches, shared by all tenants.
 #[derive(Debug)]
 pub(super) struct Holdings {
-    /// What the quota of them is called.
+    /// The name of the per-tenant quota, for error messages.
     quota: &'static str,
-    /// What is full when there is no more.
+    /// The name of the pool, for the error when it is exhausted.
     what: &'static str,
     max: AtomicUsize,
     room: Mutex<SharedRoom>,
@@ -26,7 +26,7 @@ impl Holdings {
         Arc::new(Self { quota, what, max: max.into(), room: Mutex::default() })
     }
 
-    /// Changes the limit. Those that are held already stay.
+    /// Changes the limit. Slots that are already held stay valid.
     pub(super) fn set_max(&self, max: usize) {
         self.max.store(max, Ordering::Relaxed);
     }
@@ -35,13 +35,13 @@ impl Holdings {
         self.room.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Gives a tenant one more, if it may have so many. Where there is none left, only a tenant that has its part is
-    /// refused.
+    /// Acquires a slot for a tenant that is below its `quota`. If the pool is exhausted, only tenants that
+    /// already hold their fair share are refused.
     pub(super) fn take(self: &Arc<Self>, tenant: &str, quota: Option<u64>) -> Result<Held, RequestError> {
         self.take_under(tenant, tenant, quota)
     }
 
-    /// Like [`take`](Self::take), but counts under `key` instead of the tenant's name.
+    /// Like [`acquire`](Self::acquire), but counts the slot under `key` instead of the tenant's name.
     pub(super) fn take_under(
         self: &Arc<Self>,
         key: &str,
@@ -65,17 +65,17 @@ impl Holdings {
         Ok(Held { holdings: self.clone(), tenant: key.to_owned(), place })
     }
 
-    /// How many a tenant has.
+    /// Returns the number of slots that a tenant holds.
     pub(super) fn of(&self, tenant: &str) -> u64 {
         count(self.room().taken_by(tenant))
     }
 
-    /// How many there are.
+    /// Returns the number of slots that all tenants hold.
     pub(super) fn count(&self) -> usize {
         self.room().taken()
     }
 
-    /// Gives tenants these weights, and all others the default.
+    /// Sets the tenants' weights; unlisted tenants get the default.
     pub(super) fn set_weights(&self, weights: BTreeMap<String, u32>) {
         self.room().set_weights(weights);
     }
@@ -85,12 +85,12 @@ fn count(number: usize) -> u64 {
     u64::try_from(number).unwrap_or(u64::MAX)
 }
 
-/// One of them, which a tenant has until this is dropped.
+/// A slot that a tenant holds until this guard is dropped.
 #[derive(Debug)]
 pub struct Held {
     holdings: Arc<Holdings>,
     tenant: String,
-    /// How many the tenant had when it took this one, which counts.
+    /// The number of slots that the tenant held when it acquired this slot, including this slot.
     pub(super) place: usize,
 }
 

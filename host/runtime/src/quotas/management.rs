@@ -14,7 +14,8 @@ use std::{
 };
 use tokio::{sync::oneshot, time::timeout};
 
-/// The calls that may wait on a node. Beyond that, tenants that have used their share are refused.
+/// The maximum number of calls that may wait on a node. Beyond that, tenants that have used their share are
+/// refused.
 const WAITING_CALLS_MAX: usize = 1_024;
 /// The share of its deadline that a call may spend waiting. The rest is kept for the call itself, because a change
 /// that times out halfway has an unknown outcome.
@@ -52,7 +53,7 @@ impl Management {
         queue.advance(clock::monotonic(), percent);
         change(&mut queue);
         while let Some(Admitted { call, is_charged }) = queue.pop(|call| call.admit.is_closed()) {
-            // The caller may have given up just now.
+            // The caller may have just timed out.
             let _ = call.admit.send(is_charged);
         }
     }

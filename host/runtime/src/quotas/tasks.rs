@@ -1,4 +1,5 @@
-//! The tasks that serve one connection, which change their thread while it gives way.
+//! Spawns the tasks of a connection, and moves them to a low-priority thread while the connection is
+//! throttled.
 
 use crate::thread_priority::{Priority, lower_own_priority};
 use quorate_tls::ConnectionInfo;
@@ -8,13 +9,13 @@ use tokio::runtime::Handle;
 
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// The thread of connections that give way.
+/// Creates the lowest-priority runtime for throttled connections.
 pub(super) fn lowest() -> Background {
     Background::with_priority(|| lower_own_priority(Priority::Lowest))
 }
 
-/// Starts tasks for a connection. While that [gives way](ConnectionInfo::gives_way) they run on a thread of the lowest
-/// priority, where nobody else waits for them.
+/// Spawns the tasks of one connection. While the connection [is throttled](ConnectionInfo::gives_way), they
+/// run on a lowest-priority thread, where they delay no other work.
 #[derive(Clone)]
 pub struct ConnectionTasks {
     usual: Handle,
@@ -22,7 +23,7 @@ pub struct ConnectionTasks {
 }
 
 impl ConnectionTasks {
-    /// Tasks that stay on this runtime.
+    /// Creates a spawner whose tasks always run on `runtime`.
     #[must_use]
     pub fn on(runtime: Handle) -> Self {
         Self { usual: runtime, giving_way: None }
@@ -32,7 +33,7 @@ impl ConnectionTasks {
         Self { giving_way: Some((connection, lowest)), ..self }
     }
 
-    /// Starts one.
+    /// Spawns a task, which changes runtimes as the connection's throttling state changes.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.clone().place(Box::pin(task));
     }
@@ -50,7 +51,8 @@ impl ConnectionTasks {
                 if self.lowest().is_some() != gives_way {
                     return Poll::Ready(false);
                 }
-                // What it starts, such as a connection to another node, may serve others and outlive it.
+                // Anything that the task spawns, such as a connection to a peer, may serve other clients and
+                // outlive it, so it goes to the normal runtime.
                 let _usual = gives_way.then(|| self.usual.enter());
                 task.as_mut().poll(context).map(|()| true)
             });
@@ -82,7 +84,7 @@ mod tests {
         let (ask, mut questions) = mpsc::channel::<oneshot::Sender<_>>(1);
         tasks.spawn(async move {
             while let Some(reply) = questions.recv().await {
-                // It may have been running while the test changed its mind.
+                // The task may have been running when the test changed the throttling state.
                 tokio::task::yield_now().await;
                 let started = tokio::spawn(async move { niceness() }).await.expect("it does not panic");
                 reply.send((niceness(), started)).expect("the test listens");

@@ -100,7 +100,8 @@ impl Ranges {
         self.change(RangeChange::Stop(name.clone()), deadline).await
     }
 
-    /// Gives up the data of a range that has lost all its replicas, and returns the empty range that takes its keys.
+    /// Abandons the data of a range that has lost all its replicas, and returns the empty range that takes
+    /// over its keys.
     ///
     /// # Errors
     /// If a node with its data is reachable, or too few other nodes are.
@@ -134,7 +135,7 @@ impl Ranges {
         self.find(name, deadline).await?.ok_or_else(|| RequestError::NotSharded { name: name.clone() })
     }
 
-    /// The same from this node's catalog; none for an unsharded group.
+    /// Looks up the sharded group in this node's copy of the catalog. Returns `None` for an unsharded group.
     async fn find(
         &self,
         name: &GroupName,

@@ -1,12 +1,14 @@
+//! Publishes a replica's applied index to the tasks that wait for it.
+
 use std::sync::{
     OnceLock,
     atomic::{AtomicU64, Ordering, fence},
 };
 use tokio::sync::watch;
 
-/// How far a log is applied, for those who wait for it.
+/// A replica's applied index, which tasks can subscribe to.
 ///
-/// There is a channel only once somebody has asked for it: nobody ever waits for most of thousands of groups.
+/// The channel is created lazily, because most of the thousands of groups on a node never have a subscriber.
 #[derive(Debug)]
 pub(crate) struct AppliedIndex {
     newest: AtomicU64,
@@ -18,22 +20,23 @@ impl AppliedIndex {
         Self { newest: AtomicU64::new(index), channel: OnceLock::new() }
     }
 
-    /// It is applied up to here. Told by one thread at a time.
+    /// Publishes a new applied index. Must be called by one thread at a time.
     pub(crate) fn note(&self, index: u64) {
         self.newest.store(index, Ordering::Relaxed);
-        // Either the channel is seen here, or whoever has just made it sees the index.
+        // Pairs with the fence in `subscribe`: either this thread sees the channel, or the thread that just
+        // created it sees the index.
         fence(Ordering::SeqCst);
         if let Some(channel) = self.channel.get() {
             channel.send_replace(index);
         }
     }
 
-    /// How far it is applied.
+    /// Returns the latest applied index.
     pub(crate) fn newest(&self) -> u64 {
         self.newest.load(Ordering::Relaxed)
     }
 
-    /// What is noted from now on.
+    /// Subscribes to the applied index, starting at its current value.
     pub(crate) fn subscribe(&self) -> watch::Receiver<u64> {
         let channel = self.channel.get_or_init(|| watch::Sender::new(0));
         fence(Ordering::SeqCst);

@@ -1,4 +1,4 @@
-//! Who waits for something of a replica, and how they are answered.
+//! Defines the callers that wait for a replica, and delivers their responses.
 
 use crate::{
     RequestError,
@@ -11,18 +11,18 @@ use quorate_replica::StoreSnapshot;
 use quorate_types::GroupId;
 use tokio::sync::oneshot;
 
-/// Somebody who waits.
+/// A caller that waits for a response from a replica.
 pub(crate) enum Caller {
-    /// For the state to be new enough, and perhaps for queries.
+    /// Waits for the state to be current enough, and optionally for query results.
     Read(Vec<ReadTicket>),
-    /// For a snapshot to be taken.
+    /// Waits for a snapshot to be taken.
     Snapshot(oneshot::Sender<Result<SnapshotTaken, RequestError>>),
-    /// For the state of a store machine, to send it.
+    /// Waits for the state of a store machine, to send it to a peer.
     State(oneshot::Sender<StoreSnapshot>),
 }
 
 impl Caller {
-    /// Says why there is no answer. Whoever asked may have gone.
+    /// Fails the request. The caller may no longer be waiting.
     pub(crate) fn refuse(self, group: GroupId, why: NotServed) {
         match self {
             Self::Read(tickets) => tickets.into_iter().for_each(|ticket| match why.clone() {
@@ -32,12 +32,12 @@ impl Caller {
             Self::Snapshot(reply) => {
                 let _ = reply.send(Err(error(group, why)));
             }
-            // That nothing comes says it.
+            // Dropping the sender signals the failure.
             Self::State(reply) => drop(reply),
         }
     }
 
-    /// The state is as new as it was waited for.
+    /// Notifies the readers that the state has reached the index that they waited for.
     pub(crate) fn reached(self) {
         if let Self::Read(tickets) = self {
             tickets.into_iter().for_each(|ticket| drop(ticket.reply.send(Ok(Vec::new()))));
@@ -50,7 +50,7 @@ impl Caller {
         }
     }
 
-    /// The transfer may have been given up meanwhile.
+    /// Delivers the store's state. The snapshot transfer may have been abandoned in the meantime.
     pub(crate) fn state(self, state: StoreSnapshot) {
         if let Self::State(reply) = self {
             drop(reply.send(state));

@@ -1,4 +1,4 @@
-//! A replica on this node, as it is seen from outside of its workers.
+//! Defines the shared state of a local replica, and the handle through which other threads reach it.
 
 use super::{
     ApplyQueue, ApplyWork, Caller, applied_index::AppliedIndex, events::Events, plugin_log::PluginLog,
@@ -31,7 +31,7 @@ use std::{
     time::Duration,
 };
 
-/// How far a replica has come.
+/// A replica's apply, snapshot and size progress.
 #[derive(Clone, Debug)]
 pub(crate) struct Progress {
     pub(crate) state: ReplicaState,
@@ -51,35 +51,38 @@ pub(crate) struct Progress {
     pub(crate) is_unreadable: bool,
     /// The state's size at its last snapshot or measurement.
     pub(crate) state_bytes: Option<u64>,
-    /// The index of that state, and the part of its size that is not the plugin's, if that is known.
+    /// The index of the measured state, and the size of the host's tables in it, if known.
     pub(crate) measured_index: u64,
     pub(crate) measured_table_bytes: Option<u64>,
-    /// The latest resharding at that time, and the bytes that it had moved away.
+    /// The latest resharding at the time of the measurement, and the bytes that it had moved away.
     pub(crate) measured_moved: (u64, u64),
-    /// The bytes of the commands since.
+    /// The total size of the commands applied since the measurement.
     pub(crate) bytes_since: u64,
-    /// The bytes by which retained events and keys may have grown or shrunk since, and the index of the last change.
+    /// The bytes by which retained events and keys may have grown or shrunk since the measurement, and the
+    /// index of the last change.
     pub(crate) retained_change: u64,
     pub(crate) retained_changed_at: u64,
-    /// Why the last snapshot could not be taken, until one is.
+    /// The failure of the last snapshot. Cleared when a snapshot succeeds.
     pub(crate) snapshot_failure: Option<SnapshotFailureView>,
     pub(crate) leaders_seen: Vec<TermOfLeader>,
 }
 
 impl Progress {
-    /// The part of a size from before a restart that holds the host's tables; none if it needs a new measurement.
+    /// Returns the size of the host's tables within a `size` that was measured before a restart, or `None` if
+    /// a new measurement is needed.
     pub(crate) fn table_bytes(size: Option<StateSize>, point: &AppliedPoint) -> Option<u64> {
         let Some(size) = size else { return Some(0) };
         size.table_bytes
             .or_else(|| (point.tables.retained_bytes() == 0).then(|| point.tables.sessions.reply_bytes()))
     }
 
-    /// The latest resharding of which a range was the source, and the bytes that it has moved.
+    /// Returns the latest resharding with this range as its source, and the bytes that it has moved.
     pub(crate) fn moved(point: &AppliedPoint) -> (u64, u64) {
         point.range.as_ref().map_or((0, 0), |range| (range.progress.resharding, range.progress.bytes))
     }
 
-    /// The last measured size, less the slices that have left since. Those count in their new range.
+    /// Returns the last measured size, minus the slices that have moved away since. Those count in their new
+    /// range.
     pub(crate) fn remaining_bytes(&self) -> u64 {
         let ((resharding, moved), (measured_in, moved_before)) =
             (Self::moved(&self.applied), self.measured_moved);
@@ -120,45 +123,45 @@ pub(crate) struct ReplicaStores {
     /// The state of a store machine.
     pub(crate) state: Arc<GroupState>,
     pub(crate) snapshots: Arc<SnapshotStore>,
-    /// The log, as far as it is committed.
+    /// The committed part of the log.
     pub(crate) history: Arc<GroupHistory>,
 }
 
-/// The part of a replica that its workers share with each other and with whoever asks.
+/// The state that a replica's workers share with each other and with request handlers.
 pub(crate) struct ReplicaShared {
     pub(crate) group: GroupId,
     pub(crate) replica: ReplicaId,
     pub(crate) info: GroupInfo,
-    /// The group's limit of this name, as of the last entry that is applied.
+    /// The group's command size limit, as of the last applied entry.
     pub(crate) command_bytes_max: AtomicU64,
     pub(crate) kind: MachineKind,
-    /// The way in which the replica proposes checkpoints while it leads, as apply was last told.
+    /// How the replica proposes checkpoints while it leads, as last sent to the apply worker.
     checkpoint_mode: Mutex<CheckpointMode>,
-    /// Whether the apply worker was last told to hold the timers.
+    /// Whether the group's timers are paused, as last sent to the apply worker.
     is_paused: AtomicBool,
-    /// Entries that ask something of the machine between two comparisons of the replicas.
+    /// The number of entries with work for the state machine between two divergence checks.
     pub(crate) check_entries: u64,
     node: NodeId,
     pub(crate) snapshots: Arc<SnapshotStore>,
     pub(crate) history: Arc<GroupHistory>,
     pub(crate) state: Arc<GroupState>,
     pub(crate) events: Events,
-    /// The log of the plugin's lines.
+    /// The sink for the plugin's log lines.
     pub(crate) log: Arc<PluginLog>,
-    /// The last entry that is applied, for those who wait for it.
+    /// The index of the last applied entry, which tasks can subscribe to.
     pub(crate) applied: AppliedIndex,
-    /// The mailbox of apply, once there is one.
+    /// The apply worker's mailbox, once it has been created.
     pub(crate) apply: OnceLock<Weak<dyn ApplyQueue>>,
-    /// Whether the group takes no commands, as of the last entry that is applied.
+    /// Whether the group is frozen and refuses commands, as of the last applied entry.
     pub(crate) frozen: AtomicBool,
-    /// What the group's plugin was called for while the replica led.
+    /// Counts the plugin calls that ran while this replica was the leader.
     pub(crate) counted: Arc<GroupCounters>,
-    /// What the group's tenant uses on this node, and may use.
+    /// The usage and the limits of the group's tenant on this node.
     pub(crate) meter: Arc<Meter>,
     pub(crate) activity: Arc<Activity>,
     progress: Mutex<Progress>,
     lead: Mutex<RoleChange>,
-    /// How new the state is known to be.
+    /// Bounds the staleness of the replica's state.
     freshness: Mutex<Freshness>,
     key_sample: Mutex<KeySample>,
     /// Locked before `progress`.
@@ -166,7 +169,7 @@ pub(crate) struct ReplicaShared {
 }
 
 impl ReplicaShared {
-    #[allow(clippy::too_many_arguments)] // What a replica is, named one by one where it is made.
+    #[allow(clippy::too_many_arguments)] // Each part of the replica's identity is passed separately.
     pub(crate) fn new(
         replica: ReplicaId,
         info: GroupInfo,
@@ -215,7 +218,7 @@ impl ReplicaShared {
         self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The newest applied state. Reading it holds no lock.
+    /// Returns the latest applied state, which can be read without holding a lock.
     pub(crate) fn point(&self) -> Arc<AppliedPoint> {
         self.progress().applied.clone()
     }
@@ -242,7 +245,7 @@ impl ReplicaShared {
         is_throttled
     }
 
-    /// Notes that a snapshot could not be taken.
+    /// Records a failed snapshot. Consecutive failures keep the time of the first.
     pub(crate) fn note_snapshot_failure(&self, why: String) {
         let (node, replica) = (self.node, self.replica);
         let failure = &mut self.progress().snapshot_failure;
@@ -250,7 +253,7 @@ impl ReplicaShared {
         *failure = Some(SnapshotFailureView { node, replica, why, since_ms });
     }
 
-    /// The role and the leader, as raft last said.
+    /// Returns the role, term and leader that Raft last reported.
     pub(crate) fn lead(&self) -> RoleChange {
         *self.lead.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -260,13 +263,13 @@ impl ReplicaShared {
         self.activity.touch();
     }
 
-    /// The way in which the replica proposes checkpoints while it leads, as it was told last.
+    /// Returns the checkpoint mode that was last set.
     #[cfg(test)]
     pub(crate) fn checkpoint_mode(&self) -> CheckpointMode {
         *self.checkpoint_mode.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sets the way in which the replica proposes checkpoints while it leads.
+    /// Sets how the replica proposes checkpoints while it leads.
     pub(crate) fn set_checkpoint_mode(&self, mode: CheckpointMode) {
         let mut told = self.checkpoint_mode.lock().unwrap_or_else(PoisonError::into_inner);
         if *told != mode {
@@ -275,7 +278,7 @@ impl ReplicaShared {
         }
     }
 
-    /// Holds or releases the group's timers.
+    /// Pauses or resumes the group's timers.
     pub(crate) fn set_paused(&self, is_paused: bool) {
         if self.is_paused.swap(is_paused, Ordering::Relaxed) != is_paused {
             self.tell_apply(ApplyInput::Paused(is_paused));
@@ -286,35 +289,35 @@ impl ReplicaShared {
         self.freshness.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes that a majority has confirmed a read that was asked then, by the monotonic clock: it has to see
-    /// the log up to this index.
+    /// Records that a quorum has confirmed read index `index` for a read that started at monotonic time
+    /// `requested_at`.
     pub(crate) fn note_confirmed(&self, asked: Duration, index: u64) {
         self.freshness().confirm(asked, index);
     }
 
-    /// Whether the state has everything that was answered anywhere until so long ago.
+    /// Whether the state includes every command that was acknowledged more than `max_staleness` ago.
     pub(crate) fn is_within(&self, max_staleness: Duration) -> bool {
         self.freshness().is_within(max_staleness, clock::monotonic(), self.applied.newest())
     }
 
-    /// Whether the replica leads, as raft last said.
+    /// Whether Raft last reported this replica as the leader.
     pub(crate) fn leads(&self) -> bool {
         self.lead().role == Role::Leader
     }
 
-    /// Which replica it is, and where.
+    /// Returns the replica's group, ID and node.
     pub(crate) fn place(&self) -> ReplicaPlace {
         ReplicaPlace { group: self.group, replica: self.replica, node: self.node }
     }
 
-    /// Hands work to apply, unless the replica is gone.
+    /// Queues work for the apply worker, unless the replica has been closed.
     pub(crate) fn tell_apply(&self, work: impl Into<ApplyWork>) {
         if let Some(apply) = self.apply.get().and_then(Weak::upgrade) {
             apply.send(work.into());
         }
     }
 
-    /// The reason why the replica has stopped, if it has.
+    /// Returns the reason why the replica has stopped, if it has.
     pub(crate) fn failure(&self) -> Option<String> {
         match &self.progress().state {
             ReplicaState::Failed { why } => Some(why.clone()),
@@ -330,12 +333,12 @@ pub(crate) struct LocalReplica {
 }
 
 impl LocalReplica {
-    /// Hands work to apply, behind all that waits there.
+    /// Appends work to the apply worker's queue.
     pub(crate) fn apply(&self, work: impl Into<ApplyWork>) {
         self.apply.clone().send(work.into());
     }
 
-    /// Has reads answered once this index is applied.
+    /// Queues reads, to be answered once `index` is applied.
     pub(crate) fn read(&self, index: u64, mut tickets: Vec<ReadTicket>) {
         let barriers: Vec<_> = tickets.extract_if(.., |ticket| ticket.requests.is_empty()).collect();
         for (tickets, wants_state) in [(barriers, false), (tickets, true)] {

@@ -1,4 +1,4 @@
-//! A plugin's log lines, in the node's log: so many a second of each group, so that none drowns the others.
+//! Writes a plugin's log lines to the node's log, with a rate limit per group so that no group floods it.
 
 use super::recent_log::{LogRecord, RecentLog};
 use crate::{LiveConfig, clock};
@@ -10,10 +10,10 @@ use std::{
 };
 use tracing::{Level, enabled};
 
-/// So many seconds' worth of lines may come at once after a silence.
+/// The burst size of the rate limit, in seconds' worth of lines.
 const BURST_SECONDS: f64 = 10.0;
 
-/// The lines of one group's plugin on this node.
+/// The log of one group's plugin on this node.
 #[derive(Debug)]
 pub(crate) struct PluginLog {
     group: GroupInfo,
@@ -22,25 +22,25 @@ pub(crate) struct PluginLog {
     recent: Mutex<RecentLog>,
 }
 
-/// What may still be written, and what was not.
+/// A token bucket for log lines, which also counts the dropped lines.
 #[derive(Debug)]
 struct Budget {
     per_second: f64,
     lines: f64,
     since: Instant,
-    /// Dropped since the last line that was written.
+    /// The number of lines dropped since the last line that was written.
     dropping: u64,
     dropped: u64,
 }
 
-/// What becomes of a line.
+/// The rate limiter's decision for one line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum LineDecision {
-    /// It is written; so many before it were dropped.
+    /// Write the line. `dropped_before` lines were dropped since the previous write.
     Write { after: u64 },
-    /// It is dropped, the first of its kind.
+    /// Drop the line, which is the first of a series of dropped lines.
     BeginDropping,
-    /// It is dropped, as the one before it.
+    /// Drop the line, like the previous line.
     Drop,
 }
 
@@ -88,13 +88,13 @@ impl PluginLog {
         self.recent().push(clock::now().wall_ms, index, None, &format!("{call}: {trap}"));
     }
 
-    /// How many lines were dropped since the replica was opened.
+    /// Returns the number of lines dropped since the replica was opened.
     pub(crate) fn dropped(&self) -> u64 {
         self.budget().dropped
     }
 
-    /// Writes lines, tagged with the tenant, the group, where in its log they belong, and the trace of
-    /// whoever asked for them.
+    /// Writes lines, tagged with the tenant, the group, the log index, and the trace of the request that
+    /// produced them.
     pub(crate) fn lines(&self, index: u64, lines: &[LogLine], trace: Option<&TraceContext>) {
         if lines.is_empty() {
             return;
@@ -108,7 +108,7 @@ impl PluginLog {
         let (trace_id, span_id) = (trace_id.as_deref(), span_id.as_deref());
         let max = self.config.current().plugin_log_lines_per_second_max;
         self.budget().per_second = f64::from(max);
-        // Those that nobody has asked for cost nothing of the budget.
+        // Lines below the enabled log level do not count against the rate limit.
         for LogLine { level, message } in lines.iter().filter(|line| is_wanted(line.level)) {
             let decision = self.budget().take(Instant::now());
             match decision {
@@ -151,7 +151,7 @@ impl PluginLog {
 
 impl LogSink for PluginLog {
     fn write(&self, index: u64, lines: &[LogLine]) {
-        // Replicas save and load for themselves: no request has a trace to go with.
+        // Saving and loading are not part of a request, so there is no trace.
         self.lines(index, lines, None);
     }
 }

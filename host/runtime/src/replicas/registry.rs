@@ -1,4 +1,4 @@
-//! The replicas this node runs.
+//! Tracks the replicas and witnesses that run on this node.
 
 use super::{LocalReplica, LocalWitness};
 use crate::counters::ActiveGroups;
@@ -10,7 +10,7 @@ use std::{
 };
 use tokio::sync::Notify;
 
-/// The replicas and witnesses by group.
+/// The local replicas and witnesses, by group.
 #[derive(Default)]
 pub(crate) struct Registry {
     replicas: RwLock<BTreeMap<GroupId, Arc<LocalReplica>>>,
@@ -26,40 +26,40 @@ impl Registry {
         self.replicas.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The replica of a group, which is no witness.
+    /// Returns the group's local data replica. Witnesses are not included.
     pub(crate) fn get(&self, group: GroupId) -> Option<Arc<LocalReplica>> {
         self.read().get(&group).cloned()
     }
 
-    /// The witness of a group.
+    /// Returns the group's local witness.
     pub(crate) fn witness(&self, group: GroupId) -> Option<Arc<LocalWitness>> {
         self.witnesses.read().unwrap_or_else(PoisonError::into_inner).get(&group).cloned()
     }
 
-    /// All witnesses, by group.
+    /// Returns all witnesses, ordered by group ID.
     pub(crate) fn witnesses(&self) -> Vec<Arc<LocalWitness>> {
         self.witnesses.read().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
     }
 
-    /// The number of a group's replica or witness.
+    /// Returns the ID of the group's local replica or witness.
     pub(crate) fn number(&self, group: GroupId) -> Option<ReplicaId> {
         let replica = self.read().get(&group).map(|replica| replica.shared.replica);
         replica.or_else(|| self.witness(group).map(|witness| witness.replica))
     }
 
-    /// Why the replica or witness of a group has stopped, if it has.
+    /// Returns the reason why the group's replica or witness has stopped, if it has.
     pub(crate) fn failure(&self, group: GroupId) -> Option<String> {
         let replica = self.get(group).map(|replica| replica.shared.failure());
         replica.unwrap_or_else(|| self.witness(group)?.failure())
     }
 
-    /// The leader of a group, as its replica or witness was last told.
+    /// Returns the role, term and leader that Raft last reported for the group's replica or witness.
     pub(crate) fn lead(&self, group: GroupId) -> Option<RoleChange> {
         let replica = self.get(group).map(|replica| replica.shared.lead());
         replica.or_else(|| self.witness(group).map(|witness| witness.lead()))
     }
 
-    /// The groups of all replicas and witnesses.
+    /// Returns the group IDs of all local replicas and witnesses.
     pub(crate) fn groups(&self) -> Vec<GroupId> {
         let replicas = self.all().into_iter().map(|replica| replica.shared.group);
         replicas.chain(self.witnesses().into_iter().map(|witness| witness.group)).collect()
@@ -69,17 +69,19 @@ impl Registry {
         self.witnesses.write().unwrap_or_else(PoisonError::into_inner).insert(witness.group, witness);
     }
 
-    /// All replicas that are no witnesses, by group.
+    /// Returns all data replicas, ordered by group ID.
     pub(crate) fn all(&self) -> Vec<Arc<LocalReplica>> {
         self.read().values().cloned().collect()
     }
 
-    /// All replicas of which that is true, by group. The condition must not ask the registry.
+    /// Returns the data replicas that match `predicate`, ordered by group ID. `predicate` runs under the
+    /// registry's lock, so it must not call the registry.
     pub(crate) fn all_that(&self, is_so: impl Fn(&LocalReplica) -> bool) -> Vec<Arc<LocalReplica>> {
         self.read().values().filter(|replica| is_so(replica)).cloned().collect()
     }
 
-    /// The replicas of these groups. Others are not touched, as there may be many.
+    /// Returns the data replicas of the selected groups. Filters by ID, without accessing the other replicas,
+    /// of which there may be many.
     pub(crate) fn all_of(&self, is_wanted: impl Fn(GroupId) -> bool) -> Vec<Arc<LocalReplica>> {
         let replicas = self.read();
         let wanted = replicas.iter().filter(|(group, _)| is_wanted(**group));
@@ -92,7 +94,8 @@ impl Registry {
         self.active.add(group);
     }
 
-    /// Wakes the callers of [`opened`](Self::opened). Call it once a new replica is in the shard's inbox.
+    /// Wakes the callers of [`wait_until_open`](Self::wait_until_open). Call it once a new replica is in the
+    /// Raft worker's inbox.
     pub(crate) fn announce(&self) {
         self.inserted.notify_waiters();
     }
@@ -108,7 +111,7 @@ impl Registry {
         }
     }
 
-    /// Takes out the replica or witness of a group.
+    /// Removes the group's replica or witness. Returns the replica, if it was a data replica.
     pub(crate) fn remove(&self, group: GroupId) -> Option<Arc<LocalReplica>> {
         self.witnesses.write().unwrap_or_else(PoisonError::into_inner).remove(&group);
         let removed = self.replicas.write().unwrap_or_else(PoisonError::into_inner).remove(&group);

@@ -1,5 +1,5 @@
-//! Tells replicas that the time has come for a snapshot, or for being compared. Whether it is worth it each
-//! decides for itself.
+//! Notifies replicas when a periodic snapshot or divergence check is due. Each replica decides whether it
+//! needs one.
 
 use super::Registry;
 use crate::LiveConfig;
@@ -11,13 +11,13 @@ use std::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// How often to look who is due: in this part of the shortest interval.
+/// How many times the schedule is polled during the shortest configured interval.
 const LOOKS_PER_INTERVAL: u32 = 100;
-/// The longest pause between looks, so that those that became due together are few.
+/// The maximum poll interval, which keeps the number of replicas that become due together small.
 const LOOK_PAUSE_MAX: Duration = Duration::from_secs(10);
 
-/// Has replicas look whether they need something, for as long as the node runs. It costs no group its sleep:
-/// apply knows what is new without asking raft.
+/// Sends the periodic notifications until the node stops. This wakes no hibernating group, because the apply
+/// worker knows of new entries without consulting Raft.
 pub(crate) async fn run_schedule(config: LiveConfig, registry: Arc<Registry>, stopping: CancellationToken) {
     let mut reloads = config.subscribe();
     let (started, mut seen) = (Instant::now(), Duration::ZERO);

@@ -1,12 +1,12 @@
-//! A witness on this node: a log of what stands where, driven by the shard. It has no machine, and so no
-//! workers.
+//! Tracks a witness on this node. A Raft worker drives its log, which holds no commands. A witness has no
+//! state machine, and therefore no apply worker.
 
 use quorate_consensus::Role;
 use quorate_node::RoleChange;
 use quorate_types::{GroupId, ReplicaId};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// What is to be known of a witness beside what its shard knows.
+/// The state of a witness that is shared outside its Raft worker.
 pub(crate) struct LocalWitness {
     pub(crate) group: GroupId,
     pub(crate) replica: ReplicaId,
@@ -28,7 +28,7 @@ impl LocalWitness {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What raft last said of it.
+    /// Returns the role, term and leader that Raft last reported.
     pub(crate) fn lead(&self) -> RoleChange {
         self.state().lead
     }
@@ -37,7 +37,7 @@ impl LocalWitness {
         self.state().lead = change;
     }
 
-    /// Why it cannot work, if it cannot.
+    /// Returns the reason why the witness has stopped, if it has.
     pub(crate) fn failure(&self) -> Option<String> {
         self.state().failure.clone()
     }

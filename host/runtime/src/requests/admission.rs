@@ -1,4 +1,4 @@
-//! Admits every command to its shard's inbox: limits, metering and tracing.
+//! Admits commands to their Raft worker's inbox, and applies size limits, rate limits and tracing.
 
 use super::{BatchedCommand, BatchedOutcome, Requests, inbox_error, rate_exceeded};
 use crate::{
@@ -24,10 +24,10 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 /// Commands of one group that were queued together.
 pub(super) struct Batch {
     pub(super) group: GroupId,
-    /// In the order of their requests; none once answered.
+    /// In the order of their request IDs. An entry is `None` once the command has been answered.
     pub(super) commands: Vec<Option<Pending>>,
     pub(super) unanswered: usize,
-    /// When they came, if it is measured how long they take.
+    /// When the commands arrived, if their latency is measured.
     pub(super) begun: Option<std::time::Instant>,
     pub(super) counters: Arc<GroupCounters>,
     /// Unregisters the waiters when dropped.
@@ -39,12 +39,12 @@ pub(super) struct Pending {
     pub(super) bytes: usize,
     pub(super) deadline: Instant,
     pub(super) span: Option<Span>,
-    /// Dropped once the command is answered, or given up.
+    /// Keeps the command's trace registered until the command is answered or abandoned.
     followed: Option<Followed>,
 }
 
 impl Requests {
-    /// Replicates one command, which is queued before this first waits. The group may be the catalog.
+    /// Replicates one command, which is queued before the first `await`. The group may be the catalog.
     pub(crate) async fn propose(
         &self,
         group: GroupId,
@@ -68,11 +68,12 @@ impl Requests {
         Ok(submitted)
     }
 
-    /// Admits, meters and traces commands, and queues them for the shard. Returns the queued and the refused ones.
-    /// `wait` registers a waiter for the given number of requests.
+    /// Admits, meters and traces commands, and queues them for the Raft worker. Returns the queued batch and
+    /// the refused commands. `wait` registers a waiter for the given number of requests.
     ///
-    /// `call` is the deadline of a unary call, which may already have spent time resolving its group. That time counts
-    /// towards the command's latency, and an expired call is refused while its outcome is still certain.
+    /// `call` is the deadline of a unary call, which may already have spent time resolving its group. That
+    /// time counts towards the command's latency, and an expired call is refused while its outcome is still
+    /// certain.
     pub(super) fn enqueue(
         &self,
         group: GroupId,
@@ -133,7 +134,7 @@ impl Requests {
     }
 }
 
-/// The commands that the group takes, what is known of each of them, and those that are refused.
+/// Checks each command. Returns the admitted commands, their tracking state, and the refusals.
 fn admit_each(
     replica: &LocalReplica,
     commands: Vec<BatchedCommand>,
@@ -164,24 +165,26 @@ fn admit_each(
     (taken, pending, refused)
 }
 
-/// Refuses what the group would not take.
+/// Refuses a command early if it is too large or the group is frozen.
 fn admit(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError> {
     let (group, bytes) = (replica.group, command.size());
     let bytes_max = usize::try_from(replica.command_bytes_max.load(Ordering::Relaxed)).unwrap_or(usize::MAX);
     if bytes > bytes_max {
         return Err(RequestError::CommandTooLarge { group, bytes, bytes_max });
     }
-    // What is on its way already is refused where it stands in the log. A command with a ticket or a key may have
-    // been applied before, and consumers keep working in a frozen group.
+    // Commands that are already in flight are refused when they are applied. A command with a ticket or an
+    // idempotency key may have been applied before, and consumers keep working in a frozen group.
     if !command.has_session() && replica.frozen.load(Ordering::Relaxed) && replica.leads() {
         return Err(RequestError::GroupFrozen { name: replica.info.name.clone() });
     }
     Ok(())
 }
 
-/// Counts a command for its tenant, or refuses it when that has used what it may in a second. Signs of life
-/// of sessions are never refused. Nor is releasing events, which producers that retry on a full stream would starve.
-/// What a replica that does not lead is given goes no further.
+/// Charges a command to its tenant, or refuses it if the tenant has exceeded its rate limit. Only the leader
+/// charges, because other replicas do not process the command.
+///
+/// Session keep-alives are never refused. Neither are commands that release events, which would otherwise be
+/// starved by producers that retry on a full stream.
 fn meter(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError> {
     if !replica.leads() {
         return Ok(());

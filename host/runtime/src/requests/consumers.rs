@@ -28,7 +28,8 @@ impl Requests {
         }
     }
 
-    /// Reads the retained events and their consumers linearizably; none if the group does not retain events.
+    /// Reads the retained events and their consumers linearizably. Returns `None` if the group does not
+    /// retain events.
     ///
     /// # Errors
     /// If this node holds no working replica, or no quorum confirms the read.

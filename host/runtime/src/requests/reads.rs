@@ -1,4 +1,5 @@
-//! Queries on their way: how new the state must be that answers them, and who finds that out.
+//! Serves queries: establishes that the replica's state is current enough, and retries reads that get no
+//! response.
 
 use super::{Requests, inbox_error, levels::ROUTING_FEATURE, rate_exceeded, refuse_catalog};
 use crate::{
@@ -18,19 +19,19 @@ use std::sync::{
 };
 use tokio::{sync::oneshot, time::timeout};
 
-/// An attempt to read that is under way.
+/// A read attempt in flight.
 struct Attempt {
     answer: oneshot::Receiver<Result<Vec<Queried>, ReadFailure>>,
     is_confirmed: Arc<AtomicBool>,
-    /// Has the attempt forgotten with this one, if raft was asked.
+    /// Unregisters the waiter when the attempt is dropped. `None` if the read bypassed Raft.
     _waiting: Option<Waiting>,
 }
 
 impl Requests {
-    /// Answers a query from the state of this node's replica, leader or not.
+    /// Answers a query from the state of this node's replica, whether or not it is the leader.
     ///
     /// # Errors
-    /// When this node holds no working replica, or a linearizable query finds no majority.
+    /// If this node holds no working replica, or a linearizable query reaches no quorum.
     pub async fn query(
         &self,
         group: GroupId,
@@ -57,11 +58,12 @@ impl Requests {
             .ok_or_else(|| RequestError::Internal { why: "a query completed without a result".to_owned() })?
     }
 
-    /// Answers the first of these queries as [`query`](Self::query) does, and with it as many of those behind it as
-    /// take no more than a moment. The others are to be asked again. `routes` has the route of each request.
+    /// Answers the first request as [`query`](Self::query) does, and as many of the following requests as
+    /// finish quickly. The caller must resubmit the rest. `routes` has the route of each request.
     ///
     /// # Errors
-    /// Those of `query`. [`RequestError::RequestTooLarge`] is about the first alone, any other about all.
+    /// Those of `query`. [`RequestError::RequestTooLarge`] applies only to the first request, and any other
+    /// error to all.
     pub async fn queries(
         &self,
         group: GroupId,
@@ -104,9 +106,10 @@ impl Requests {
         }))
     }
 
-    /// Returns once this node has applied everything that was answered anywhere before the call.
+    /// Waits until this node has applied every command that any node acknowledged before the call.
     pub(crate) async fn barrier(&self, group: GroupId, deadline: Deadline) -> Result<(), RequestError> {
-        // Boxed, because every call's future has room for a barrier, and few calls need one.
+        // Boxed, because otherwise the future of every API call would reserve space for a barrier, which few
+        // calls need.
         Box::pin(self.read(group, &[], &[], None, Consistency::Linearizable, deadline)).await.map(|_| ())
     }
 
@@ -184,7 +187,8 @@ impl Requests {
         let waited = deadline.waited();
         match unread {
             Unread::Refused(refusal) => self.router.refused(group, 0, refusal),
-            // A majority that runs may take that long, as while it elects a leader.
+            // Even a healthy quorum may take this long, for example during an election, so do not report
+            // `NoQuorum` yet.
             Unread::Unconfirmed if waited < self.attempts.attempt_max => {
                 let what = "a quorum to confirm the read index".to_owned();
                 RequestError::DeadlineExceeded { what, waited }

@@ -1,4 +1,4 @@
-//! Both ends of a call to the leader of a range, on this node or another.
+//! Sends and serves calls to the leader of a range, on this node or another.
 
 use super::Resharders;
 use crate::{Deadline, RequestError};
@@ -78,7 +78,8 @@ impl Resharders {
             return Err(RequestError::GroupNotFound { name: range.to_string() });
         }
         let mut load = None;
-        // Followers pass orders and barriers to Raft too, which wakes a hibernating range that has lost its leader.
+        // Followers pass control entries and barriers to Raft too, which wakes a hibernating range that has
+        // lost its leader.
         match ask {
             Some(Ask::Order(order)) => {
                 let order = RangeOrder::try_from(order)
@@ -124,13 +125,14 @@ impl Resharders {
             return Ok(());
         }
         match requests.ask(range, Request::ChangePriorities(priorities), deadline).await {
-            // On other nodes than the source's, these priorities may leave no voter that can lead.
+            // On nodes other than the source's, these priorities may leave no voter that can lead.
             Ok(_) | Err(Unanswered::Refused(Refusal::Configuration { .. })) => Ok(()),
             Err(failed) => Err(unanswered(failed)),
         }
     }
 
-    /// Waits for a new measurement if the last one is inaccurate. At the deadline, the last one has to do.
+    /// Waits for a new measurement if the last one is inaccurate. At the deadline, falls back to the last
+    /// measurement.
     async fn measure(&self, range: GroupId, deadline: Deadline) -> Result<(), RequestError> {
         let replica = self.catalog.requests.router.leading_replica(range)?.shared.clone();
         let index = replica.point().index;

@@ -1,4 +1,4 @@
-//! Has a majority confirm the catalog by which this node decides who may do what.
+//! Confirms with a quorum that the local copy of the catalog, on which authorization is based, is recent.
 
 use crate::{Deadline, RequestError, catalog::Catalog, clock};
 use quorate_node::RightsAge;
@@ -8,16 +8,16 @@ use std::{
     time::Duration,
 };
 
-/// How long a majority may take at a time to confirm it while nobody waits for that.
+/// The timeout of a background confirmation, for which no client waits.
 pub(super) const CONFIRM_WAIT_MAX: Duration = Duration::from_secs(5);
-/// The pause between looks at whether the catalog was asked.
+/// The interval between checks for the result of the first confirmation attempt.
 const WORD_PAUSE: Duration = Duration::from_millis(10);
 
-/// How old what this node knows is, and who has it confirmed.
+/// Tracks the age of the local copy of the catalog, and refreshes it with quorum reads.
 pub(super) struct Confirmed {
     catalog: Arc<Catalog>,
     age: Mutex<RightsAge>,
-    /// One at a time reads the catalog anew for whoever shows a token.
+    /// Allows only one token check at a time to refresh the catalog.
     catching_up: tokio::sync::Mutex<()>,
 }
 
@@ -31,23 +31,23 @@ impl Confirmed {
         self.age.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether a majority has confirmed it since the node began.
+    /// Whether a quorum has confirmed the catalog since the node started.
     pub(super) fn is_there(&self) -> bool {
         self.age().is_confirmed()
     }
 
-    /// How far this node has applied the catalog.
+    /// Returns the applied index of the local catalog replica.
     pub(super) fn applied(&self) -> u64 {
         self.catalog.registry.get(GroupId::CATALOG).map_or(0, |catalog| catalog.shared.applied.newest())
     }
 
-    /// Has this node apply the catalog up to there.
+    /// Refreshes the catalog, unless it is already applied up to `index`.
     pub(super) async fn catch_up(&self, index: u64, deadline: Deadline) -> Result<(), RequestError> {
         let _turn = self.catching_up.lock().await;
         if self.applied() < index { self.confirm(deadline).await } else { Ok(()) }
     }
 
-    /// Reads the catalog by a majority.
+    /// Confirms the local copy with a linearizable read of the catalog.
     pub(super) async fn confirm(&self, deadline: Deadline) -> Result<(), RequestError> {
         let asked = clock::monotonic();
         self.catalog.requests.barrier(GroupId::CATALOG, deadline).await?;
@@ -55,8 +55,8 @@ impl Confirmed {
         Ok(())
     }
 
-    /// Has what this node knows be young enough for tokens to be taken by it. Nearly always it is, since
-    /// [`keep`](Self::keep) has it confirmed in time; if it is not, whoever comes first asks.
+    /// Ensures that the catalog is recent enough to authenticate tokens. It nearly always is, because
+    /// [`confirm_if_due`](Self::confirm_if_due) confirms it in time. Otherwise the first caller confirms it.
     pub(super) async fn refresh(&self, deadline: Deadline) -> Result<(), RequestError> {
         if self.age().holds(clock::monotonic()) {
             return Ok(());
@@ -69,14 +69,16 @@ impl Confirmed {
         if self.age().holds(clock::monotonic()) { Ok(()) } else { Err(outdated()) }
     }
 
-    /// Has it confirmed if that is due, and notes it when there is no majority for that: then it is tried again.
+    /// Confirms the catalog if that is due. Records a failure to reach a quorum, so that the confirmation is
+    /// retried.
     pub(super) async fn keep(&self) {
         let has_tokens = self.catalog.cluster.catalog_state().access().tokens().next().is_some();
         if !self.age().is_due(clock::monotonic(), has_tokens) {
             return;
         }
         let asked = self.confirm(Deadline::after(CONFIRM_WAIT_MAX)).await;
-        // A node that is starting, or ends, has yet to hear or needs no word. One that others keep apart hears none.
+        // Only an unreachable quorum counts as a failure. A starting node will get its response later, and a
+        // stopping node needs none.
         let is_to_come =
             matches!(asked, Err(RequestError::GroupNotReady { .. } | RequestError::ShuttingDown));
         if asked.is_err() && !is_to_come {
@@ -84,7 +86,7 @@ impl Confirmed {
         }
     }
 
-    /// Waits until the catalog was asked once since the node began, with an answer or without.
+    /// Waits until the first confirmation attempt since startup has either succeeded or failed.
     pub(super) async fn await_word(&self, deadline: Deadline) -> Result<(), RequestError> {
         while !self.age().was_asked() {
             if deadline.remaining() <= WORD_PAUSE {

@@ -1,7 +1,7 @@
-//! Who may do what, as this node knows it: by its own copy of the catalog, which every node follows.
+//! Authenticates clients and authorizes their calls, based on this node's copy of the catalog.
 //!
-//! The API finds out who calls by [`Rights::identify`], and asks [`Rights::allow`] before it hands anything
-//! on. Nothing that is applied asks.
+//! The API identifies each caller with [`Authorizer::identify`], and checks [`Authorizer::allow`] before it
+//! passes a request on. Permissions are never checked during apply.
 
 mod confirmed;
 mod fresh;
@@ -25,19 +25,19 @@ use std::{
 };
 use strangers::Strangers;
 
-/// How often it is looked whether somebody who has a stream open may go on.
+/// How often the permissions of a client with an open stream are checked again.
 const LAPSE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Decides who may do what.
+/// Authenticates callers and checks their permissions.
 pub struct Rights {
     cluster: Arc<Cluster>,
     catalog: Arc<Catalog>,
     folder: Arc<DataFolder>,
-    /// What the folder has of the cluster's security; none: the node has yet to hear of it.
+    /// The authentication mode that is stored in the data directory. `None` until the node has learned it.
     kept: Mutex<Option<Security>>,
     confirmed: Confirmed,
     strangers: Strangers,
-    /// What it has refused.
+    /// The audit log of this node.
     pub refusals: Arc<RefusalTrail>,
 }
 
@@ -74,7 +74,8 @@ impl Rights {
         *self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What decides beside the catalog. Only tokens end at some time.
+    /// Returns the inputs of an authorization decision other than the catalog. Reads the clock only for
+    /// tokens, since nothing else expires.
     fn at(&self, who: Who) -> At {
         let time_ms = if matches!(who, Who::Token(_)) { clock::now().wall_ms } else { 0 };
         At { time_ms, kept: self.kept().unwrap_or_default() }
@@ -84,11 +85,11 @@ impl Rights {
         self.cluster.catalog_state()
     }
 
-    /// Finds out who calls, by the text of the token that came along, if one did. A token that is newer than
-    /// what this node knows is looked up by a majority.
+    /// Identifies the caller by the token that came with the request, if any. A token that is newer than the
+    /// local catalog is looked up with a quorum read.
     ///
     /// # Errors
-    /// When the token is of no use, or nobody can tell.
+    /// If the token is invalid, or cannot be verified.
     pub async fn identify(
         &self,
         shown: Option<&str>,
@@ -133,13 +134,12 @@ impl Rights {
         }
     }
 
-    /// Has this node know whether clients must show a token. What it finds on its disk may be older than
-    /// that.
+    /// Ensures that this node knows whether clients must authenticate. The mode on its disk may be outdated.
     async fn know_security(&self, act: Act, deadline: Deadline) -> Result<(), RequestError> {
         let kept = self.kept();
         let has_never_asked = kept == Some(Security::default());
         let asks = kept.is_some_and(|kept| kept.step == SecurityStep::Required);
-        // Without a cluster there is nothing to see but the node itself.
+        // Before the node is in a cluster, these calls reveal nothing but the node itself.
         let is_about_itself = matches!(
             act,
             Act::ListNodes | Act::NodeStatus | Act::ReadMetrics | Act::Reflect | Act::ReflectAlpha
@@ -149,38 +149,39 @@ impl Rights {
             return Ok(());
         }
         if has_never_asked {
-            // It may have come to ask while this node was away. Without a majority the node goes on as before:
-            // clients are refused only once every node has noted that it may come to that.
+            // The cluster may have begun to require tokens while this node was down. Without a quorum the
+            // node continues as before, which is safe because tokens are required only after every node has
+            // acknowledged that they may be.
             return self.confirmed.await_word(deadline).await;
         }
         self.confirmed.confirm(deadline).await
     }
 
-    /// What this node does with clients that show no token.
+    /// Returns the authentication mode, which determines how this node treats clients without a token.
     pub fn security(&self) -> Security {
         self.state().security(&self.at(Who::Anyone))
     }
 
-    /// The time of this node, in milliseconds since the Unix epoch.
+    /// Returns this node's time, in milliseconds since the Unix epoch.
     pub fn time_ms(&self) -> u64 {
         clock::now().wall_ms
     }
 
-    /// Whether that is on its disk.
+    /// Whether the current authentication mode is stored on this node's disk.
     pub fn is_security_kept(&self) -> bool {
         self.kept() == Some(self.security())
     }
 
-    /// Since when it lists clients that show no token, in milliseconds since the Unix epoch, and which it
-    /// has served.
+    /// Returns when this node began to list unauthenticated clients, in milliseconds since the Unix epoch,
+    /// and the clients that it has served.
     pub fn strangers(&self) -> (Option<u64>, Vec<Stranger>) {
         self.strangers.list()
     }
 
-    /// Whether a caller may do this to something now. When it may not, that is written down.
+    /// Checks whether `caller` may perform `action` on `target`. A denial is recorded in the audit log.
     ///
     /// # Errors
-    /// When it may not.
+    /// If the call is denied.
     pub fn allow<T: Named>(&self, caller: &Caller, act: Act, on: T) -> Result<Allowed<T>, RequestError> {
         let state = self.state();
         state.allow_or_return(caller, act, on, &self.at(caller.who)).map_err(|(denied, on)| {
@@ -189,20 +190,21 @@ impl Rights {
         })
     }
 
-    /// Has it written down that a caller who may does something.
+    /// Starts the audit record of an authorized action.
     pub fn note_act(&self, caller: &Caller, act: Act, on: &impl Named) -> ActNote {
         self.refusals.note_act(&self.state(), caller, act, on.of())
     }
 
-    /// Whether a caller might do this, of which it has not asked.
+    /// Whether `caller` would be allowed to perform `action`. Records nothing in the audit log.
     pub fn might(&self, caller: &Caller, act: Act) -> bool {
         self.state().allow(caller, act, Anything, &self.at(caller.who)).is_ok()
     }
 
-    /// Whether a caller may have a group run this plugin, by what it asks for. When it may not, that is written down.
+    /// Checks whether `caller` may make a group run `plugin`. A denial is recorded in the audit log under
+    /// `action`.
     ///
     /// # Errors
-    /// When it may not.
+    /// If the call is denied.
     pub fn allow_plugin(
         &self,
         caller: &Caller,
@@ -216,15 +218,15 @@ impl Rights {
         })
     }
 
-    /// Whether a caller is shown this plugin among those that its groups may run.
+    /// Whether `plugin` is listed for `caller` as a plugin that its groups may run.
     pub fn shows_plugin(&self, caller: &Caller, plugin: &PluginReference) -> bool {
         self.state().allow_plugin(caller, plugin, &self.at(caller.who)).is_ok()
     }
 
-    /// The tenant of which alone a caller is shown anything; none: it is shown all.
+    /// Returns the only tenant that `caller` may see, or `None` if it may see all tenants.
     ///
     /// # Errors
-    /// When its token is of no use any more.
+    /// If the caller's token is no longer valid.
     pub fn only_of(&self, caller: &Caller) -> Result<Option<TenantName>, RequestError> {
         let state = self.state();
         Ok(state.grant(caller, &self.at(caller.who))?.and_then(|grant| grant.tenant().cloned()))
@@ -238,20 +240,20 @@ impl Rights {
         Ok(self.state().identity(caller)?)
     }
 
-    /// The token of a caller, if it showed one.
+    /// Returns the caller's token, if it authenticated with one.
     pub fn token_of(&self, caller: &Caller) -> Option<Token> {
         let Who::Token(id) = caller.who else { return None };
         self.state().access().token(id).cloned()
     }
 
-    /// Waits until a caller that has a stream open may go on no more, and says why.
+    /// Waits until a caller with an open stream is no longer authorized, and returns the reason.
     pub async fn lapsed(&self, caller: Caller, act: Act) -> RequestError {
         loop {
             tokio::time::sleep(LAPSE_INTERVAL).await;
             let age = match caller.who {
                 Who::Token(_) => self.confirmed.refresh(Deadline::after(CONFIRM_WAIT_MAX)).await,
                 Who::Anyone => {
-                    // It would be cut off like one that calls again and again.
+                    // Keep the client listed, because requiring tokens would cut off its stream too.
                     self.note_stranger(caller.from, act, 0);
                     Ok(())
                 }

@@ -1,4 +1,4 @@
-//! Clients that show no token, listed so that somebody can give them one.
+//! Lists the clients that call without a token, so that an operator can issue them tokens.
 
 use quorate_catalog::Act;
 use std::{
@@ -7,30 +7,29 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-/// Addresses that are remembered; the one that was silent for longest makes room.
+/// The maximum number of listed addresses. The least recently seen address is evicted first.
 const STRANGERS_MAX: usize = 1_000;
 
-/// A client that showed no token.
+/// A client that called without a token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stranger {
-    /// Where it called from.
     pub address: IpAddr,
-    /// What it asked for last.
+    /// The action of its last call.
     pub act: Act,
-    /// When that was, in milliseconds since the Unix epoch.
+    /// The time of its last call, in milliseconds since the Unix epoch.
     pub last_ms: u64,
-    /// How many calls it made.
+    /// The number of calls that it has made.
     pub calls: u64,
 }
 
 #[derive(Default)]
 struct Seen {
-    /// Since when all are listed, in milliseconds since the Unix epoch.
+    /// When listing was enabled, in milliseconds since the Unix epoch.
     since_ms: Option<u64>,
     clients: BTreeMap<IpAddr, Stranger>,
 }
 
-/// All that were seen.
+/// The unauthenticated clients that this node has seen.
 #[derive(Default)]
 pub(super) struct Strangers(Mutex<Seen>);
 
@@ -39,7 +38,7 @@ impl Strangers {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether they are listed now. Who was seen before is forgotten when that changes.
+    /// Enables or disables listing. Disabling it clears the list.
     pub(super) fn listen(&self, listens: bool, now_ms: u64) {
         let mut seen = self.lock();
         if listens != seen.since_ms.is_some() {
@@ -48,7 +47,7 @@ impl Strangers {
         }
     }
 
-    /// Somebody has made so many more calls; none: a stream is open.
+    /// Records further calls from a client. `calls` is 0 for a stream that is still open.
     pub(super) fn note(&self, from: Option<SocketAddr>, act: Act, now_ms: u64, calls: u64) {
         let address = from.map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |from| from.ip());
         let mut seen = self.lock();
@@ -62,7 +61,7 @@ impl Strangers {
         (client.act, client.last_ms, client.calls) = (act, now_ms, client.calls + calls);
     }
 
-    /// Since when they are listed, and who was seen, the latest last.
+    /// Returns when listing was enabled, and the clients, least recently seen first.
     pub(super) fn list(&self) -> (Option<u64>, Vec<Stranger>) {
         let seen = self.lock();
         let mut clients: Vec<Stranger> = seen.clients.values().cloned().collect();

@@ -1,4 +1,4 @@
-//! Hands the reads that a quorum confirmed together to their replica at once, so that its threads are woken only once.
+//! Batches the reads that a quorum confirmed together, so that their replica's threads are woken only once.
 
 use crate::{replicas::Registry, waiters::ReadTicket};
 use quorate_consensus::Refusal;
@@ -15,7 +15,7 @@ impl ConfirmedReads {
         self.0.entry((group, index)).or_default().push(ticket);
     }
 
-    /// Has each read served once its replica has applied the read index.
+    /// Queues the reads on their replicas, which serve them once they have applied the read index.
     pub(super) fn serve(self, registry: &Registry) {
         for ((group, index), tickets) in self.0 {
             let Some(replica) = registry.get(group) else {

@@ -1,4 +1,4 @@
-//! The threads that drive consensus, and the thread that writes their logs.
+//! Runs the Raft workers' threads, and the thread that writes their logs.
 
 mod commit_time;
 mod confirmed_reads;

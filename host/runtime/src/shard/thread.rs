@@ -1,4 +1,5 @@
-//! The thread that drives consensus, and those that do while it sleeps. They compute and hand on, and wait for nothing.
+//! Drives a Raft worker, on its own thread or, while that sleeps, inline on a thread that delivers input. A
+//! step only computes and dispatches effects, and never blocks.
 
 use super::{Outbound, commit_time::CommitTime, confirmed_reads::ConfirmedReads, log_writer::LogWork};
 use crate::{
@@ -28,10 +29,10 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// Effects, or inputs, of one step for which memory is kept.
+/// The capacity to which the input and effect buffers shrink at each tick.
 const EFFECTS_KEPT: usize = 256;
 
-/// The shard, and what its thread needs.
+/// A Raft worker, and the handles that its thread needs.
 pub(crate) struct ShardThread {
     pub(crate) shard: Shard,
     pub(crate) index: usize,
@@ -48,16 +49,16 @@ pub(crate) struct ShardThread {
     pub(crate) outbound: Outbound,
 }
 
-/// The shard with what is kept from step to step.
+/// A Raft worker with the state that carries over between steps.
 struct Stepped {
     thread: ShardThread,
     inputs: Vec<Input>,
     effects: Vec<Effect>,
     commits: CommitTime,
     next_tick: Duration,
-    /// Until when the shard's own thread sleeps at most.
+    /// When the worker's own thread wakes at the latest.
     wakes_at: Duration,
-    /// How long the machine has been suspended in all.
+    /// The total time for which the system has been suspended.
     suspended: Duration,
     /// The total time of all steps.
     busy: Duration,
@@ -65,7 +66,7 @@ struct Stepped {
 }
 
 impl ShardThread {
-    /// Starts the thread. It ends when its inbox is stopped.
+    /// Starts the worker's thread, which exits when the inbox is stopped.
     pub(crate) fn start(self) -> io::Result<JoinHandle<()>> {
         let (inbox, index, tick) = (self.inbox.clone(), self.index, self.tick);
         let shard = Arc::new(Mutex::new(Stepped {
@@ -82,9 +83,10 @@ impl ShardThread {
         let driven = Arc::downgrade(&shard);
         inbox.queue(index).when_asleep(move || {
             let Some(shard) = driven.upgrade() else { return false };
-            // Its thread has woken for a tick.
+            // The worker's own thread holds the lock, having woken for a tick.
             let Ok(mut shard) = shard.try_lock() else { return false };
-            // Ticks have work for all groups, which may be thousands.
+            // Leave ticks to the worker's own thread, because they touch all groups, of which there may be
+            // thousands.
             let is_taken = clock::monotonic() < shard.next_tick && shard.go_on();
             if shard.next_step() < shard.wakes_at {
                 shard.thread.inbox.queue(index).wake_thread();
@@ -156,8 +158,8 @@ impl ShardThread {
                 self.apply(group, ApplyInput::TimeSet { time_ms, at });
             }
             Effect::LeaderEstablished { group, term } => self.apply(group, ApplyInput::Established { term }),
-            // A comparison at the moment when it is due would wake the group, and keep it awake for as long
-            // as it takes to fall asleep.
+            // Run the divergence check now. At its scheduled time it would wake the group, which would then
+            // need a full idle period to hibernate again.
             Effect::HibernatesSoon { group } if self.config.borrow().check_interval.is_some() => {
                 self.apply(group, ApplyInput::ComparisonDue);
             }
@@ -178,8 +180,8 @@ impl ShardThread {
         }
     }
 
-    /// The machine goes on after so long a suspension. Appliers sleep by a clock that has stood still, and
-    /// would let their timers fire late.
+    /// Wakes all appliers after a system suspend. Their sleep clock stood still, so their timers would
+    /// otherwise fire late.
     fn resume(&self, suspended: Duration) {
         tracing::warn!(?suspended, "system resumed from suspend");
         for replica in self.registry.all() {
@@ -194,7 +196,7 @@ impl ShardThread {
         }
     }
 
-    /// Tells those who wait for work of a replica that is gone.
+    /// Refuses the requests in `work`, whose replica no longer exists.
     fn refuse(&self, work: ApplyInput<Caller>) {
         for request in requests_of(work) {
             self.waiters.refuse(request, Refusal::Lost);
@@ -202,31 +204,33 @@ impl ShardThread {
     }
 
     fn write(&self, work: Vec<LogWork>) {
-        // The log writer ends after this thread, or has failed; then nothing is promised any more.
+        // The log writer outlives this thread unless it has failed, in which case nothing is acknowledged
+        // anymore.
         let _ = self.log.send(work);
     }
 }
 
 impl Stepped {
-    /// When the shard is to step if nothing comes.
+    /// Returns when the worker must step next if no input arrives.
     fn next_step(&self) -> Duration {
         let tick = self.thread.shard.idle_until().unwrap_or(self.next_tick);
         self.thread.shard.next_admission().map_or(tick, |admission| admission.min(tick))
     }
 
-    /// Notes until when the shard's own thread sleeps, and gives that.
+    /// Records and returns the time at which the worker's own thread must wake.
     fn fall_asleep(&mut self) -> Duration {
         self.wakes_at = self.next_step();
         self.wakes_at
     }
 
-    /// Has the shard take what waits, and does what follows of it. False once the inbox is stopped and empty.
+    /// Steps the worker with the queued inputs, and executes the effects. Returns `false` once the inbox is
+    /// stopped and empty, or after a panic.
     fn go_on(&mut self) -> bool {
         if self.has_panicked {
             return false;
         }
         catch_unwind(AssertUnwindSafe(|| self.step())).unwrap_or_else(|_| {
-            // Panics of single replicas are caught within the shard: this is a defect of the node's own.
+            // The worker catches the panics of individual replicas, so this is a bug in the node itself.
             tracing::error!("shard panicked; this node is unavailable until it is restarted");
             self.has_panicked = true;
             self.thread.inbox.stop();
@@ -268,18 +272,20 @@ impl Stepped {
         {
             thread.metrics.majority.note(took);
         }
-        // Writes first, since to send takes this thread a while: a leader applies nothing that its own disk lacks.
+        // Submit writes first, because sending takes a while, and a leader applies nothing before its own
+        // disk has it.
         let is_write = |effect: &mut Effect| matches!(effect, Effect::Persist(_) | Effect::CutLog { .. });
         let mut reads = ConfirmedReads::default();
         let mut writes = Vec::new();
         for write in effects.extract_if(.., is_write) {
             thread.carry_out(write, &mut writes, &mut reads);
         }
-        // Together, or the log writer would start a sync for the first one alone.
+        // Submit them together, or the log writer would start a sync for the first write alone.
         if !writes.is_empty() {
             thread.write(std::mem::take(&mut writes));
         }
-        // Messages next, and all at once: other nodes write while this one does, and each lane is woken once.
+        // Send all messages next, in one batch, so that peers write concurrently with this node and each lane
+        // is woken once.
         let sends = effects.extract_if(.., |effect| matches!(effect, Effect::Send(_)));
         thread.outbound.send(sends.filter_map(|effect| match effect {
             Effect::Send(message) => Some(message),

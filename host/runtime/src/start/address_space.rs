@@ -7,11 +7,12 @@ use crate::NodeConfig;
 use quorate_machine::EngineError;
 use std::ptr;
 
-/// The least `plugin_instances_max`.
+/// The minimum value of `plugin_instances_max`.
 const INSTANCES_MIN: u32 = 16;
 /// Address space left for the heap, the databases and compiled code, in addition to the block cache.
 const HEADROOM_BYTES: u64 = 8 << 30;
-/// And for each configured worker thread: the pools start several threads for it, with large stacks.
+/// Additional headroom for each configured worker thread, for which the pools start several threads with
+/// large stacks.
 const HEADROOM_BYTES_PER_THREAD: u64 = 256 << 20;
 
 /// Starts the engine. Unless `plugin_instances_max` was set explicitly, lowers it until the engine fits.
@@ -46,7 +47,7 @@ pub(super) fn fit<E>(
     Ok(engine)
 }
 
-/// Address space that nothing else can take until this is dropped. It uses no memory.
+/// Reserves address space until it is dropped. Uses no memory.
 struct Reservation {
     start: *mut libc::c_void,
     bytes: usize,
@@ -76,7 +77,7 @@ mod tests {
     use super::*;
     use quorate_types::NodeId;
 
-    /// The count with which an engine starts that has room for so many instances.
+    /// Returns the instance count with which an engine starts if the address space fits `capacity` instances.
     fn fitted(room: u32, is_fixed: bool) -> Option<u32> {
         let mut config = NodeConfig::new("test", NodeId(1), "data".into(), Vec::new());
         config.plugin_instances_fixed = is_fixed;

@@ -1,4 +1,4 @@
-//! The processors, memory and disk that this process may use.
+//! Detects the processors, memory and disk that this process may use.
 
 use rustix::fs::statvfs;
 use std::{
@@ -22,7 +22,7 @@ pub(super) struct Machine {
 }
 
 impl Machine {
-    /// Measures this machine. `folder` need not exist yet.
+    /// Measures this machine. `directory` need not exist yet.
     pub(super) fn detect(folder: &Path) -> Self {
         // The standard library follows the CPU quotas of nested cgroups, v1 and v2.
         let cores = available_parallelism().map_or(1, |cores| cores.get() as u64);
@@ -49,8 +49,8 @@ fn memory_bytes(root: &Path) -> Option<u64> {
     limits.chain(physical).min()
 }
 
-/// If this line of `mountinfo` mounts a hierarchy that can limit memory: the directories of this process's
-/// cgroup in it, and of its visible ancestors.
+/// Returns the directories of this process's cgroup and of its visible ancestors, if this line of `mountinfo`
+/// mounts a hierarchy that can limit memory.
 fn cgroup_folders(root: &Path, mount: &str, cgroups: &str) -> Option<Vec<PathBuf>> {
     let has_memory = |list: &str| list.split(',').any(|name| name == "memory");
     let (fields, file_system) = mount.split_once(" - ")?;

@@ -1,29 +1,29 @@
-//! The files that this process may have open, shared out so that connections never take those that the disk
-//! needs.
+//! Divides the process's file descriptors, so that connections never use up those that storage needs.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// More are of no use.
+/// The highest file descriptor limit that is worth requesting.
 const FILES_MAX: u64 = 1 << 17;
-/// Table files that one database holds open, at most, and the part of all files that they may be.
+/// The table files that one database may keep open: `1 / TABLE_FILES_DIVISOR` of the limit, up to this
+/// maximum.
 const TABLE_FILES_MAX: u64 = 512;
 const TABLE_FILES_PART: u64 = 4;
-/// Files for all else: logs, snapshots on their way, connections to other nodes. At most, and the part of
-/// all.
+/// The descriptors for everything else, such as logs, snapshot transfers and outbound peer connections:
+/// `1 / OTHER_FILES_DIVISOR` of the limit, up to this maximum.
 const OTHER_FILES_MAX: u64 = 1024;
 const OTHER_FILES_PART: u64 = 4;
 
-/// How many files there may be of each kind.
+/// The file descriptor budget for each kind of use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct OpenFiles {
-    /// Of each of the two databases.
+    /// The limit on open table files, for each of the two databases.
     pub(super) table_files_max: u16,
-    /// Connections of clients and other nodes.
+    /// The limit on client and peer connections combined.
     pub(super) connections_max: usize,
 }
 
 impl OpenFiles {
-    /// Has the system allow as many as it lets this process have.
+    /// Raises the soft file descriptor limit as far as allowed, and divides it.
     pub(super) fn raise() -> Self {
         let limit = getrlimit(Resource::Nofile);
         let allowed = limit.current.unwrap_or(FILES_MAX);

@@ -10,11 +10,12 @@ const THREADS_MIN: u64 = 2;
 const CORES_PER_CONSENSUS_THREAD: u64 = 4;
 /// Beyond this, other stages limit the node, and more threads only make batches smaller.
 const CONSENSUS_THREADS_MAX: u64 = 8;
-/// The block cache gets this part of the memory, and plugins that part. The rest is for write buffers, Raft
-/// logs and the compiler.
+/// The block cache and the plugins each get the memory divided by their divisor. The rest is for write
+/// buffers, Raft logs and the compiler.
 const BLOCK_CACHE_DIVISOR: u64 = 8;
 const PLUGIN_MEMORY_DIVISOR: u64 = 2;
-/// Compiled code gets this part of the disk, within these bounds. An interpreter compiles to tens of MiB.
+/// Compiled code gets the disk size divided by this, within the bounds below. An interpreter compiles to tens
+/// of MiB.
 const COMPILED_DIVISOR: u64 = 20;
 const COMPILED_BYTES_MIN: u64 = 256 * MIB;
 const COMPILED_BYTES_MAX: u64 = 16 * 1024 * MIB;

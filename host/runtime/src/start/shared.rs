@@ -1,4 +1,4 @@
-//! What the parts of a node share.
+//! Defines the handles that the components of a node share.
 
 use super::disk::take_stock;
 use crate::{
@@ -48,17 +48,17 @@ pub(super) struct Shared {
     pub(super) runtime: Handle,
     pub(super) background: Arc<Background>,
     pub(super) registry: Arc<Registry>,
-    /// Connections that there may be of clients and other nodes.
+    /// The limit on client and peer connections combined.
     pub(super) connections_max: usize,
-    /// What the node has on its disk of the cluster's security.
+    /// The authentication mode that is stored in the data directory, if any.
     pub(super) security: Option<Security>,
     pub(super) certificates: Option<Arc<Certificates>>,
-    /// Ends the node's tasks.
+    /// Cancelled to stop the node's tasks.
     pub(super) stopping: CancellationToken,
     pub(super) tasks: TaskTracker,
 }
 
-/// The node's controller, with what it finds on the disk.
+/// Creates the node's controller, with the replicas that are found on disk.
 pub(super) fn controller(
     config: &NodeConfig,
     folder: &DataFolder,
@@ -78,7 +78,7 @@ pub(super) fn controller(
     Ok(Controller::new(identity, policy, take_stock(folder)?))
 }
 
-/// The cluster as a node knows it that has just started, and says so of itself.
+/// Creates the initial cluster state of a node that has just started with `identity`.
 pub(super) fn cluster(config: Arc<NodeConfig>, peers: PeersHandle, identity: &PeerIdentity) -> Cluster {
     Cluster {
         config,

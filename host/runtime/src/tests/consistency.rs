@@ -1,4 +1,4 @@
-//! How fresh the state is that queries see, and what that costs.
+//! Tests of the query consistency levels: how fresh their results are, and when they need a quorum.
 
 use super::{
     cluster::{Cluster, counted, until},
@@ -53,7 +53,7 @@ async fn a_bounded_query_needs_a_majority_once_in_the_time_it_allows() {
     cluster.stop(2).await;
     let node = cluster.node(3);
     assert_eq!(refusal(&node, group, Consistency::Linearizable).await, Some("NO_QUORUM"));
-    // On a slow machine it may last longer.
+    // Retry, because on a slow machine the query may wait long enough to report `NO_QUORUM`.
     until("a short silence says nothing of the others", || async {
         let short = Duration::from_millis(50);
         let refused = refusal_after(short, &node, group, Consistency::Linearizable).await;

@@ -1,4 +1,4 @@
-//! Nodes in one process, over real disks and connections.
+//! Tests of whole nodes that run in one process, with real disks and connections.
 
 mod cluster;
 mod consistency;

@@ -1,4 +1,4 @@
-//! The placement driver with real measurements, peer calls and transfers.
+//! Tests of the placement driver with real measurements, peer calls and transfers.
 
 use super::{
     cluster::{Cluster, counted, create, soon, until},
@@ -11,7 +11,7 @@ use quorate_placement::ClusterFacts;
 use quorate_types::{GroupId, GroupPlacement, LeaderTransfer, NodeId, PlacementMode, PlacementSettingsEdit};
 use std::{collections::BTreeSet, time::Duration};
 
-/// Independent of how full the machine's disk is.
+/// A fixed disk capacity, so that the tests do not depend on how full the machine's disk is.
 const CAPACITY_BYTES: u64 = 1 << 30;
 
 /// Nodes 1 and 2 share zone z2. Each further node has its own.

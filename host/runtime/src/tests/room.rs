@@ -1,4 +1,4 @@
-//! A node with more instances to make than it has room for.
+//! Tests of a node that needs more plugin instances than `plugin_instances_max` allows.
 
 use super::{
     cluster::{Cluster, command, count, counted, create, name, reference, soon, until},
@@ -11,14 +11,14 @@ use quorate_types::{GroupId, PerNode};
 use std::time::Duration;
 
 const INSTANCES_MAX: u32 = 16;
-/// Each wakes an instance that applies and one that observes: far more than there is room for.
+/// Each group needs an apply instance and an observer, so together they far exceed `INSTANCES_MAX`.
 const GROUPS: usize = 10;
 
 async fn all_sleep(cluster: &Cluster) {
     until("no instance lives", || async { (cluster.instances(1) == 0).then_some(()) }).await;
 }
 
-/// All groups are asked at once, and the one that was asked last counts as many commands as the first.
+/// Submits one command to all groups concurrently, and asserts that each replies with `expected`.
 async fn count_everywhere(cluster: &Cluster, groups: &[GroupId], expected: u64) {
     let submits = groups.iter().map(|group| {
         let (node, group) = (cluster.node(1), *group);
@@ -46,7 +46,7 @@ async fn a_machine_that_wakes_on_a_full_node_waits_until_another_one_goes() {
     until("its leader is told", || led(sleeper)).await;
     cluster.rest(1, sleeper);
     all_sleep(&cluster).await;
-    // Those that stay may be 14, and each of these groups holds two.
+    // At most 14 instances may be long-lived, and each of these groups holds two.
     for number in 1..=7 {
         let group = create(&format!("acme/counter-{number}"), &reference("acme/counter@1"));
         let group = node.groups.create(group, soon()).await.expect("the group is created").id;
@@ -77,7 +77,8 @@ async fn a_machine_that_wakes_on_a_full_node_waits_until_another_one_goes() {
     })
     .await;
 
-    // A tenant that has more memory than it may keeps what it has, and no further instance for queries alone.
+    // A tenant over its memory quota keeps its instances, but retains no additional instance just for
+    // queries.
     let acme = || "acme".parse().expect("a name");
     let per_node_max = PerNode { memory_bytes: Some(1), ..PerNode::default() };
     let quotas = Some(Quotas { per_node_max, ..Quotas::default() });
@@ -132,7 +133,7 @@ async fn groups_that_find_no_room_wait_for_it_and_then_go_on() {
     count_everywhere(&cluster, &groups, 1).await;
     all_sleep(&cluster).await;
     count_everywhere(&cluster, &groups, 2).await;
-    // Queries as well, of groups that sleep and of groups that are awake.
+    // Queries work too, on both hibernating and active groups.
     for group in &groups {
         let queried = node
             .requests
@@ -141,7 +142,7 @@ async fn groups_that_find_no_room_wait_for_it_and_then_go_on() {
             .expect("an answer");
         assert_eq!(count(queried.outcome), 2);
     }
-    // And a restart, after which all of them want to be opened at once.
+    // After a restart, all groups try to open concurrently.
     drop(node);
     cluster.stop(1).await;
     cluster.run(1).await;

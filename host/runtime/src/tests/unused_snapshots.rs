@@ -1,4 +1,4 @@
-//! Snapshots of other nodes that raft has no use for.
+//! Tests of received snapshots that Raft does not need.
 
 use super::{
     cluster::{Cluster, soon, until},
@@ -28,7 +28,7 @@ async fn a_snapshot_that_the_log_has_passed_leaves_the_disk_again() {
     let follower = cluster.running().into_iter().find(|number| *number != leader).expect("a follower");
     let replica = cluster.registry(follower).get(group).expect("it follows");
 
-    // It came while the follower went on by the log.
+    // Simulate a snapshot that arrived while the follower caught up from the log.
     let mut file = sender.shared.snapshots.send(taken).expect("just taken");
     let snapshots = replica.shared.snapshots.clone();
     let mut incoming = snapshots.receive(&file.manifest(), file.total_bytes()).expect("it is taken");
