@@ -114,7 +114,7 @@ impl PeerReceiver {
         }
         let dropped = self.inbox.messages(for_shard);
         if dropped > 0 {
-            tracing::debug!(%from, dropped, "dropped peer messages: the shard is busy");
+            tracing::debug!(%from, dropped, "dropped peer messages: the Raft worker is busy");
         }
     }
 

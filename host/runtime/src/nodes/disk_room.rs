@@ -52,6 +52,6 @@ mod tests {
     fn a_small_disk_needs_less_room_than_a_large_one() {
         assert!(is_enough(3 << 20, 48 << 20) && !is_enough(2 << 20, 48 << 20));
         assert!(is_enough(5 << 30, 100 << 30) && !is_enough(500 << 20, 100 << 30));
-        assert!(is_enough(1 << 30, 1 << 44), "a gigabyte will do");
+        assert!(is_enough(1 << 30, 1 << 44), "1 GiB is enough for any disk");
     }
 }

@@ -204,7 +204,7 @@ mod tests {
     impl PluginLoader for Native {
         fn load(&self, bytes: &[u8], _: ExecutionVersion) -> Result<Arc<dyn Plugin>, String> {
             if bytes == b"refused" {
-                return Err("it is of another engine".to_owned());
+                return Err("built for another engine".to_owned());
             }
             Ok(Arc::new(NativePlugin::new(MachineKind::Memory)))
         }
@@ -212,21 +212,21 @@ mod tests {
 
     #[tokio::test]
     async fn plugins_that_nobody_runs_any_more_leave_nothing_behind() {
-        let disk = tempfile::tempdir().expect("a folder");
+        let disk = tempfile::tempdir().expect("a temporary directory");
         let identity = NodeIdentity { cluster: "test".to_owned(), node: NodeId(1) };
         let store = DataFolder::open(disk.path().join("data"), identity).expect("opened").raft();
         let [running, ended, refused, next] = [&b"running"[..], b"ended", b"refused", b"next"].map(|bytes| {
             let digest = PluginDigest::of(bytes);
-            store.put_plugin(digest, &Bytes::from_static(bytes)).expect("there is room");
+            store.put_plugin(digest, &Bytes::from_static(bytes)).expect("stored");
             CodeId { plugin: digest, execution: ExecutionVersion::V1 }
         });
         let cache = PluginCache::new(Arc::new(Native), store);
-        let kept = cache.get(running).await.expect("it is taken");
-        drop(cache.get(ended).await.expect("it is taken"));
+        let kept = cache.get(running).await.expect("loaded");
+        drop(cache.get(ended).await.expect("loaded"));
         assert!(cache.get(refused).await.is_err());
-        drop(cache.get(next).await.expect("it is taken"));
+        drop(cache.get(next).await.expect("loaded"));
         let known: Vec<CodeId> = cache.lock().keys().copied().collect();
         assert!(known.len() == 2 && known.contains(&running) && known.contains(&next), "{known:?}");
-        assert!(Arc::ptr_eq(&kept, &cache.get(running).await.expect("it is there")));
+        assert!(Arc::ptr_eq(&kept, &cache.get(running).await.expect("cached")));
     }
 }

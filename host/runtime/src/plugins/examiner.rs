@@ -96,7 +96,7 @@ mod tests {
         let engine = Engine::new(&EngineConfig { instances_max: 16, ..EngineConfig::default() });
         let examiner = Examiner::new(&engine.expect("the engine starts"), Arc::default());
         let (busy, modest) = (examiner.meters.of("busy"), Load::default());
-        let niceness = || getpriority_process(None).expect("it is known");
+        let niceness = || getpriority_process(None).expect("the priority is readable");
         let mut seen = Vec::new();
         for computes in [0, 200, 0].map(Duration::from_millis) {
             let compile = move |_: &Engine| {

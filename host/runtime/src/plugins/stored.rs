@@ -84,22 +84,22 @@ mod tests {
 
     #[test]
     fn a_plugin_is_removed_only_when_nobody_has_asked_for_it_in_a_long_while() {
-        let disk = tempfile::tempdir().expect("a folder");
+        let disk = tempfile::tempdir().expect("a temporary directory");
         let identity = NodeIdentity { cluster: "test".to_owned(), node: NodeId(1) };
         let store = DataFolder::open(disk.path().join("data"), identity).expect("opened").raft();
         let bytes = Bytes::from_static(b"plugin");
         let digest = PluginDigest::of(&bytes);
-        store.put_plugin(digest, &bytes).expect("there is room");
+        store.put_plugin(digest, &bytes).expect("stored");
 
         let plugins = StoredPlugins::new(store.clone(), false);
         let is_removed = |at: Instant| plugins.remove_unused(digest, at).expect("the disk works");
 
         let unused_since_start = plugins.started + UNUSED_MIN;
-        assert!(!is_removed(unused_since_start - Duration::from_secs(1)), "it came just before the restart");
+        assert!(!is_removed(unused_since_start - Duration::from_secs(1)), "it may have been stored just before the restart");
         // Let the clock advance.
         thread::sleep(Duration::from_millis(1));
-        plugins.put(digest, &bytes).expect("it is there");
-        assert!(!is_removed(unused_since_start), "it was brought again, though not written again");
+        plugins.put(digest, &bytes).expect("already stored");
+        assert!(!is_removed(unused_since_start), "a repeated put counts as a use, although it writes nothing");
         assert!(is_removed(Instant::now() + UNUSED_MIN));
         assert!(!store.has_plugin(digest));
     }

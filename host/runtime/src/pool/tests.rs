@@ -27,11 +27,11 @@ impl Worker for Collector {
 
     fn work(&mut self, work: u32) {
         assert!(work != 13, "thirteen");
-        self.seen.send(Ok(work)).expect("the test listens");
+        self.seen.send(Ok(work)).expect("the receiver is alive");
     }
 
     fn panicked(&mut self, message: String) {
-        self.seen.send(Err(message)).expect("the test listens");
+        self.seen.send(Err(message)).expect("the receiver is alive");
     }
 }
 
@@ -58,8 +58,8 @@ fn the_thread_that_worked_last_is_woken_first() {
             thread::yield_now();
         }
         let tell = tell.clone();
-        pool.spawn("acme", move || tell.send(thread::current().id()).expect("the test listens"));
-        told.recv().expect("it is done")
+        pool.spawn("acme", move || tell.send(thread::current().id()).expect("the receiver is alive"));
+        told.recv().expect("the job ran")
     };
     // The long-turn monitor occasionally wakes a second thread.
     let is_one_thread = (0..100).map(|_| [(); 5].map(worker)).any(|threads| threads == [threads[0]; 5]);
@@ -138,7 +138,7 @@ fn a_thread_that_is_about_to_sleep_is_woken() {
 fn no_thread_that_may_have_to_give_way_does_what_others_wait_for() {
     let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
     let (told, is_trusted) = mpsc::channel();
-    pool.spawn("acme", move || told.send(takes_short_turns()).expect("the test listens"));
+    pool.spawn("acme", move || told.send(takes_short_turns()).expect("the receiver is alive"));
     assert_eq!(is_trusted.recv(), Ok(false));
     pool.stop();
 }
@@ -185,10 +185,10 @@ fn a_turn_ends_before_others_have_theirs_and_when_nothing_waits() {
         type Work = u32;
         fn work(&mut self, work: u32) {
             thread::sleep(TURN_MAX);
-            self.0.send(Some(work)).expect("the test listens");
+            self.0.send(Some(work)).expect("the receiver is alive");
         }
         fn end_turn(&mut self) {
-            self.0.send(None).expect("the test listens");
+            self.0.send(None).expect("the receiver is alive");
         }
         fn panicked(&mut self, _: String) {}
     }
@@ -224,7 +224,7 @@ fn a_full_mailbox_gives_the_work_back() {
     let refused = mailbox.try_push(3, 1);
     drop(release);
     pool.stop();
-    assert_eq!(refused, Err(3), "one or two wait already, and one may");
+    assert_eq!(refused, Err(3), "at least one item is queued, and the limit is one");
 }
 
 /// A worker whose turns block until the test drops the sender, and finish immediately after that.
@@ -237,7 +237,7 @@ impl Worker for Lasting {
     type Work = ();
 
     fn work(&mut self, (): ()) {
-        self.begun.send(()).expect("the test listens");
+        self.begun.send(()).expect("the receiver is alive");
         // Blocks until the test drops the sender.
         let _ = lock(&self.goes_on).recv();
     }
@@ -254,14 +254,14 @@ fn who_comes_beside_turns_that_last_finds_a_thread() {
     let lasting = || Lasting { begun: begun.clone(), goes_on: goes_on.clone() };
     let greedy = [(); 5].map(|()| pool.mailbox("greedy", lasting()));
     greedy.iter().for_each(|mailbox| mailbox.push(()));
-    (0..2).for_each(|_| lasts.recv_timeout(PATIENCE).expect("it has two turns"));
+    (0..2).for_each(|_| lasts.recv_timeout(PATIENCE).expect("two turns start"));
     let (seen, done) = mpsc::channel();
     let modest = pool.mailbox("modest", Collector { seen });
     for number in 0..10 {
         modest.push(number);
         assert_eq!(done.recv_timeout(PATIENCE), Ok(Ok(number)));
     }
-    assert!(lasts.try_recv().is_err(), "it has as many turns as there are threads without them");
+    assert!(lasts.try_recv().is_err(), "the greedy tenant must stay at its limit of two turns");
     drop(release);
     pool.stop();
     assert_eq!(lasts.try_iter().count(), 3);
@@ -278,13 +278,13 @@ fn a_turn_that_lasts_keeps_nobody_back_when_the_pool_ends() {
     let lasting = || Lasting { begun: begun.clone(), goes_on: goes_on.clone() };
     let greedy = [(); 2].map(|()| pool.mailbox("greedy", lasting()));
     greedy.iter().for_each(|mailbox| mailbox.push(()));
-    lasts.recv_timeout(PATIENCE).expect("it has a turn");
+    lasts.recv_timeout(PATIENCE).expect("a turn starts");
     let (seen, done) = mpsc::channel();
     for _ in 0..JOBS {
         let seen = seen.clone();
         let job = move || {
             thread::sleep(TAKES);
-            seen.send(()).expect("the test listens");
+            seen.send(()).expect("the receiver is alive");
         };
         pool.spawn("modest", job);
     }
@@ -304,9 +304,9 @@ fn the_work_of_a_tenant_is_done_by_other_threads_while_it_gives_way() {
     impl Worker for Named {
         type Work = ();
         fn work(&mut self, (): ()) {
-            self.0.send(thread::current().name().map(str::to_owned)).expect("the test listens");
+            self.0.send(thread::current().name().map(str::to_owned)).expect("the receiver is alive");
             thread::sleep(TURN_MAX);
-            self.1.recv().expect("the test lets go");
+            self.1.recv().expect("the test releases the worker");
         }
         fn panicked(&mut self, _: String) {}
     }
@@ -322,7 +322,7 @@ fn the_work_of_a_tenant_is_done_by_other_threads_while_it_gives_way() {
             modest.note_request();
         }
         decide_who_gives_way(&[(&busy, 1), (&modest, 1)], Duration::from_secs(10));
-        release.send(()).expect("it waits");
+        release.send(()).expect("the worker is waiting");
     }
     pools.stop();
 }
@@ -333,18 +333,18 @@ fn work_that_waits_when_its_tenant_begins_to_give_way_is_done_by_the_other_threa
     let (pools, busy, modest) =
         (Pools::start("test", 1, Priority::Usual).expect("threads"), Arc::<Load>::default(), Load::default());
     let ((told, names), (release, goes_on)) = (mpsc::channel(), mpsc::channel::<()>());
-    let tell = move || told.send(thread::current().name().map(str::to_owned)).expect("the test listens");
+    let tell = move || told.send(thread::current().name().map(str::to_owned)).expect("the receiver is alive");
     let first = tell.clone();
     pools.spawn("busy", &busy, move || {
         first();
-        goes_on.recv().expect("the test lets go");
+        goes_on.recv().expect("the test releases the job");
     });
     assert_eq!(names.recv(), Ok(Some("test".to_owned())));
     (0..3).for_each(|_| pools.spawn("busy", &busy, tell.clone()));
     busy.note_work(Duration::from_secs(10));
     modest.note_request();
     decide_who_gives_way(&[(&busy, 1), (&modest, 1)], Duration::from_secs(10));
-    release.send(()).expect("it waits");
+    release.send(()).expect("the job is waiting");
     assert_eq!(names.iter().take(3).flatten().collect::<Vec<_>>(), ["test-low"; 3]);
     pools.stop();
 }

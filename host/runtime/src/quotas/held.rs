@@ -114,18 +114,18 @@ mod tests {
         assert!(matches!(holdings.take("busy", None), Err(RequestError::Overloaded { .. })));
         drop(busy);
         let more = take("other");
-        assert_eq!((more.len(), holdings.count()), (2, 4), "there is room for all that one wants");
+        assert_eq!((more.len(), holdings.count()), (2, 4), "a single tenant may use the whole pool");
     }
 
     #[test]
     fn a_quota_that_is_lowered_takes_nothing_away_and_lets_no_more_be_taken() {
         let holdings = Holdings::new("watches", "the number of watches", 100);
         let take = |quota| holdings.take("acme", Some(quota));
-        let held = [take(2), take(2)].map(|held| held.expect("it may have two"));
-        let refused = take(1).expect_err("it has more than one").to_string();
+        let held = [take(2), take(2)].map(|held| held.expect("the quota allows two"));
+        let refused = take(1).expect_err("the tenant exceeds the lowered quota").to_string();
         assert!(refused.contains("1 for watches"), "{refused}");
         assert_eq!(holdings.of("acme"), 2);
         drop(held);
-        take(1).expect("it has none");
+        take(1).expect("the tenant holds no slot");
     }
 }

@@ -76,7 +76,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_task_gives_way_for_as_long_as_its_connection_does_and_what_it_starts_does_not() {
-        let niceness = || getpriority_process(None).expect("it is known");
+        let niceness = || getpriority_process(None).expect("the priority is readable");
         let (connection, gives_way) = (ConnectionInfo::new(None), Arc::<AtomicBool>::default());
         let asked = gives_way.clone();
         connection.give_way_while(move || asked.load(Ordering::Relaxed));
@@ -86,15 +86,15 @@ mod tests {
             while let Some(reply) = questions.recv().await {
                 // The task may have been running when the test changed the throttling state.
                 tokio::task::yield_now().await;
-                let started = tokio::spawn(async move { niceness() }).await.expect("it does not panic");
-                reply.send((niceness(), started)).expect("the test listens");
+                let started = tokio::spawn(async move { niceness() }).await.expect("the child task does not panic");
+                reply.send((niceness(), started)).expect("the receiver is alive");
             }
         });
         let usual = niceness();
         for (wanted, own) in [(false, usual), (true, 19), (false, usual)] {
             gives_way.store(wanted, Ordering::Relaxed);
             let (reply, answer) = oneshot::channel();
-            ask.send(reply).await.expect("the task lives");
+            ask.send(reply).await.expect("the task is running");
             assert_eq!(answer.await, Ok((own, usual)));
         }
     }

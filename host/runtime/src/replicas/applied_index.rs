@@ -61,12 +61,12 @@ mod tests {
         assert!(applied.channel.get().is_none());
         let mut seen = applied.subscribe();
         assert_eq!(*seen.borrow_and_update(), 5);
-        assert!(!seen.has_changed().expect("it is open"), "what was before is no news");
+        assert!(!seen.has_changed().expect("the channel is open"), "an earlier index is not a change");
         applied.note(6);
-        assert!(seen.has_changed().expect("it is open"));
+        assert!(seen.has_changed().expect("the channel is open"));
         assert_eq!(*seen.borrow_and_update(), 6);
         assert_eq!(*applied.subscribe().borrow(), 6);
-        assert!(!seen.has_changed().expect("it is open"), "another one who asks is no news");
+        assert!(!seen.has_changed().expect("the channel is open"), "a second subscription is not a change");
     }
 
     #[test]
@@ -75,7 +75,7 @@ mod tests {
             let applied = AppliedIndex::new(0);
             let seen = std::thread::scope(|scope| {
                 scope.spawn(|| (1..=50).for_each(|index| applied.note(index)));
-                scope.spawn(|| applied.subscribe()).join().expect("it does not panic")
+                scope.spawn(|| applied.subscribe()).join().expect("the subscriber does not panic")
             });
             assert_eq!(*seen.borrow(), 50);
         }

@@ -314,9 +314,9 @@ mod tests {
         let mut next = pin!(watcher.recv());
         assert!(poll!(&mut next).is_pending());
         events.publish(at(2), None, &one("one"));
-        assert!(poll!(&mut next).is_pending(), "it gathers");
+        assert!(poll!(&mut next).is_pending(), "the event is buffered");
         (3..=GATHERED_MAX as u64).for_each(|index| _ = events.publish(at(index), None, &one("many")));
-        assert_eq!(next.await.expect("none is lost"), item(2, "one"));
+        assert_eq!(next.await.expect("no event is lost"), item(2, "one"));
 
         let mut watcher = events.subscribe().expect("not stalled").gathering(Duration::from_millis(1));
         let mut next = pin!(watcher.recv());

@@ -176,7 +176,7 @@ mod tests {
         let begin = Instant::now();
         let mut budget = Budget::new(2, begin);
         let write = LineDecision::Write { after: 0 };
-        assert!((0..20).all(|_| budget.take(begin) == write), "ten seconds' worth at once");
+        assert!((0..20).all(|_| budget.take(begin) == write), "the burst is ten seconds' worth of lines");
         assert_eq!(budget.take(begin), LineDecision::BeginDropping);
         assert!((0..7).all(|_| budget.take(begin) == LineDecision::Drop));
         let later = begin + Duration::from_secs(1);
@@ -184,12 +184,12 @@ mod tests {
         assert_eq!(
             [budget.take(later), budget.take(later)],
             [write, LineDecision::BeginDropping],
-            "two a second"
+            "two lines per second"
         );
         assert_eq!(budget.dropped, 9);
         let silence = later + Duration::from_secs(3600);
         assert_eq!(budget.take(silence), LineDecision::Write { after: 1 });
-        assert!((0..19).all(|_| budget.take(silence) == write), "never more than ten seconds' worth");
+        assert!((0..19).all(|_| budget.take(silence) == write), "the burst never exceeds ten seconds' worth of lines");
         assert_eq!(budget.take(silence), LineDecision::BeginDropping);
     }
 

@@ -274,9 +274,9 @@ mod tests {
 
     #[tokio::test]
     async fn what_is_left_when_a_node_ends_in_the_midst_of_a_write_is_written_behind_that() {
-        let disk = tempfile::tempdir().expect("a folder");
+        let disk = tempfile::tempdir().expect("a temporary directory");
         let (trail, metrics) = trail(&disk.path().join("data"));
-        let under_way = trail.writing.clone().try_acquire_owned().expect("nobody writes");
+        let under_way = trail.writing.clone().try_acquire_owned().expect("no write is in progress");
         trail.note_login(None, Act::Submit, &RequestError::from(Denied::TokenMissing));
         tokio::join!(trail.write(Duration::MAX), async { drop(under_way) });
         assert_eq!(metrics.refusals_lost.get(), 0);
@@ -285,9 +285,9 @@ mod tests {
 
     #[tokio::test]
     async fn what_is_being_written_down_is_listed() {
-        let disk = tempfile::tempdir().expect("a folder");
+        let disk = tempfile::tempdir().expect("a temporary directory");
         let (trail, _) = trail(&disk.path().join("data"));
-        let under_way = trail.writing.clone().try_acquire_owned().expect("nobody writes");
+        let under_way = trail.writing.clone().try_acquire_owned().expect("no write is in progress");
         trail.note_login(None, Act::Submit, &RequestError::from(Denied::TokenMissing));
         let ((), listed, ()) =
             tokio::join!(trail.write(Duration::MAX), trail.list(), async { drop(under_way) });
@@ -296,7 +296,7 @@ mod tests {
 
     #[tokio::test]
     async fn what_the_disk_refuses_or_never_takes_is_counted_and_holds_up_nobody() {
-        let disk = tempfile::tempdir().expect("a folder");
+        let disk = tempfile::tempdir().expect("a temporary directory");
         let data = disk.path().join("data");
         let (trail, metrics) = trail(&data);
         let lost = async || {
@@ -305,16 +305,16 @@ mod tests {
             metrics.refusals_lost.get()
         };
         let refusals = data.join("refusals");
-        fs::write(&refusals, "").expect("there is room");
-        assert_eq!(lost().await, 1, "a file is in the place of their folder");
+        fs::write(&refusals, "").expect("written");
+        assert_eq!(lost().await, 1, "a file is in place of the audit directory");
 
-        fs::remove_file(&refusals).expect("it is there");
-        fs::create_dir(&refusals).expect("there is room");
+        fs::remove_file(&refusals).expect("removed");
+        fs::create_dir(&refusals).expect("created");
         let pipe = refusals.join("unknown");
-        mkfifoat(CWD, &pipe, Mode::RUSR | Mode::WUSR).expect("there is room");
-        assert_eq!(lost().await, 2, "nobody reads what is written there");
-        assert_eq!(lost().await, 3, "behind a write that hangs none is begun");
+        mkfifoat(CWD, &pipe, Mode::RUSR | Mode::WUSR).expect("created");
+        assert_eq!(lost().await, 2, "the write blocks on a FIFO without a reader");
+        assert_eq!(lost().await, 3, "no write starts while another hangs");
         // Unblock the hung write, or the test would wait for it forever.
-        assert!(!fs::read(&pipe).expect("somebody writes").is_empty());
+        assert!(!fs::read(&pipe).expect("the blocked write completes").is_empty());
     }
 }

@@ -89,9 +89,9 @@ mod tests {
         let told: Vec<_> = clients.iter().map(|client| (client.act, client.last_ms, client.calls)).collect();
         assert_eq!((since, told), (Some(5), vec![(Act::Query, 11, 1), (Act::Watch, 12, 2)]));
         strangers.note(from(8, 1), Act::Watch, 14, 0);
-        assert_eq!(strangers.list().1[1].calls, 1, "it is there still, and has not called again");
+        assert_eq!(strangers.list().1[1].calls, 1, "an open stream does not count as another call");
         strangers.listen(true, 20);
-        assert_eq!(strangers.list().0, Some(5), "it has listened all the time");
+        assert_eq!(strangers.list().0, Some(5), "enabling again keeps the original start time");
         strangers.listen(false, 30);
         assert_eq!(strangers.list(), (None, Vec::new()));
     }

@@ -68,7 +68,7 @@ mod tests {
     fn an_entry_of_a_group_that_is_led_is_measured_until_it_is_committed() {
         let mut commits = CommitTime::default();
         assert_eq!(commits.watch(&[written(5)], seconds(1), |_| false), None);
-        assert_eq!(commits.watch(&[committed(GROUP, 5)], seconds(2), |_| true), None, "it was not led");
+        assert_eq!(commits.watch(&[committed(GROUP, 5)], seconds(2), |_| true), None, "this node was not the leader");
         assert_eq!(commits.watch(&[written(6), written(7)], seconds(3), |_| true), None);
         assert_eq!(
             commits.watch(&[committed(GroupId(8), 9), committed(GROUP, 5)], seconds(4), |_| true),

@@ -164,7 +164,7 @@ mod tests {
     /// Writes `work` as one batch. Returns the inputs sent to the Raft worker, and whether the disk is still
     /// considered healthy.
     fn told(work: Vec<LogWork>) -> (Vec<Input>, bool) {
-        let disk = tempfile::tempdir().expect("a folder");
+        let disk = tempfile::tempdir().expect("a temporary directory");
         let identity = NodeIdentity { cluster: "test".to_owned(), node: NodeId(1) };
         let store = DataFolder::open(disk.path().join("data"), identity).expect("opened").raft();
         let mut batch = RaftBatch::new();

@@ -231,7 +231,7 @@ impl Stepped {
         }
         catch_unwind(AssertUnwindSafe(|| self.step())).unwrap_or_else(|_| {
             // The worker catches the panics of individual replicas, so this is a bug in the node itself.
-            tracing::error!("shard panicked; this node is unavailable until it is restarted");
+            tracing::error!("Raft worker panicked; this node is unavailable until it is restarted");
             self.has_panicked = true;
             self.thread.inbox.stop();
             self.thread.registry.all().iter().for_each(|replica| replica.shared.events.set_stalled(true));

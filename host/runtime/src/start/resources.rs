@@ -69,7 +69,7 @@ mod tests {
     fn sizes(auto: bool, cores: u64, memory_mib: Option<u64>, disk_mib: Option<u64>) -> [u64; 5] {
         let mut config = NodeConfig::new("test", NodeId(1), "data".into(), Vec::new());
         for key in NodeConfig::KEYS.iter().filter(|key| auto && key.accepts_auto) {
-            key.set(&mut config, Value::Auto).expect("it accepts auto");
+            key.set(&mut config, Value::Auto).expect("the key accepts auto");
         }
         let bytes = |mebibytes: Option<u64>| mebibytes.map(|mebibytes| mebibytes * MIB);
         resolve(&mut config, Machine { cores, memory_bytes: bytes(memory_mib), disk_bytes: bytes(disk_mib) });

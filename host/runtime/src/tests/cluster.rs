@@ -39,7 +39,7 @@ pub(super) fn name(text: &str) -> GroupName {
 pub(super) fn allowed(text: &str) -> Allowed<GroupName> {
     let anyone = Caller { who: Who::Anyone, from: None };
     let allowed = CatalogState::default().allow(&anyone, Act::Submit, name(text), &At::default());
-    allowed.expect("nobody asks for tokens")
+    allowed.expect("no token is required")
 }
 
 pub(super) fn reference(text: &str) -> PluginReference {
@@ -76,10 +76,10 @@ impl Cluster {
         let mut seats = Vec::new();
         for _ in 0..nodes {
             let port = TcpSocket::new_v4().expect("a socket");
-            port.set_reuseaddr(true).expect("it is new");
+            port.set_reuseaddr(true).expect("the socket is unbound");
             port.bind(([127, 0, 0, 1], 0).into()).expect("a port");
             let address = port.local_addr().expect("an address");
-            let folder = TempDir::new().expect("a folder");
+            let folder = TempDir::new().expect("a temporary directory");
             seats.push(Seat { folder, address, port: Some(port), running: None });
         }
         if !cfg!(target_os = "linux") {
@@ -137,34 +137,34 @@ impl Cluster {
     }
 
     fn running_node(&self, number: usize) -> &RunningNode {
-        &self.seats[number - 1].running.as_ref().expect("it runs").node
+        &self.seats[number - 1].running.as_ref().expect("the node is running").node
     }
 
     /// Makes a group release all its instances on a node, as if it had hibernated.
     pub(super) fn rest(&self, number: usize, group: GroupId) {
         let registry = self.registry(number);
-        registry.get(group).expect("its replica").apply(ApplyInput::FellAsleep);
+        registry.get(group).expect("the replica exists").apply(ApplyInput::FellAsleep);
     }
 
     /// Stops a node's replica, as a host fault would.
     pub(super) fn stop_replica(&self, number: usize, group: GroupId) {
         let registry = self.registry(number);
-        let stop = ApplyInput::Failed("the test stops it".to_owned());
-        registry.get(group).expect("its replica").apply(stop);
+        let stop = ApplyInput::Failed("stopped by the test".to_owned());
+        registry.get(group).expect("the replica exists").apply(stop);
     }
 
     /// Whether a memory machine's latest snapshot on a node was saved in the background. Such a snapshot has
     /// a tail of log entries.
     pub(super) fn was_saved_in_the_background(&self, number: usize, group: GroupId) -> bool {
         let registry = self.registry(number);
-        let snapshots = registry.get(group).expect("its replica").shared.snapshots.clone();
+        let snapshots = registry.get(group).expect("the replica exists").shared.snapshots.clone();
         snapshots.latest().expect("a snapshot").header.tail.is_some()
     }
 
     /// Returns the checkpoint mode of a node's replica.
     pub(super) fn checkpoint_mode(&self, number: usize, group: GroupId) -> CheckpointMode {
         let registry = self.registry(number);
-        registry.get(group).expect("its replica").shared.checkpoint_mode()
+        registry.get(group).expect("the replica exists").shared.checkpoint_mode()
     }
 
     pub(super) fn data(&self, number: usize) -> PathBuf {
@@ -175,7 +175,7 @@ impl Cluster {
     pub(super) async fn run(&mut self, number: usize) {
         let config = self.config(number);
         let seat = &mut self.seats[number - 1];
-        let listener = TcpListener::bind(seat.address).await.expect("its port is free");
+        let listener = TcpListener::bind(seat.address).await.expect("the node's port is free");
         let node = RunningNode::start(config).await.expect("the node starts");
         let stop_server = CancellationToken::new();
         let serving = tonic::transport::Server::builder()
@@ -190,7 +190,7 @@ impl Cluster {
 
     /// Shuts a node down gracefully.
     pub(super) async fn stop(&mut self, number: usize) {
-        let Running { node, stop_server, server } = self.seats[number - 1].running.take().expect("it runs");
+        let Running { node, stop_server, server } = self.seats[number - 1].running.take().expect("the node is running");
         node.shut_down().await;
         stop_server.cancel();
         server.await.expect("the server ends");
@@ -198,7 +198,7 @@ impl Cluster {
 
     /// Stops a node abruptly, which is as close to a crash as one process can get.
     pub(super) async fn halt(&mut self, number: usize) {
-        let Running { node, stop_server, server } = self.seats[number - 1].running.take().expect("it runs");
+        let Running { node, stop_server, server } = self.seats[number - 1].running.take().expect("the node is running");
         node.halt().await;
         stop_server.cancel();
         server.await.expect("the server ends");
@@ -207,7 +207,7 @@ impl Cluster {
     /// Deletes the data directory of a stopped node.
     pub(super) fn wipe(&self, number: usize) {
         let data = self.seats[number - 1].folder.path().join("data");
-        std::fs::remove_dir_all(data).expect("its data are gone");
+        std::fs::remove_dir_all(data).expect("the data directory is removed");
     }
 
     pub(super) async fn stop_all(&mut self) {
@@ -219,7 +219,7 @@ impl Cluster {
     }
 
     pub(super) fn node(&self, number: usize) -> NodeHandle {
-        self.seats[number - 1].running.as_ref().expect("it runs").node.handle()
+        self.seats[number - 1].running.as_ref().expect("the node is running").node.handle()
     }
 
     pub(super) fn running(&self) -> Vec<usize> {
@@ -254,7 +254,7 @@ impl Cluster {
             .await
             .outcome;
         let Outcome::Session(SessionAnswer::Opened(OpenedSession { session, .. })) = opened else {
-            panic!("no session but {opened:?}")
+            panic!("expected a session, got {opened:?}")
         };
         let ticket = Some(Ticket { session, sequence: 1, answered_below: 1 });
         let submitted = self.bring(group, &Command::ticketed(command(text), ticket)).await;
@@ -309,7 +309,7 @@ impl Cluster {
 
     /// Waits until node 1 is registered, and lists all running nodes.
     pub(super) async fn registered(&self) {
-        until("all are registered", || async {
+        until("all nodes are registered", || async {
             let nodes = &self.node(1).nodes;
             let is_registered = nodes.status().await.ok()?.registered;
             (is_registered && nodes.list().len() == self.running().len()).then_some(())
@@ -369,7 +369,7 @@ pub(super) async fn until<T, F: Future<Output = Option<T>>>(what: &str, mut ask:
         if let Some(answer) = ask().await {
             return answer;
         }
-        assert!(!deadline.remaining().is_zero(), "in vain: {what}");
+        assert!(!deadline.remaining().is_zero(), "timed out waiting until {what}");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
@@ -386,7 +386,7 @@ fn known<T>(answer: Result<T, RequestError>) -> Option<T> {
 pub(super) fn reply(outcome: Outcome) -> Bytes {
     match outcome {
         Outcome::Reply(bytes) => bytes,
-        other => panic!("no reply but {other:?}"),
+        other => panic!("expected a reply, got {other:?}"),
     }
 }
 

@@ -54,15 +54,15 @@ async fn a_bounded_query_needs_a_majority_once_in_the_time_it_allows() {
     let node = cluster.node(3);
     assert_eq!(refusal(&node, group, Consistency::Linearizable).await, Some("NO_QUORUM"));
     // Retry, because on a slow machine the query may wait long enough to report `NO_QUORUM`.
-    until("a short silence says nothing of the others", || async {
+    until("a short deadline yields DEADLINE_EXCEEDED instead of NO_QUORUM", || async {
         let short = Duration::from_millis(50);
         let refused = refusal_after(short, &node, group, Consistency::Linearizable).await;
         (refused == Some("DEADLINE_EXCEEDED")).then_some(())
     })
     .await;
-    assert_eq!(counted(&node, group, MINUTE).await.0, 1, "it was confirmed less than a minute ago");
+    assert_eq!(counted(&node, group, MINUTE).await.0, 1, "the state was confirmed less than a minute ago");
     assert_eq!(refusal(&node, group, MOMENT).await, Some("NO_QUORUM"));
-    assert_eq!(refusal(&node, group, Consistency::Lease).await, Some("NO_QUORUM"), "a lease ends");
+    assert_eq!(refusal(&node, group, Consistency::Lease).await, Some("NO_QUORUM"), "the lease has expired");
     drop(node);
     cluster.run(1).await;
     assert_eq!(counted(&cluster.node(3), group, MOMENT).await.0, 1);

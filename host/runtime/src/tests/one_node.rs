@@ -31,7 +31,7 @@ async fn a_command_is_answered_with_its_reply_its_rejection_or_its_trap() {
     let trapped = node.requests.submit(group.id, command("t"), soon()).await.expect("an answer");
     assert!(matches!(trapped.outcome, Outcome::Trapped(trap) if trap.kind == TrapKind::Instruction));
     let second = node.requests.submit(group.id, command("b"), soon()).await.expect("an answer");
-    assert_eq!(count(second.outcome), 2, "the trap left nothing behind");
+    assert_eq!(count(second.outcome), 2, "the trap did not change the state");
     assert!(second.position > first.position);
     for consistency in [Consistency::Linearizable, Consistency::Local] {
         assert_eq!(counted(&node, group.id, consistency).await.0, 2);
@@ -59,7 +59,7 @@ async fn a_store_machine_keeps_its_state_over_a_restart_and_drops_what_was_rejec
     assert_eq!(
         reply(at("x").await.expect("an answer").outcome),
         Bytes::new(),
-        "written by what was rejected"
+        "the write of a rejected command is discarded"
     );
     drop(node);
     cluster.stop_all().await;
@@ -69,15 +69,15 @@ async fn a_store_machine_keeps_its_state_over_a_restart_and_drops_what_was_rejec
 async fn what_a_busy_store_machine_has_gathered_is_written_although_nothing_more_comes() {
     let mut cluster = Cluster::start(1).await;
     let group = cluster.group("acme/shelf", shelf()).await.id;
-    let state = cluster.registry(1).get(group).expect("its replica").shared.state.clone();
+    let state = cluster.registry(1).get(group).expect("the replica exists").shared.state.clone();
     let written = || state.flush().expect("the disk works").expect("a point").index;
-    let applied = until("a commit is gathered", || async {
+    let applied = until("a commit is buffered", || async {
         cluster.submit(group, "a1").await;
         let applied = cluster.submit(group, "a2").await.position.index;
         (written() < applied).then_some(applied)
     })
     .await;
-    until("it is written", || async { (written() >= applied).then_some(()) }).await;
+    until("the commit is written", || async { (written() >= applied).then_some(()) }).await;
     drop(state);
     cluster.stop_all().await;
 }
@@ -111,7 +111,7 @@ async fn how_checkpoints_are_taken_changes_while_the_group_works() {
     let mut expected = 0;
     for mode in [CheckpointMode::Inline, CheckpointMode::Background, CheckpointMode::Inline] {
         let changed =
-            node.groups.set_checkpoints(&name("acme/counter"), mode, soon()).await.expect("it is set");
+            node.groups.set_checkpoints(&name("acme/counter"), mode, soon()).await.expect("the mode is set");
         assert_eq!(changed.checkpoints, mode);
         until("the replica knows", || async { (cluster.checkpoint_mode(1, group) == mode).then_some(()) })
             .await;
@@ -154,11 +154,11 @@ async fn watches_end_with_the_replica_and_when_the_node_takes_no_part_any_more()
         [stops, goes_on].map(|group| node.requests.watch(group).expect("the replica is here"));
     drop(node);
     cluster.stop_replica(1, stops);
-    let end = timeout(PATIENCE, of_stopped.recv()).await.expect("it ends");
+    let end = timeout(PATIENCE, of_stopped.recv()).await.expect("the watch ends");
     assert!(matches!(end, Err(RecvError::Closed)), "{end:?}");
     assert!(matches!(of_other.try_recv(), Err(TryRecvError::Empty)));
     cluster.receiver(1).disowned(NodeId(2), Admission::OtherFolder);
-    let end = timeout(PATIENCE, of_other.recv()).await.expect("it ends");
+    let end = timeout(PATIENCE, of_other.recv()).await.expect("the watch ends");
     assert!(matches!(end, Err(RecvError::Closed)), "{end:?}");
     cluster.stop_all().await;
 }
@@ -187,12 +187,12 @@ async fn a_plugin_beyond_the_quota_of_its_tenant_is_on_no_disk() {
     let quotas = Some(Quotas { plugin_bytes_max: Some(1), ..Quotas::default() });
     let limit = AccessChange::ChangeTenant { name: acme.clone(), shares_plugins: None, paused: None, quotas };
     for change in [AccessChange::CreateTenant { name: acme }, limit] {
-        node.tenants.change(change, soon()).await.expect("it is changed");
+        node.tenants.change(change, soon()).await.expect("the tenant is changed");
     }
     let refused = node.plugins.upload(reference("acme/shelf@1"), shelf(), soon()).await;
     assert!(matches!(refused, Err(RequestError::QuotaExceeded { .. })), "{refused:?}");
     let held = node.plugins.bytes.get(PluginDigest::of(&shelf())).await;
-    assert!(matches!(held, Ok(None)), "it would stay there for hours");
+    assert!(matches!(held, Ok(None)), "the bytes would stay on disk for hours");
     drop(node);
     cluster.stop_all().await;
 }
@@ -227,7 +227,7 @@ async fn what_is_not_there_or_does_not_fit_is_told_by_its_code() {
     assert_eq!(
         created.map(|created| created.id).map_err(reason),
         Ok(group),
-        "the same request comes to the same"
+        "repeating the same request returns the same group"
     );
     let taken = CreateGroup { freeze_after_traps: 7, ..again };
     assert_eq!(node.groups.create(taken, soon()).await.map_err(reason), Err("NAME_TAKEN"));
@@ -244,7 +244,7 @@ async fn what_is_not_there_or_does_not_fit_is_told_by_its_code() {
         node.requests.submit(limited, command("12345"), soon()).await.map_err(reason),
         Err("COMMAND_TOO_LARGE")
     );
-    node.requests.submit(limited, command("1234"), soon()).await.expect("as large as it may be");
+    node.requests.submit(limited, command("1234"), soon()).await.expect("a command at the size limit is accepted");
     let late =
         node.requests.submit(group, command("a"), Deadline::after(Duration::ZERO)).await.map_err(reason);
     assert_eq!(late, Err("DEADLINE_EXCEEDED"));
@@ -262,7 +262,7 @@ async fn an_upload_is_refused_for_what_it_is_and_never_replaces_a_version() {
     let module = wat::parse_str("(module)").expect("a module").into();
     assert_eq!(upload(module).await.map_err(reason), Err("PLUGIN_CORE_MODULE"));
     let first = upload(counter()).await.expect("published");
-    assert_eq!(upload(counter()).await.expect("the same again"), first);
+    assert_eq!(upload(counter()).await.expect("uploading the same bytes again succeeds"), first);
     assert_eq!(upload(shelf()).await.map_err(reason), Err("VERSION_TAKEN"));
     assert_eq!(node.plugins.list(), [first]);
     drop(node);
@@ -286,12 +286,12 @@ async fn a_deleted_group_is_gone_from_the_disk_and_its_name_is_free() {
     let again = create("acme/counter", &reference("acme/counter@1"));
     let second = node.groups.create(again, soon()).await.expect("created").id;
     assert!(second > first);
-    assert_eq!(count(cluster.submit(second, "a").await.outcome), 1, "it begins from nothing");
+    assert_eq!(count(cluster.submit(second, "a").await.outcome), 1, "the new group starts with an empty state");
     drop(node);
     cluster.stop(1).await;
     cluster.run(1).await;
     cluster.submit(second, "a").await;
-    assert!(cluster.replica(1, first).await.is_none(), "it must not come back");
+    assert!(cluster.replica(1, first).await.is_none(), "the deleted replica must not reappear");
     cluster.stop_all().await;
 }
 
@@ -317,7 +317,7 @@ async fn a_plugin_is_compiled_once_and_damaged_code_is_compiled_again() {
     cluster.submit(group, "a").await;
     let folder = cluster.data(1).join("compiled");
     let code = || {
-        let mut files = fs::read_dir(&folder).expect("a folder").map(|entry| entry.expect("an entry").path());
+        let mut files = fs::read_dir(&folder).expect("a directory").map(|entry| entry.expect("an entry").path());
         let file = files.next().expect("the upload was compiled");
         assert_eq!(files.next(), None, "once");
         file
@@ -358,7 +358,7 @@ async fn a_group_that_sleeps_holds_no_instance_and_wakes_to_the_same_state() {
         assert_eq!(
             counted(&node, group, Consistency::Local).await.0,
             round * 5 + 5,
-            "an observer's instance"
+            "the query starts an observer instance"
         );
         drop(node);
         until("no instance lives", || async { (cluster.instances(1) == 0).then_some(()) }).await;
@@ -370,7 +370,7 @@ async fn a_group_that_sleeps_holds_no_instance_and_wakes_to_the_same_state() {
     let node = cluster.node(1);
     // The last entries are applied again only once the replica leads, so until then a local query may be
     // stale.
-    until("it answers what it did before", || async {
+    until("the count is the same as before the restart", || async {
         let answered =
             node.requests.query(group, Bytes::new(), None, Consistency::Local, soon()).await.ok()?;
         (count(answered.outcome) == 15).then_some(())
@@ -386,13 +386,13 @@ async fn a_group_that_sleeps_holds_no_instance_and_wakes_to_the_same_state() {
 async fn metrics_are_written_by_a_thread_that_gives_way() {
     /// The lowest possible priority, below which no thread can go.
     const NICENESS_MAX: i32 = 19;
-    let niceness = || rustix::process::getpriority_process(None).expect("it is known");
+    let niceness = || rustix::process::getpriority_process(None).expect("the priority is readable");
     let own = niceness();
     let mut cluster = Cluster::start(1).await;
     let node = cluster.node(1);
     let written = node.write_metrics(move |families| (families.is_empty(), niceness())).await;
-    let (is_empty, writer) = written.expect("it does not panic");
-    assert!(!is_empty && (writer > own || own == NICENESS_MAX), "{writer} beside {own}");
+    let (is_empty, writer) = written.expect("the writer does not panic");
+    assert!(!is_empty && (writer > own || own == NICENESS_MAX), "the writer's niceness is {writer}, compared with the test's {own}");
     drop(node);
     cluster.stop_all().await;
 }

@@ -32,7 +32,7 @@ async fn facts_when(cluster: &Cluster, what: &str, holds: impl Fn(&ClusterFacts)
 async fn labelled(cluster: &Cluster) {
     let count = |facts: &ClusterFacts| facts.nodes.iter().filter(|node| !node.labels.is_empty()).count();
     facts_when(cluster, "all nodes have labels", |facts| count(facts) == cluster.running().len()).await;
-    until("node 1 knows them", || async { cluster.node(1).placement.current(soon()).await.ok() }).await;
+    until("node 1 has the current catalog", || async { cluster.node(1).placement.current(soon()).await.ok() }).await;
 }
 
 /// The sum over all nodes of the series with this label value.
@@ -118,7 +118,7 @@ async fn concurrent_creations_spread_evenly_and_over_zones() {
     assert!(group.placement.is_pinned && node.placement.warnings(&group).len() == 1);
     assert_eq!(node.groups.create(named.clone(), soon()).await.expect("a retry").id, group.id);
     let other = CreateGroup { placement: GroupPlacement::default(), ..named };
-    assert_eq!(node.groups.create(other, soon()).await.expect_err("it differs").reason(), "NAME_TAKEN");
+    assert_eq!(node.groups.create(other, soon()).await.expect_err("the request differs").reason(), "NAME_TAKEN");
     cluster.stop_all().await;
 }
 
@@ -136,7 +136,7 @@ async fn the_leader_follows_a_reloaded_label_and_the_next_driver_repairs() {
     let asked = CreateGroup { placement, ..create("acme/led", &plugin) };
     let node = cluster.node(1);
     let group =
-        until("it is created", || async { node.groups.create(asked.clone(), soon()).await.ok() }).await.id;
+        until("the group is created", || async { node.groups.create(asked.clone(), soon()).await.ok() }).await.id;
     let quick = PlacementChange::EditSettings(PlacementSettingsEdit {
         dead_after_ms: Some(2_000),
         warm_up_ms: Some(0),

@@ -87,7 +87,7 @@ struct Disk {
 impl Disk {
     /// Creates a disk with a replica whose log has entries at the given `(index, term)` positions.
     fn with_log(kind: MachineKind, log: &[(u64, u64)]) -> (Self, DataFolder) {
-        let disk = Self { root: TempDir::new().expect("a folder"), kind };
+        let disk = Self { root: TempDir::new().expect("a temporary directory"), kind };
         let folder = disk.open();
         let mut batch = RaftBatch::new();
         batch.create(NewReplica::bootstrap(GROUP, ReplicaId(1), members()));
@@ -102,7 +102,7 @@ impl Disk {
 
     fn open(&self) -> DataFolder {
         let identity = NodeIdentity { cluster: "test".to_owned(), node: NodeId(1) };
-        DataFolder::open(self.root.path().join("data"), identity).expect("a data folder")
+        DataFolder::open(self.root.path().join("data"), identity).expect("a data directory")
     }
 
     /// Returns a copy of the disk as killing the process now would leave it.
@@ -111,7 +111,7 @@ impl Disk {
         // during it.
         for _ in 0..ATTEMPTS_MAX {
             let before = listing(self.root.path()).ok();
-            let copy = Self { root: TempDir::new().expect("a folder"), kind: self.kind };
+            let copy = Self { root: TempDir::new().expect("a temporary directory"), kind: self.kind };
             if copy_folder(self.root.path(), copy.root.path()).is_ok()
                 && before.is_some()
                 && listing(self.root.path()).ok() == before
@@ -119,7 +119,7 @@ impl Disk {
                 return copy;
             }
         }
-        panic!("the files never rest")
+        panic!("the files keep changing")
     }
 
     fn recover(&self) -> Result<Recovered, OpenError> {
@@ -129,23 +129,23 @@ impl Disk {
     /// Recovers the replica, and checks that Raft accepts it. Returns its applied index and the value of key
     /// `a`.
     fn comes_back(&self) -> (u64, String) {
-        let Recovered { replica, inputs, .. } = self.recover().expect("its own disk opens");
+        let Recovered { replica, inputs, .. } = self.recover().expect("the replica opens");
         let applied = replica.applied().clone();
         let point = replica.read_point().expect("no fault");
         let got = replica.observer().query(&point, &Bytes::from_static(b"get a")).expect("no fault").outcome;
-        let Outcome::Reply(reply) = got else { panic!("no reply but {got:?}") };
+        let Outcome::Reply(reply) = got else { panic!("expected a reply, got {got:?}") };
         taken_up(inputs, applied.index);
         (applied.index, String::from_utf8(reply.to_vec()).expect("text"))
     }
 }
 
 fn taken_up(mut inputs: Vec<Input>, applied: u64) {
-    let mut shard = Shard::new(ShardConfig::new(NodeId(1), 1)).expect("it fits");
+    let mut shard = Shard::new(ShardConfig::new(NodeId(1), 1)).expect("the configuration is valid");
     let mut effects = Vec::new();
     shard.step(Now::default(), &mut inputs, &mut effects);
     let wrong = |effect: &Effect| matches!(effect, Effect::ReplicaFailed { .. } | Effect::Restore { .. });
     assert!(!effects.iter().any(wrong), "{effects:?}");
-    assert_eq!(shard.status(GROUP).expect("it is open").applied, applied);
+    assert_eq!(shard.status(GROUP).expect("the replica is open").applied, applied);
 }
 
 /// Lists every file below a directory with its size, sorted. May fail while files are being removed.
@@ -179,13 +179,13 @@ fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
 
 /// Applies `entries`. If `snapshot` is set, a store machine then takes a snapshot.
 fn apply(folder: &DataFolder, kind: MachineKind, entries: &[(u64, u64)], snapshot: bool) -> Recovered {
-    let mut recovered = recover(folder, kind).expect("it opens");
+    let mut recovered = recover(folder, kind).expect("the replica opens");
     for (index, term) in entries {
         recovered.stores.history.committed(*index);
         recovered.replica.apply(&entry(*index, *term)).expect("no fault");
     }
     if snapshot && kind == MachineKind::Store {
-        let snapshot = recovered.replica.snapshot().expect("no fault").expect("something is new");
+        let snapshot = recovered.replica.snapshot().expect("no fault").expect("the state has changed");
         snapshot.write().expect("no fault");
     }
     recovered
@@ -202,14 +202,14 @@ fn sender(kind: MachineKind) -> (Disk, DataFolder) {
 fn begin_to_receive(to: &DataFolder, from: &DataFolder) -> IncomingSnapshot {
     let file = from.snapshots(GROUP).expect("snapshots").send(SENT.index).expect("the snapshot");
     let snapshots = to.snapshots(GROUP).expect("snapshots");
-    snapshots.receive(&file.manifest(), file.total_bytes()).expect("it is taken")
+    snapshots.receive(&file.manifest(), file.total_bytes()).expect("the snapshot is accepted")
 }
 
 fn receive_rest(mut incoming: IncomingSnapshot, from: &DataFolder) {
     let mut file = from.snapshots(GROUP).expect("snapshots").send(SENT.index).expect("the snapshot");
     let bytes = file.read_at(incoming.received_bytes(), usize::MAX).expect("read");
     incoming.write(incoming.received_bytes(), &bytes).expect("written");
-    incoming.finish().expect("whole");
+    incoming.finish().expect("the snapshot is complete");
 }
 
 /// Resets the log to start after the snapshot, as Raft requests when it accepts a snapshot.
@@ -232,26 +232,26 @@ fn a_crash_at_any_step_of_installing_a_snapshot_comes_back_before_or_behind_it()
             let log: Vec<_> = (2..=log_end).map(|index| (index, 1)).collect();
             let (disk, folder) = Disk::with_log(kind, &log);
             let mut recovered = apply(&folder, kind, &log[..4], false);
-            assert_eq!(disk.crash().comes_back(), before, "{kind}: nothing came");
+            assert_eq!(disk.crash().comes_back(), before, "{kind}: before the transfer");
 
             let mut incoming = begin_to_receive(&folder, &sender);
-            assert_eq!(disk.crash().comes_back(), before, "{kind}: it was announced");
+            assert_eq!(disk.crash().comes_back(), before, "{kind}: the transfer has started");
             incoming.write(0, &[]).expect("nothing is written");
             receive_rest(incoming, &sender);
-            assert_eq!(disk.crash().comes_back(), before, "{kind}: it came, and the log is not told");
+            assert_eq!(disk.crash().comes_back(), before, "{kind}: received, but the log is not reset yet");
 
             begin_log_behind(&folder);
-            assert_eq!(disk.crash().comes_back(), behind, "{kind}: the log begins behind it");
+            assert_eq!(disk.crash().comes_back(), behind, "{kind}: the log starts after the snapshot");
             if kind == MachineKind::Store {
                 let load = recovered.stores.state.begin_load().expect("begun");
-                assert_eq!(disk.crash().comes_back(), behind, "{kind}: it is being loaded");
+                assert_eq!(disk.crash().comes_back(), behind, "{kind}: the snapshot is being loaded");
                 drop(load);
             }
             recovered.replica.install_snapshot(SENT.index).expect("no fault");
             let after = disk.crash();
-            assert_eq!(after.comes_back(), behind, "{kind}: it is loaded");
+            assert_eq!(after.comes_back(), behind, "{kind}: the snapshot is loaded");
             let next = entry(SENT.index + 1, 2);
-            after.recover().expect("it opens").replica.apply(&next).expect("it goes on from there");
+            after.recover().expect("the replica opens").replica.apply(&next).expect("the next entry applies");
         }
     }
 }
@@ -295,8 +295,8 @@ fn a_state_that_a_power_failure_took_comes_back_from_the_snapshot() {
 fn a_state_that_is_lost_with_its_snapshot_is_told_and_nothing_is_made_up() {
     let disk = cut_and_without_state();
     fs::remove_dir_all(disk.root.path().join("data").join("snapshots").join(GROUP.to_string()))
-        .expect("gone");
-    let error = disk.recover().err().expect("entries up to 8 are nowhere");
+        .expect("removed");
+    let error = disk.recover().err().expect("entries up to 8 are lost");
     let OpenError::Replica(NotOpened::Never(fault)) = error else { panic!("{error}") };
     assert!(matches!(fault, ReplicaFault::StateBehindLog { begins_behind: 8, .. }), "{fault}");
 }
@@ -306,12 +306,12 @@ fn a_snapshot_is_not_taken_before_the_state_is_as_durable() {
     let log: Vec<_> = (2..=5).map(|index| (index, 1)).collect();
     let (_disk, folder) = Disk::with_log(MachineKind::Store, &log);
     let mut recovered = apply(&folder, MachineKind::Store, &log[..2], false);
-    let mut snapshot = || recovered.replica.snapshot().expect("no fault").expect("something is new");
+    let mut snapshot = || recovered.replica.snapshot().expect("no fault").expect("the state has changed");
     let (first, again) = (snapshot(), snapshot());
     let state = recovered.stores.state.clone();
     assert_eq!(write_durably(first, &state, |_| {}).map(|info| info.header.point.index), Ok(3));
     // Opening the state for another replica makes further syncs of this one fail.
-    folder.state(GROUP, ReplicaId(99)).expect("another one's");
-    write_durably(again, &state, |_| {}).expect_err("the log must not be cut");
+    folder.state(GROUP, ReplicaId(99)).expect("another replica's state opens");
+    write_durably(again, &state, |_| {}).expect_err("the log must not be compacted");
     assert!(recovered.stores.snapshots.newest().expect("no fault").is_some());
 }

@@ -25,7 +25,7 @@ async fn count_everywhere(cluster: &Cluster, groups: &[GroupId], expected: u64) 
         tokio::spawn(async move { node.requests.submit(group, command("a"), soon()).await })
     });
     for submitted in submits.collect::<Vec<_>>() {
-        let submitted = submitted.await.expect("no panic").expect("an answer, once there was room");
+        let submitted = submitted.await.expect("no panic").expect("an answer, once an instance is free");
         assert_eq!(count(submitted.outcome), expected);
     }
 }
@@ -51,7 +51,7 @@ async fn a_machine_that_wakes_on_a_full_node_waits_until_another_one_goes() {
         let group = create(&format!("acme/counter-{number}"), &reference("acme/counter@1"));
         let group = node.groups.create(group, soon()).await.expect("the group is created").id;
         until("its leader is told", || led(group)).await;
-        until("it holds two instances", || async { (cluster.instances(1) == 2 * number).then_some(()) })
+        until("the group holds two instances", || async { (cluster.instances(1) == 2 * number).then_some(()) })
             .await;
     }
     let waking = {
@@ -67,10 +67,10 @@ async fn a_machine_that_wakes_on_a_full_node_waits_until_another_one_goes() {
     assert_eq!(
         counted(&node, sleeper, Consistency::Local).await.0,
         0,
-        "what it had applied can be asked for"
+        "the applied state can still be queried"
     );
-    node.groups.delete(&name("acme/counter-3"), true, soon()).await.expect("it goes");
-    let submitted = waking.await.expect("no panic").expect("an answer, once there was room");
+    node.groups.delete(&name("acme/counter-3"), true, soon()).await.expect("the group is deleted");
+    let submitted = waking.await.expect("no panic").expect("an answer, once an instance is free");
     assert_eq!(count(submitted.outcome), 1);
     until("the replica runs", || async {
         cluster.replica(1, sleeper).await.filter(|replica| replica.state == ReplicaState::Running)
@@ -94,7 +94,7 @@ async fn a_machine_that_wakes_on_a_full_node_waits_until_another_one_goes() {
     })
     .await;
     // The quota also causes checkpoints, which wake the machine. An attempt counts only if no entry interrupts it.
-    let applied = || cluster.registry(1).get(sleeper).expect("its replica").shared.progress().applied.index;
+    let applied = || cluster.registry(1).get(sleeper).expect("the replica exists").shared.progress().applied.index;
     until("an attempt is not interrupted", || async {
         let before = applied();
         let only_others = || async {
@@ -105,8 +105,8 @@ async fn a_machine_that_wakes_on_a_full_node_waits_until_another_one_goes() {
             }
         };
         cluster.rest(1, sleeper);
-        until("the others hold two instances each", only_others).await.ok()?;
-        assert_eq!(counted(&node, sleeper, Consistency::Local).await.0, 1, "it is answered all the same");
+        until("the other groups hold two instances each", only_others).await.ok()?;
+        assert_eq!(counted(&node, sleeper, Consistency::Local).await.0, 1, "the query is still answered");
         until("the instance of the query is gone", only_others).await.ok()
     })
     .await;
@@ -161,10 +161,10 @@ async fn an_entry_that_finds_every_place_taken_is_applied_when_one_is_free() {
     let group = cluster.group("acme/shelf", shelf()).await.id;
     assert_eq!(cluster.submit(group, "a1").await.outcome, Outcome::Reply("".into()));
     all_sleep(&cluster).await;
-    let plugin = cluster.engine(1).compile(&shelf()).expect("it compiles");
+    let plugin = cluster.engine(1).compile(&shelf()).expect("the plugin compiles");
     let info = GroupInfo { id: group, name: name("acme/shelf") };
     let held: Vec<_> = (0..INSTANCES_MAX)
-        .map(|_| plugin.start(&info, &GroupLimits::default()).expect("there is room"))
+        .map(|_| plugin.start(&info, &GroupLimits::default()).expect("an instance slot is free"))
         .collect();
     let waiting = {
         let node = cluster.node(1);
@@ -177,7 +177,7 @@ async fn an_entry_that_finds_every_place_taken_is_applied_when_one_is_free() {
     })
     .await;
     drop(held);
-    let submitted = waiting.await.expect("no panic").expect("an answer, once there was room");
+    let submitted = waiting.await.expect("no panic").expect("an answer, once an instance is free");
     assert_eq!(submitted.outcome, Outcome::Reply("a1".into()));
     let replica = cluster.replica(1, group).await.expect("the replica");
     assert_eq!(replica.state, ReplicaState::Running);

@@ -21,7 +21,7 @@ async fn a_command_is_taken_by_the_leader_and_others_name_it() {
     // Some nodes take longer than others to compile the plugin.
     cluster.converge(group).await;
     // Retry, because the leader may change between two requests.
-    until("one node takes commands, and all others name it", || async {
+    until("one node accepts commands, and all others redirect to it", || async {
         let mut named = Vec::new();
         for number in cluster.running() {
             named.push(leader_by(&cluster, number, group).await?);
@@ -30,7 +30,7 @@ async fn a_command_is_taken_by_the_leader_and_others_name_it() {
     })
     .await;
     let expected = count(cluster.submit(group, "a").await.outcome);
-    assert!(expected > 2, "it was taken");
+    assert!(expected > 2, "the leader accepted the probe command");
     for number in cluster.running() {
         assert_eq!(counted(&cluster.node(number), group, Consistency::Linearizable).await.0, expected);
     }
@@ -46,8 +46,8 @@ async fn a_follower_applies_what_nobody_asks_it_for() {
     cluster.converge(group).await;
     let index = cluster.submit(group, "a").await.position.index;
     for number in cluster.running() {
-        let replica = cluster.registry(number).get(group).expect("it has one");
-        until("it is applied", || async { (replica.shared.applied.newest() >= index).then_some(()) }).await;
+        let replica = cluster.registry(number).get(group).expect("the replica exists");
+        until("the entry is applied", || async { (replica.shared.applied.newest() >= index).then_some(()) }).await;
     }
     cluster.stop_all().await;
 }
@@ -89,7 +89,7 @@ async fn a_group_goes_on_without_its_leader_and_takes_it_back() {
     assert_eq!(count(cluster.submit(group, "a").await.outcome), 21);
     let survivor = cluster.running().into_iter().find(|number| *number != leader).expect("two are left");
     let seen = cluster.replica(survivor, group).await.expect("a replica").leaders_seen;
-    assert!(seen.len() >= 2, "its plugin was told of both leaders: {seen:?}");
+    assert!(seen.len() >= 2, "the plugin was notified of both leaders: {seen:?}");
     cluster.stop_all().await;
 }
 
@@ -113,7 +113,7 @@ async fn a_leader_that_is_shut_down_hands_its_groups_over() {
         // A follower may not have learned of the new term yet.
         newest = newest.max(cluster.replica(survivor, group).await.expect("a replica").term);
     }
-    assert!(newest > term, "another one was elected before the node was gone");
+    assert!(newest > term, "a new leader was elected before the node stopped");
     assert_ne!(cluster.leader(group).await, leader);
     assert_eq!(count(cluster.submit(group, "a").await.outcome), 2);
     cluster.stop_all().await;
@@ -180,7 +180,7 @@ async fn a_group_is_recovered_without_replicas_that_stopped_while_their_nodes_li
     cluster.stop_replica(1, group);
     cluster.stop_replica(2, group);
     let survivor = cluster.node(3);
-    let recovered = until("the survivor hears that the others have stopped", || async {
+    let recovered = until("the survivor learns that the other replicas have stopped", || async {
         match survivor.members.recover(&name("acme/shelf"), &[NodeId(3)], soon()).await {
             Ok(recovered) => Some(recovered),
             Err(RequestError::RecoveryRefused { .. }) => None,
@@ -230,7 +230,7 @@ async fn a_group_is_created_while_the_cluster_is_still_starting() {
 /// Repeats `request` until it returns within `CATALOG_WAIT_MAX`. A slower call has timed out waiting for a
 /// quorum, and may have returned stale data.
 async fn told_in_time<T, F: Future<Output = Result<T, RequestError>>>(ask: impl Fn() -> F) -> T {
-    until("a majority tells in time what there is", || async {
+    until("a quorum confirms the catalog in time", || async {
         let asked = Instant::now();
         let told = ask().await.expect("the node belongs to a cluster");
         (asked.elapsed() < CATALOG_WAIT_MAX).then_some(told)
@@ -273,7 +273,7 @@ async fn a_follower_that_was_away_too_long_gets_a_snapshot() {
         let group = cluster.group(group, plugin).await.id;
         cluster.submit(group, "a").await;
         cluster.converge(group).await;
-        let away = cluster.running().into_iter().last().expect("three run");
+        let away = cluster.running().into_iter().last().expect("three nodes are running");
         let before = cluster.replica(away, group).await.expect("a replica").applied;
         cluster.stop(away).await;
         for _ in 0..60 {
@@ -282,7 +282,7 @@ async fn a_follower_that_was_away_too_long_gets_a_snapshot() {
         // Check every node, because any of them may be the leader, which would send entries if it still had
         // them.
         for number in cluster.running() {
-            until("the log is cut behind a snapshot", || async {
+            until("the log is compacted up to a snapshot", || async {
                 let replica = cluster.replica(number, group).await?;
                 (replica.snapshot_index > 0 && replica.log_first > before + 1).then_some(())
             })
@@ -305,10 +305,10 @@ async fn the_largest_command_that_a_group_may_take_reaches_all_nodes_and_one_tha
     let mut large = create("acme/large", &reference("acme/counter@1"));
     large.limits = GroupLimits { command_bytes_max: u64::from(COMMAND_BYTES_MAX), ..GroupLimits::default() };
     let group = cluster.node(1).groups.create(large, soon()).await.expect("a group").id;
-    let largest: &str = "x".repeat(usize::try_from(COMMAND_BYTES_MAX).expect("it fits")).leak();
+    let largest: &str = "x".repeat(usize::try_from(COMMAND_BYTES_MAX).expect("the size fits")).leak();
     assert_eq!(count(cluster.submit(group, largest).await.outcome), 1);
     cluster.converge(group).await;
-    let away = cluster.running().into_iter().last().expect("three run");
+    let away = cluster.running().into_iter().last().expect("three nodes are running");
     cluster.stop(away).await;
     assert_eq!(count(cluster.submit(group, largest).await.outcome), 2);
     cluster.run(away).await;
@@ -332,7 +332,7 @@ async fn a_node_that_lost_its_disk_takes_no_part_under_its_old_number() {
     cluster.wipe(3);
     cluster.run(3).await;
     let wiped = cluster.node(3);
-    until("it is told", || async {
+    until("the node learns that its data directory is lost", || async {
         let refused = wiped.requests.query(group, command("a"), None, Consistency::Local, soon()).await;
         refused.err().filter(|error| error.reason() == "FOLDER_LOST")
     })
@@ -342,7 +342,7 @@ async fn a_node_that_lost_its_disk_takes_no_part_under_its_old_number() {
     let failed = |replica: &ReplicaView| matches!(replica.state, ReplicaState::Failed { .. });
     assert!(status.replicas.iter().all(failed), "{:?}", status.replicas);
     for number in [1, 3] {
-        until("the list says so", || async {
+        until("the node list reports the failure", || async {
             let nodes = cluster.node(number).nodes.list();
             let node = nodes.into_iter().find(|node| node.id == NodeId(3))?;
             node.failure.filter(|failure| failure.reason() == "FOLDER_LOST")
@@ -396,7 +396,7 @@ async fn a_node_that_has_yet_to_hear_that_a_group_was_deleted_creates_it_anew() 
         cluster.node(leader).requests.snapshot(GroupId::CATALOG, soon()).await.ok()
     })
     .await;
-    until("node 3 has saved it, too", || async {
+    until("node 3 has a snapshot of the catalog too", || async {
         let replica = cluster.replica(3, GroupId::CATALOG).await?;
         (replica.snapshot_index >= saved.index).then_some(())
     })
@@ -408,7 +408,7 @@ async fn a_node_that_has_yet_to_hear_that_a_group_was_deleted_creates_it_anew() 
     cluster.run(3).await;
     let node = cluster.node(3);
     let known =
-        until("it knows the group", || async { node.routing.known(&allowed("acme/counter")) }).await.id();
+        until("node 3 knows the group", || async { node.routing.known(&allowed("acme/counter")) }).await.id();
     assert_eq!(known, deleted);
     let creating = tokio::spawn(async move { node.groups.create(asked, soon()).await });
     cluster.run(1).await;
@@ -423,7 +423,7 @@ async fn commands_handed_on_one_behind_the_other_are_applied_in_that_order() {
     let mut cluster = Cluster::start(3).await;
     let group = cluster.group("acme/counter", counter()).await.id;
     cluster.submit(group, "a").await;
-    until("one node leads all the while", || async {
+    until("one node stays the leader throughout", || async {
         let before = count(cluster.submit(group, "a").await.outcome);
         let leader = cluster.node(cluster.leader(group).await);
         let commands: Vec<_> =
@@ -448,7 +448,7 @@ async fn a_node_that_missed_an_upload_fetches_the_plugin() {
     cluster.registered().await;
     cluster.stop(3).await;
     let node = cluster.node(1);
-    node.plugins.upload(reference("acme/shelf@1"), shelf(), soon()).await.expect("two of three hold it");
+    node.plugins.upload(reference("acme/shelf@1"), shelf(), soon()).await.expect("two of three nodes store the plugin");
     cluster.run(3).await;
     let group =
         node.groups.create(create("acme/shelf", &reference("acme/shelf@1")), soon()).await.expect("created");

@@ -24,16 +24,16 @@ async fn a_snapshot_that_the_log_has_passed_leaves_the_disk_again() {
         Some((leader, taken.index))
     })
     .await;
-    let sender = cluster.registry(leader).get(group).expect("it leads");
+    let sender = cluster.registry(leader).get(group).expect("the leader's replica");
     let follower = cluster.running().into_iter().find(|number| *number != leader).expect("a follower");
-    let replica = cluster.registry(follower).get(group).expect("it follows");
+    let replica = cluster.registry(follower).get(group).expect("the follower's replica");
 
     // Simulate a snapshot that arrived while the follower caught up from the log.
     let mut file = sender.shared.snapshots.send(taken).expect("just taken");
     let snapshots = replica.shared.snapshots.clone();
-    let mut incoming = snapshots.receive(&file.manifest(), file.total_bytes()).expect("it is taken");
+    let mut incoming = snapshots.receive(&file.manifest(), file.total_bytes()).expect("the snapshot is accepted");
     incoming.write(0, &file.read_at(0, usize::MAX).expect("read")).expect("written");
-    incoming.finish().expect("whole");
+    incoming.finish().expect("the snapshot is complete");
     assert_eq!(snapshots.list().len(), 1);
     let info = file.info().header.point.clone();
     let mut message = RaftMessage {
