@@ -1,7 +1,9 @@
-//! Bugs that the simulator plants in what a node decides, to show that its checks notice. They exist in the
-//! package that the simulator builds (`tests/simulation/planted`), never in the one that the server builds.
+//! Deliberate bugs in a node's decision logic, which the simulator enables to prove that its checks catch
+//! them. They are compiled only into the simulator's package (`tests/simulation/planted`), never into the
+//! server.
 
-/// Whether this bug is switched on. Always false in the server, where the bug's name does not even exist.
+/// Evaluates to whether the named bug is enabled. Always false in the server, where `PlantedBug` is not even
+/// compiled.
 #[cfg(not(planted))]
 macro_rules! planted {
     ($bug:ident) => {
@@ -9,7 +11,7 @@ macro_rules! planted {
     };
 }
 
-/// Whether this bug is switched on in this thread.
+/// Evaluates to whether the named bug is enabled on the current thread.
 #[cfg(planted)]
 macro_rules! planted {
     ($bug:ident) => {
@@ -26,44 +28,48 @@ pub use bugs::{PlantedBug, is_planted, plant};
 mod bugs {
     use std::cell::Cell;
 
-    /// A bug in what a node decides.
+    /// A deliberate bug in a node's decision logic.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub enum PlantedBug {
-        /// The wake-up for timers is not set again when a replica wins the lead once more.
+        /// The wake-up for plugin timers is not rescheduled when a replica regains the leadership.
         WakeUpNotReset,
-        /// A write that was refused is acknowledged like any other.
+        /// A log write that storage refused is acknowledged as if it had succeeded.
         RefusedWriteAcknowledged,
-        /// Nobody is told that a replica has stopped.
+        /// Peers are not notified that a replica has stopped.
         StoppedReplicaSilent,
-        /// A replica that joined its group begins with what the group was founded with.
+        /// A replica that joins an existing group starts from the group's initial state, as if it were an
+        /// initial member.
         JoinsAsFounder,
-        /// A member that has nothing of the log yet counts as caught up, and is let vote.
+        /// A member with an empty log counts as caught up, and is promoted to voter.
         CountEmptyVoter,
-        /// A version is activated before the nodes of the group have compiled it.
+        /// A plugin version is activated before the group's nodes have compiled it.
         ActivateUnprepared,
-        /// A sound replica is replaced in the place of the one that is broken.
+        /// A healthy replica is replaced instead of the broken replica.
         ReplaceSound,
-        /// A replica that was removed counts as held for ever, and none is created in its place.
+        /// The node still counts a removed replica as present, and so never creates its replacement.
         KeepRemoved,
-        /// The catalog is not told of a group that was recovered.
+        /// The recovery of a group is not reported to the catalog.
         HideRecovery,
-        /// A command that was appended is refused as if it were not when its leader loses the lead.
+        /// When a leader loses the leadership, a command that it had appended is reported as refused instead
+        /// of as having an unknown outcome.
         AppendedIsRefused,
-        /// A state passes for as new as the last confirmed read before it holds what that has to see.
+        /// A state counts as fresh for bounded-staleness reads before the confirmed read index has been
+        /// applied.
         StaleIndex,
-        /// What most nodes read is written, though others do not.
+        /// The cluster's level is raised to the highest level that any node supports, although other nodes
+        /// cannot read it.
         RaiseEarly,
-        /// A node that was removed is heard like any other.
+        /// Connections from a removed node are still accepted.
         HearRemoved,
-        /// A callback whose moment is still there overtakes those whose moment has passed.
+        /// A new lifecycle callback is delivered before older callbacks that are still queued.
         CallbackOvertakes,
-        /// A broken replica that its group cannot spare now is forgotten.
+        /// A broken replica is no longer tracked for repair if its group cannot replace it right now.
         ForgetBroken,
-        /// A plugin that could not be compiled is compiled again at once.
+        /// A failed plugin compilation is retried without a backoff.
         CompileAtOnce,
-        /// Whoever waits for a replica that is closed is told nothing.
+        /// Pending requests are never completed when their replica is closed.
         ForgetWaiting,
-        /// A command of a session that is repeated is told as new, where the repeat stands.
+        /// A duplicate session command is reported as newly applied, at the position of the duplicate.
         RepeatIsNew,
         /// Session IDs do not depend on the group.
         UnscopedSession,
@@ -75,11 +81,11 @@ mod bugs {
         WatchRepeatsEntry,
         /// A watch of a sharded group passes on events without waiting for a key's previous range.
         MergeWithoutRound,
-        /// At a planned stop a group is handed to a member that may never lead.
+        /// During a graceful shutdown, the leadership is transferred to a member that is not allowed to lead.
         AnySuccessor,
         /// An upgrade is finalized as soon as all nodes run the new release, without the operator.
         FinalizeUnasked,
-        /// Log holds do not reach the shard.
+        /// Log holds do not reach the Raft worker.
         IgnoreHold,
         /// Log holds neither expire nor respect the byte limit.
         EndlessHold,
@@ -101,7 +107,8 @@ mod bugs {
         ForgetMovesUnderWay,
         /// The time during which the placement driver did not run counts as a node's silence.
         CountOwnStall,
-        /// A node that the placement driver cannot reach is declared dead, although others hear it.
+        /// A node that the placement driver cannot reach is declared dead, although other nodes are in
+        /// contact with it.
         TrustOwnView,
         /// Balancing has neither a tolerance nor a cooldown.
         NoMargin,
@@ -119,12 +126,12 @@ mod bugs {
         static SWITCHED_ON: Cell<Option<PlantedBug>> = const { Cell::new(None) };
     }
 
-    /// Switches a bug on in this thread, or all of them off.
+    /// Enables `bug` on the current thread. `None` disables all bugs.
     pub fn plant(bug: Option<PlantedBug>) {
         SWITCHED_ON.set(bug);
     }
 
-    /// Whether this bug is switched on in this thread.
+    /// Returns whether `bug` is enabled on the current thread.
     #[must_use]
     pub fn is_planted(bug: PlantedBug) -> bool {
         SWITCHED_ON.get() == Some(bug)

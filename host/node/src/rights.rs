@@ -1,67 +1,70 @@
-//! How long a node goes on with the rights that it knows while nobody can confirm them.
+//! Tracks how long a node may keep using its copy of the tokens and permissions without confirmation from the
+//! catalog's quorum.
 
 use std::time::Duration;
 
-/// Rights are confirmed again after so long, while there are tokens.
+/// The interval at which permissions are reconfirmed while any tokens exist.
 const CONFIRM_INTERVAL: Duration = Duration::from_secs(60);
-/// They are confirmed so often at least before they would hold no more.
+/// The minimum number of confirmation intervals within one validity period.
 const CONFIRMATIONS_MIN: u32 = 4;
 
-/// What a node knows of the age of its rights. Times are those of a monotonic clock.
+/// The age of a node's copy of the permissions. Times are monotonic.
 #[derive(Clone, Copy, Debug)]
 pub struct RightsAge {
-    /// They hold for so long after they were confirmed.
+    /// How long the permissions stay valid after a confirmation.
     kept_for: Duration,
-    /// When a majority last confirmed them, or the node began.
+    /// When a quorum last confirmed the permissions, or else when the node started.
     confirmed_at: Duration,
-    /// Whether they were confirmed since the node began.
+    /// Whether the permissions have been confirmed since the node started.
     is_confirmed: bool,
-    /// Whether the catalog was asked since, and did not answer.
+    /// Whether a confirmation attempt has failed since `confirmed_at`.
     is_unanswered: bool,
 }
 
 impl RightsAge {
-    /// A node begins now, and goes on for so long with what is on its disk.
+    /// Creates the state of a node that starts now, and trusts the permissions on its disk for `valid_for`.
     #[must_use]
     pub fn new(now: Duration, kept_for: Duration) -> Self {
         Self { kept_for, confirmed_at: now, is_confirmed: false, is_unanswered: false }
     }
 
-    /// A majority has confirmed the catalog that this node has applied.
+    /// Records that a quorum has confirmed the catalog state that this node has applied.
     pub fn confirm(&mut self, now: Duration) {
         *self = Self { confirmed_at: now, is_confirmed: true, is_unanswered: false, ..*self };
     }
 
-    /// Nobody has confirmed it, though there was time to.
+    /// Records that a confirmation attempt got no answer in time.
     pub fn note_silence(&mut self) {
         self.is_unanswered = true;
     }
 
-    /// Whether they were confirmed since the node began.
+    /// Returns whether the permissions have been confirmed since the node started.
     #[must_use]
     pub fn is_confirmed(&self) -> bool {
         self.is_confirmed
     }
 
-    /// Whether the catalog was asked since the node began, with an answer or without.
+    /// Returns whether a confirmation attempt has finished since the node started, successfully or not.
     #[must_use]
     pub fn was_asked(&self) -> bool {
         self.is_confirmed || self.is_unanswered
     }
 
-    /// Whether tokens are taken by what the node knows.
+    /// Returns whether the node's copy is recent enough to authenticate tokens.
     #[must_use]
     pub fn holds(&self, now: Duration) -> bool {
         now.saturating_sub(self.confirmed_at) < self.kept_for
     }
 
-    /// Whether whoever comes with a token has the catalog asked first. Not while it does not answer.
+    /// Returns whether a request with a token must wait for a confirmation first. After a failed attempt,
+    /// requests are refused without waiting.
     #[must_use]
     pub fn needs_word(&self, now: Duration) -> bool {
         !self.holds(now) && !self.is_unanswered
     }
 
-    /// Whether the catalog is to be asked again, so that nobody who comes with a token waits for that.
+    /// Returns whether a background confirmation is due, so that requests with a token never have to wait for
+    /// one.
     #[must_use]
     pub fn is_due(&self, now: Duration, has_tokens: bool) -> bool {
         let interval = CONFIRM_INTERVAL.min(self.kept_for / CONFIRMATIONS_MIN);

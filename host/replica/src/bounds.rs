@@ -1,12 +1,13 @@
-//! The limits of the group on what comes out of a plugin. An engine keeps them as well, and traps earlier;
-//! here they hold for every kind of plugin.
+//! Enforces a group's limits on a plugin's input and output. The engine enforces them too, and traps earlier.
+//! The checks here cover every kind of plugin, including native ones.
 
 use crate::ports::{
     Call, Callback, GroupLimits, LogLine, Outcome, PendingTimers, TimerChanges, Trap, TrapKind,
 };
 use bytes::Bytes;
 
-/// The trap a command or query is answered with that is too large to be handed to the plugin at all.
+/// Returns the trap for a command or query that is too large to be passed to the plugin, or `None` if it
+/// fits.
 pub(crate) fn oversized(command: &Bytes, limits: &GroupLimits, budget: u64) -> Option<Call> {
     let bytes = length(command.len());
     let max = limits.command_bytes_max;
@@ -16,7 +17,8 @@ pub(crate) fn oversized(command: &Bytes, limits: &GroupLimits, budget: u64) -> O
     })
 }
 
-/// Holds a call to the limits: what passes them becomes a trap, and a trap is charged the whole budget.
+/// Enforces the limits on a finished call. Exceeding one turns the outcome into a trap, and a trap is charged
+/// the whole fuel budget.
 pub(crate) fn enforce(mut call: Call, limits: &GroupLimits, budget: u64) -> Call {
     if let Some(message) = passed(&call, limits) {
         call.outcome = exceeded(message);
@@ -32,7 +34,7 @@ pub(crate) fn enforce(mut call: Call, limits: &GroupLimits, budget: u64) -> Call
     call
 }
 
-/// The trap of a call that sets or cancels more timers than the group allows.
+/// Returns the trap for a call that changes, or would leave pending, more timers than the group allows.
 pub(crate) fn timers_trap(
     changes: &TimerChanges,
     pending: &PendingTimers,
@@ -51,7 +53,8 @@ pub(crate) fn timers_trap(
     Some(Trap { kind: TrapKind::LimitExceeded, message })
 }
 
-/// Holds a callback to the limits: one that passes them proposes nothing.
+/// Enforces the limits on a finished callback. A callback that exceeds one, or fails, loses all its
+/// proposals.
 pub(crate) fn enforce_callback(mut callback: Callback, limits: &GroupLimits) -> Callback {
     let proposals = length(callback.proposals.len());
     let max = limits.proposals_per_callback_max;

@@ -1,17 +1,19 @@
+//! Computes the rolling state digest, and the digest that verifies a memory machine's replay.
+
 use crate::hasher::Hasher;
 use crate::ports::{
     Call, OpenedSession, Outcome, SessionAnswer, StateDigest, StoreChanges, TableRows, TrapKind,
 };
 use quorate_types::{ExecutionVersion, Position, RangeRefusal, RangeState, Verdict};
 
-/// What one entry adds to the rolling digest: its index, how each command ended, and what changed in the
-/// store.
+/// Hashes one entry's contribution to the rolling digest: its index, the outcome of each command, and the
+/// changes to the store.
 ///
-/// Messages of traps, log lines and fuel are not in it: they are told, not replicated.
+/// Trap messages, log lines and fuel are excluded, because they are informational and not replicated.
 #[derive(Clone)]
 pub(crate) struct EntryDigest(Hasher);
 
-/// What kind of thing follows, so that no two sequences read the same.
+/// Domain separation tags, which keep different sequences of items from hashing to the same bytes.
 mod tag {
     pub(super) const REPLY: u8 = 1;
     pub(super) const REJECTION: u8 = 2;
@@ -109,7 +111,8 @@ impl EntryDigest {
         add_bytes(&mut self.0, tag::ORDER, encoded);
     }
 
-    /// Adds the state of a range after an order, except for the texts of failures, which depend on the engine.
+    /// Adds the state of a range after a control entry, except for the failure messages, which depend on the
+    /// engine.
     pub(crate) fn add_range(&mut self, range: &RangeState) {
         add_bytes(&mut self.0, tag::RANGE, &range.bounds.start);
         add_bytes(&mut self.0, tag::RANGE, range.bounds.end.as_deref().unwrap_or_default());
@@ -136,8 +139,8 @@ impl EntryDigest {
     }
 }
 
-/// What a memory machine did since its checkpoint, but for the commands that trapped: compared when it is
-/// done again. Fuel is in it, since an instance that does the same again burns the same.
+/// A digest of a memory machine's calls since its checkpoint, except for those that trapped. A replay must
+/// reproduce it. It includes fuel, because an instance that repeats the same calls consumes the same amount.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ReplayDigest(StateDigest);
 

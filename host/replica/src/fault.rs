@@ -1,89 +1,93 @@
+//! The faults that stop a replica or fail an observer's call.
+
 use crate::ports::{CallFailure, HostFault};
 use quorate_types::CodeId;
 
-/// Why a replica, or an observer, cannot go on. Of a replica: it is stopped, and every later call says so.
-/// Its group goes on without it; it is made again from its disk, or from another replica's snapshot.
+/// Why a replica or an observer cannot continue.
+///
+/// A fault stops the replica, and every later call returns `Stopped`. The group continues without the
+/// replica, which is reopened from its disk or rebuilt from another replica's snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplicaFault {
     #[error("{doing}: {fault}")]
     Host {
-        /// What the replica did.
+        /// The operation that failed, such as "reading the log".
         doing: &'static str,
         fault: HostFault,
     },
-    /// An entry came that does not follow the last one.
+    /// The replica received an entry that does not directly follow the last applied entry.
     #[error(
         "expected to apply entry {expected}, but received entry {index}: the log or the applied index is wrong"
     )]
     Gap {
         index: u64,
-        /// Which should have come.
+        /// The index that should have come next.
         expected: u64,
     },
-    /// Applying the same entries again gave something else: the plugin or the host is not deterministic.
+    /// Replaying entries gave different results than their first execution: the plugin or the host is not
+    /// deterministic.
     #[error(
         "replaying the entries after {base} up to {index} gave different outcomes than the first run: the \
         plugin's results depend on something that is not in the log"
     )]
     Diverged {
-        /// Where both began.
+        /// The index of the base from which both executions started.
         base: u64,
-        /// Where they differ at the latest.
+        /// The executions differ at or before this index.
         index: u64,
     },
-    /// Most replicas of the group had another digest.
+    /// The replica's digest differs from that of the group's majority.
     #[error(
         "the replica has diverged: its digest at entry {index} differs from the majority's{}: its state is \
         corrupt, or its node's results depend on something that is not in the log",
         since(*agreed)
     )]
     Outvoted {
-        /// The last entry at which all were found to agree; 0: not known.
+        /// The last index at which all replicas agreed, or 0 if unknown.
         agreed: u64,
-        /// Where they were found to differ.
+        /// The index at which the digests differ.
         index: u64,
     },
-    /// The state on disk ends before the log begins, and no snapshot closes the gap: the disk has lost what
-    /// was on it.
+    /// The state on disk ends before the log begins, and no snapshot closes the gap: the disk has lost data.
     #[error(
         "the state ends at entry {applied}, the log starts after entry {begins_behind}, and no snapshot on this \
         node closes the gap: the disk has lost data; remove this replica with `quorate group members remove`, \
         and add a new one with `quorate group members add`, which copies the state from the other replicas"
     )]
     StateBehindLog {
-        /// The last entry in the state.
+        /// The index of the last entry that the state includes.
         applied: u64,
-        /// The last entry that was cut from the log.
+        /// The index of the last entry that was compacted from the log.
         begins_behind: u64,
     },
-    /// A snapshot cannot be loaded.
+    /// The plugin failed to load a snapshot.
     #[error("the snapshot at entry {index} cannot be loaded: {failure}")]
     Snapshot {
         index: u64,
-        /// What the plugin said.
+        /// The plugin's error or trap.
         failure: CallFailure,
     },
-    /// A snapshot is not of what the group runs.
+    /// A snapshot does not match the plugin that the group runs.
     #[error("the snapshot at entry {index} belongs to {found}, but the group runs {expected}")]
     SnapshotOfOther {
         index: u64,
-        /// What it is of.
+        /// A description of the plugin that the snapshot belongs to.
         found: String,
-        /// What it should be of.
+        /// A description of the plugin that the group runs.
         expected: String,
     },
-    /// The plugin that is needed to go on is not compiled here yet. Nothing is lost: once it is, the same is
-    /// tried again.
+    /// The plugin that the replica needs next has not been compiled on this node yet. Nothing is lost: the
+    /// operation is retried after the compilation.
     #[error("it needs the plugin {code}, which is not compiled on this node yet")]
     PluginMissing { code: CodeId },
-    /// An observer was asked for a moment that it can no longer reach: the replica has gone on. Ask again
+    /// An observer can no longer reach the requested read point, because the replica has moved past it. Retry
     /// with a newer read point.
     #[error("the observer can no longer reach entry {index}: use a newer read point")]
     Behind {
-        /// The entry it should have stood at.
+        /// The index of the requested read point.
         index: u64,
     },
-    /// The replica met a fault before.
+    /// An earlier fault has stopped the replica.
     #[error("the replica was stopped by an earlier fault: {cause}")]
     Stopped { cause: String },
 }
@@ -93,21 +97,21 @@ fn since(agreed: u64) -> String {
 }
 
 impl ReplicaFault {
-    /// Whether the node had no room for another instance: once some have ended, the same may go well.
+    /// Returns whether the node had no capacity for another instance. A retry may succeed once other
+    /// instances have been dropped.
     #[must_use]
     pub fn is_no_room(&self) -> bool {
         matches!(self, Self::Host { fault, .. } if fault.is_no_room())
     }
 
-    /// Whether the disk of the node has no room: nothing on it can go on then.
+    /// Returns whether the node's disk is full, which blocks every replica on it.
     #[must_use]
     pub fn is_disk_full(&self) -> bool {
         matches!(self, Self::Host { fault, .. } if fault.is_disk_full())
     }
 
-    /// Whether the replica would meet this fault again, however often it were made from its disk: what is
-    /// there is not what was written, or not what the other replicas have. Another replica has to take its
-    /// place.
+    /// Returns whether reopening the replica from its disk would only repeat the fault, because its data is
+    /// corrupt, lost or has diverged. Such a replica must be replaced.
     #[must_use]
     pub fn lasts(&self) -> bool {
         match self {
@@ -122,7 +126,7 @@ impl ReplicaFault {
         }
     }
 
-    /// Says what was being done when the host failed.
+    /// Returns a function for `map_err` that wraps a host fault with the operation that failed.
     pub(crate) fn while_doing(doing: &'static str) -> impl FnOnce(HostFault) -> Self {
         move |fault| Self::Host { doing, fault }
     }

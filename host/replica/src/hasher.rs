@@ -1,13 +1,14 @@
-//! SHA-256 of many small pieces.
+//! A buffered SHA-256 hasher for many small inputs.
 
 use crate::ports::StateDigest;
-// Every change of every state is hashed. Unlike the library that is used elsewhere, this one has code of its own for
-// processors that cannot hash by themselves.
+// Every state change is hashed. Unlike the library that is used elsewhere, `ring` has optimized code for
+// processors without SHA instructions.
 use ring::digest::{Context, SHA256};
 
-/// Pieces are hashed when they are so many bytes together: each call of the library costs as much as hashing dozens.
+/// The buffer size. Inputs are buffered because each call into the library costs as much as hashing dozens of
+/// bytes.
 const GATHERED_BYTES_MAX: usize = 4 << 10;
-/// Enough for an entry with one small command.
+/// The initial buffer capacity, enough for an entry with one small command.
 const GATHERED_BYTES_AT_FIRST: usize = 512;
 
 #[derive(Clone)]

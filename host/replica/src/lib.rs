@@ -1,7 +1,8 @@
-//! What a replica does with committed entries, as pure code over ports.
+//! Executes a replica's committed entries. This crate is pure: all I/O goes through traits.
 //!
-//! [`Replica`] applies the entries of one group in order and says what came of each. An [`Observer`] answers
-//! queries and runs lifecycle callbacks, on instances of its own. [`ports`] says what both need from outside.
+//! [`Replica`] applies the entries of one group in order, and returns the outcome of each. An [`Observer`]
+//! answers queries and runs lifecycle callbacks on separate instances. [`ports`] defines the traits that both
+//! depend on.
 
 #[cfg(test)]
 extern crate self as quorate_replica;

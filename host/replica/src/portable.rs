@@ -1,4 +1,5 @@
-//! The form in which a state leaves a cluster: an encoded header, and plain pairs or a memory machine's snapshot.
+//! The format in which a state is exported from a cluster: an encoded header, followed by plain pairs or a
+//! memory machine's snapshot.
 //!
 //! Archives store these bytes, so every later release must read them.
 
@@ -79,7 +80,8 @@ pub fn decode_header(bytes: Bytes) -> Result<SnapshotHeader, HostFault> {
     })
 }
 
-/// The limits that imported events and keys exceed, each with the lowest value that admits them. Reads every event.
+/// Returns the limits that imported events and keys exceed, each with the lowest value that admits them.
+/// Reads every event.
 #[must_use]
 pub fn exceeded_limits(tables: &Tables, limits: &GroupLimits) -> Vec<(&'static str, u64)> {
     let events = tables.events.iter().flat_map(|events| events.after(events.oldest())).flatten();
@@ -102,7 +104,7 @@ pub fn exceeded_limits(tables: &Tables, limits: &GroupLimits) -> Vec<(&'static s
     needed
 }
 
-/// An upper bound for the size of [`Tables::export`], if the tables exceed no limit.
+/// Returns an upper bound for the size of [`Tables::export`], provided that the tables exceed no limit.
 #[must_use]
 pub fn tables_bytes_max(limits: &GroupLimits) -> u64 {
     let events = limits.event_retention_bytes_max + last_events_bytes_max(limits) + CONSUMERS_BYTES_MAX;
@@ -110,12 +112,14 @@ pub fn tables_bytes_max(limits: &GroupLimits) -> u64 {
     events + event_keys + limits.idempotency_bytes_max + last_key_bytes_max(limits) + ROUTE_BYTES_MAX
 }
 
-/// In a running group, the events of the last command may exceed the size limit.
+/// Returns the number of bytes by which the last command's events may exceed the size limit in a running
+/// group.
 fn last_events_bytes_max(limits: &GroupLimits) -> u64 {
     limits.events_per_command_max * (limits.event_bytes_max + ITEM_OVERHEAD_BYTES_MAX)
 }
 
-/// In a running group, the last key and its outcome may exceed the size limit.
+/// Returns the number of bytes by which the last idempotency key and its outcome may exceed the size limit in
+/// a running group.
 fn last_key_bytes_max(limits: &GroupLimits) -> u64 {
     limits.reply_bytes_max + ITEM_OVERHEAD_BYTES_MAX
 }

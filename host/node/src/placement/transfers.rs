@@ -1,4 +1,5 @@
-//! Leader transfers: their rate limit, their outcome, and when a group's leader must be left alone.
+//! Tracks leader transfers: their rate limit, their outcomes, and the periods in which a group's leader must
+//! not be moved.
 
 use super::{
     DriverPolicy,
@@ -14,7 +15,8 @@ use std::{
 
 /// The window of the rate limit.
 const RATE_WINDOW: Duration = Duration::from_secs(1);
-/// A transfer has succeeded if its target leads this many rounds later. One that is handed back has failed.
+/// A transfer has succeeded if its target is the leader this many rounds later. If the leadership moved back,
+/// it has failed.
 const VERDICT_ROUNDS: u32 = 4;
 /// The back-off after a group's first failed transfer. It doubles with each further failure.
 const BACKOFF_ROUNDS_MIN: u32 = 5;
@@ -24,7 +26,7 @@ const BACKOFF_ROUNDS_MAX: u32 = 600;
 pub(super) struct Transfers {
     /// When each recent transfer leaves the window of the rate limit.
     charged: VecDeque<Duration>,
-    /// The transfers that await their verdict, with the rounds until then.
+    /// The transfers whose outcome is still open, each with the number of rounds until it is evaluated.
     in_flight: BTreeMap<GroupId, (LeaderTransfer, u32)>,
     backoffs: BTreeMap<GroupId, Backoff>,
     manual: BTreeMap<GroupId, Manual>,
@@ -52,7 +54,7 @@ impl Manual {
 }
 
 impl Transfers {
-    /// How many transfers the rate limit allows now.
+    /// Returns how many transfers the rate limit allows now.
     pub(super) fn budget(&mut self, per_second_max: u32, horizon: &mut Horizon) -> usize {
         self.charged.retain(|until| horizon.is_before(*until));
         usize::try_from(per_second_max).unwrap_or(usize::MAX).saturating_sub(self.charged.len())
@@ -71,7 +73,7 @@ impl Transfers {
         }
     }
 
-    /// The target of the group's transfer, unless a leader of a later term has reported.
+    /// Returns the target of the group's transfer in flight, unless a leader of a later term has reported.
     pub(super) fn target(&self, group: GroupId, reported_term: Option<u64>) -> Option<NodeId> {
         let (transfer, _) = self.in_flight.get(&group)?;
         (reported_term <= Some(transfer.term)).then_some(transfer.to)
@@ -90,7 +92,7 @@ impl Transfers {
         }
     }
 
-    /// Judges the transfers whose time is up, and forgets expired holds.
+    /// Ends a round: evaluates the transfers that are due, and drops expired backoffs and cooldowns.
     pub(super) fn count_round(
         &mut self,
         now: Duration,

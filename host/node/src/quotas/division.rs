@@ -1,14 +1,19 @@
+//! Sums up the tenants' usage over all nodes, and divides each rate limit among the nodes by max-min
+//! fairness.
+
 use quorate_types::{NodeId, PerNode, RateUse, Rates, StoredBytes, TenantName, TenantShare, TenantUses};
 use std::{collections::BTreeMap, time::Duration};
 
-/// A node that has said nothing for so long uses nothing.
+/// A node's usage report expires after this time, and the node then counts as using nothing.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
-/// What a node needs is what it uses and a part of it more, so that it can grow before it is short.
+/// A node's demand is its usage plus `1 / HEADROOM_DIVISOR` of it, so that usage can grow before it hits the
+/// limit.
 const GROWTH_PART: u64 = 4;
-/// A node that needs nothing may begin with this part of what would be its own if all needed the same.
+/// Every node, even an idle one, gets at least `1 / MIN_SHARE_DIVISOR` of an equal share.
 const BEGINNING_PART: u64 = 10;
 
-/// What the tenants use on each node, as the one that leads the catalog is told.
+/// Collects the nodes' usage reports on the catalog's leader, and computes each node's share of the tenants'
+/// quotas.
 #[derive(Debug, Default)]
 pub struct Division {
     nodes: BTreeMap<NodeId, Told>,
@@ -21,13 +26,13 @@ struct Told {
 }
 
 impl Division {
-    /// A node says what its tenants use there, all of it.
+    /// Records a node's usage for all tenants, replacing its previous report.
     pub fn tell(&mut self, now: Duration, node: NodeId, uses: TenantUses) {
         self.nodes.retain(|_, told| now.saturating_sub(told.at) <= SILENCE_MAX);
         self.nodes.insert(node, Told { at: now, uses });
     }
 
-    /// The tenants of which any node has said something lately.
+    /// Returns the tenants that appear in any unexpired report, sorted by name.
     #[must_use]
     pub fn tenants(&self, now: Duration) -> Vec<TenantName> {
         let mut tenants: Vec<_> = self.told(now).flat_map(|(_, told)| told.uses.keys().cloned()).collect();
@@ -36,7 +41,7 @@ impl Division {
         tenants
     }
 
-    /// What a tenant uses everywhere, and what it may use in a second on one node.
+    /// Returns the tenant's cluster-wide usage, and the share of its rate limits `max` that `node` may use.
     #[must_use]
     pub fn shares(
         &self,
@@ -86,9 +91,10 @@ fn need(one: RateUse) -> u64 {
     if one.is_short { u64::MAX } else { one.used.saturating_add(one.used / GROWTH_PART) }
 }
 
-/// The part of a quota that falls to a node. Who needs less than an equal part gets what it needs, and the
-/// others share the rest. What nobody needs every one of them may use: who turns out to need it says so within
-/// a second.
+/// Returns the share of the rate limit `max` for `node`, by max-min fairness.
+///
+/// A node whose demand is below an equal share gets its demand, and the other nodes split the rest. Spare
+/// capacity is offered to every node in full: a node that starts to use it reports that within a second.
 fn part(max: u64, node: NodeId, uses: &BTreeMap<NodeId, RateUse>) -> u64 {
     let own = uses.get(&node).copied().map_or(0, need);
     let mut needs: Vec<u64> = uses.values().copied().map(need).collect();
@@ -105,7 +111,7 @@ fn part(max: u64, node: NodeId, uses: &BTreeMap<NodeId, RateUse>) -> u64 {
     own.saturating_add(left).max(beginning(max, nodes))
 }
 
-/// The least part of a node, from which it finds out that it needs more.
+/// Returns the minimum share of a node, which lets an idle node admit enough requests to detect new demand.
 fn beginning(max: u64, nodes: u64) -> u64 {
     (max / nodes / BEGINNING_PART).max(1)
 }
@@ -158,7 +164,7 @@ mod tests {
         assert!(division.tenants(second * 7).is_empty());
     }
 
-    /// Three nodes, each asked for as much as it gives, of which one after the other begins.
+    /// Three nodes start one after another, and each is then saturated with commands.
     #[test]
     fn a_quota_is_kept_over_several_nodes() {
         const MAX: u64 = 3_000;
@@ -187,8 +193,8 @@ mod tests {
             }
         }
         for (second, let_through) in by_second.iter().enumerate().skip(5) {
-            // One that begins has a second's worth of the little that it may begin with, or of all when
-            // nobody has asked for it.
+            // A node that starts has a burst of one second at its minimum share, or at the whole quota if no
+            // other node was using it.
             let is_beginning = second % 5 <= 2 && second < 18;
             let most = if is_beginning { MAX * 3 } else { MAX * 11 / 10 };
             assert!((MAX * 9 / 10..=most).contains(let_through), "{second}: {by_second:?}");

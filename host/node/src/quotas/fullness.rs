@@ -1,23 +1,27 @@
+//! Decides when a tenant's groups are marked as full because the tenant exceeds its storage or memory quota.
+
 use quorate_types::{Level, MachineKind, StoredBytes};
 
-/// A tenant has too much once so many looks in a row say so: while a group's lead moves, two nodes may count
-/// it.
+/// The number of consecutive checks that must find a tenant over its quota. One is not enough, because two
+/// nodes may both count a group during a leader change.
 const LOOKS_MIN: u32 = 5;
-/// There is room again once a tenant has so many hundredths of what it may, so that its groups do not go back
-/// and forth.
+/// Groups stop being full once the tenant's usage drops to this percentage of its quota. The gap prevents
+/// flapping.
 const ROOM_PERCENT: u64 = 95;
 
-/// What is to be done about the groups of a tenant that are led here.
+/// The result of a quota check, which applies to the tenant's groups that this node leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoredStep {
-    /// Whether they are full; none: they stay as they are.
+    /// Whether the groups should be marked as full. `None` leaves them as they are.
     pub is_full: Option<bool>,
-    /// Whether they are to be measured: there may be more than is known, or less.
+    /// Whether the groups' sizes should be measured again, because the estimated usage is near or above the
+    /// quota.
     pub measures: bool,
 }
 
 impl StoredStep {
-    /// The step for a memory machine, which is subject to both this quota and the plugin memory quota.
+    /// Combines this storage quota decision with the plugin memory quota's. A memory machine is subject to
+    /// both.
     #[must_use]
     pub fn with_memory(self, memory: Self) -> Self {
         let is_full = match (self.is_full, memory.is_full) {
@@ -30,8 +34,8 @@ impl StoredStep {
     }
 }
 
-/// Whether a group of this kind may be marked as full. Earlier releases ignore the mark on a memory machine, so their
-/// replicas would diverge.
+/// Returns whether a group of this kind may be marked as full. Earlier releases ignore the mark on a memory
+/// machine, so their replicas would diverge.
 #[must_use]
 pub fn can_be_full(kind: MachineKind, level: Level) -> bool {
     match kind {
@@ -43,12 +47,12 @@ pub fn can_be_full(kind: MachineKind, level: Level) -> bool {
 /// Decides whether the groups of a tenant are full.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Fullness {
-    /// How many looks in a row have said that the tenant has too much.
+    /// The number of consecutive checks that found the tenant over its quota.
     over: u32,
 }
 
 impl Fullness {
-    /// Looks at what the tenant has in all its groups, of which it may have `max` bytes.
+    /// Checks the tenant's total usage in all its groups against its quota of `max` bytes.
     pub fn look(&mut self, stored: StoredBytes, max: Option<u64>) -> StoredStep {
         let Some(max) = max else {
             self.over = 0;

@@ -1,9 +1,9 @@
-//! Fair queuing and pacing of management calls.
+//! Fair queuing and rate limiting of management calls.
 //!
-//! Creating or deleting a group costs a catalog commit and synced writes on several nodes. That work runs on shared
-//! threads and is not part of any tenant's [load](super::Load), so it must be limited before it starts. While another
-//! tenant is active, calls are admitted by a token bucket that refills at a fixed share of the time. The admitted work
-//! therefore does not depend on the number of callers.
+//! Creating or deleting a group costs a catalog commit and synced writes on several nodes. That work runs on
+//! shared threads and is not part of any tenant's [load](super::Load), so it must be limited before it
+//! starts. While another tenant is active, calls are admitted by a token bucket that refills at a fixed share
+//! of the time. The admitted work therefore does not depend on the number of callers.
 
 use quorate_types::shares::FairQueue;
 use std::{collections::BTreeMap, time::Duration};
@@ -72,12 +72,13 @@ impl<T> ManagementQueue<T> {
         });
     }
 
-    /// Records that a tenant is serving commands or queries. This paces the calls of all other tenants.
+    /// Records that a tenant is serving commands or queries. This rate-limits the management calls of all
+    /// other tenants.
     pub fn note_active(&mut self, tenant: &str) {
         self.active_until.insert(tenant.to_owned(), self.now + ACTIVE_FOR);
     }
 
-    /// Queues a call behind the earlier calls of its tenant.
+    /// Queues a call after the earlier calls of its tenant.
     pub fn push(&mut self, tenant: &str, weight: u32, call: T) {
         let (index, _) =
             *self.tenants.entry(tenant.to_owned()).or_insert_with(|| (self.calls.add_tenant(), self.now));
@@ -129,7 +130,8 @@ mod tests {
         (0..count).for_each(|_| queue.push(tenant, weight, tenant));
     }
 
-    /// The calls that are admitted in `ticks` ticks, during which `active` serves commands.
+    /// Returns the calls that are admitted in `ticks` ticks, during which the tenant `active` serves
+    /// commands.
     fn run(queue: &mut Queue, active: &str, ticks: u32) -> Vec<&'static str> {
         let mut admitted = Vec::new();
         for _ in 0..ticks {

@@ -1,3 +1,5 @@
+//! Meters one tenant's usage on this node, and enforces its rate limits and its memory quota.
+
 use super::{Load, allowance::Allowance};
 use quorate_types::{RateUse, Rates};
 use std::{
@@ -8,24 +10,24 @@ use std::{
     time::Duration,
 };
 
-/// A tenant has used what it may use in a second.
+/// The error for a request that exceeds its tenant's rate limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RateExceeded {
-    /// The quota, by the name that it has in the catalog.
+    /// The name of the quota in the catalog.
     pub quota: &'static str,
-    /// What it may use in a second, on all nodes together.
+    /// The tenant's cluster-wide limit per second.
     pub max: u64,
-    /// After so long there is something again.
+    /// The delay after which a retry can be admitted.
     pub retry_after: Duration,
 }
 
-/// What a tenant uses on this node, and may use.
+/// One tenant's usage and limits on this node.
 #[derive(Debug)]
 pub struct Meter {
     allowances: Rates<Allowance>,
-    /// What it may use on all nodes together, for those who are refused.
+    /// The cluster-wide rate limits. They are used only to fill in `RateExceeded`.
     max: Rates<AtomicU64>,
-    /// What the instances of its plugins have, which the engine counts.
+    /// The total memory of the tenant's plugin instances. The engine updates it.
     memory_bytes: Arc<AtomicU64>,
     memory_bytes_max: AtomicU64,
     is_memory_full: AtomicBool,
@@ -39,7 +41,8 @@ impl Default for Meter {
 }
 
 impl Meter {
-    /// A meter for a tenant that nothing limits yet. The engine counts the memory of its instances in `memory_bytes`.
+    /// Creates a meter without limits. The engine counts the memory of the tenant's plugin instances in
+    /// `memory_bytes`.
     #[must_use]
     pub fn new(memory_bytes: Arc<AtomicU64>) -> Self {
         Self {
@@ -52,13 +55,13 @@ impl Meter {
         }
     }
 
-    /// How busy the tenant keeps this node.
+    /// Returns the tenant's CPU load on this node.
     #[must_use]
     pub fn load(&self) -> &Arc<Load> {
         &self.load
     }
 
-    /// Says how much may be used in a second: on all nodes, and on this one.
+    /// Sets the per-second limits: `max` for the whole cluster, and `local_shares` for this node.
     pub fn limit(&self, max: Rates<Option<u64>>, parts: Rates<Option<u64>>) {
         self.max.commands.store(max.commands.unwrap_or_default(), Relaxed);
         self.max.fuel.store(max.fuel.unwrap_or_default(), Relaxed);
@@ -66,18 +69,18 @@ impl Meter {
         self.allowances.fuel.limit(parts.fuel);
     }
 
-    /// Says how much memory its instances may have on this node.
+    /// Sets the limit on the total memory of the tenant's plugin instances on this node.
     pub fn limit_memory(&self, bytes_max: Option<u64>) {
         self.memory_bytes_max.store(bytes_max.unwrap_or(u64::MAX), Relaxed);
     }
 
-    /// How much they have.
+    /// Returns the total memory of the tenant's plugin instances on this node.
     #[must_use]
     pub fn memory_bytes(&self) -> u64 {
         self.memory_bytes.load(Relaxed)
     }
 
-    /// Whether that is more than they may have.
+    /// Returns whether the tenant's plugin instances use more memory than its quota allows.
     #[must_use]
     pub fn exceeds_memory(&self) -> bool {
         self.memory_bytes() > self.memory_bytes_max.load(Relaxed)
@@ -88,17 +91,18 @@ impl Meter {
         self.is_memory_full.store(is_full, Relaxed);
     }
 
-    /// The value of [`set_memory_full`](Self::set_memory_full). It selects the quota that an error names.
+    /// Returns the value last passed to [`set_memory_full`](Self::set_memory_full). It selects the quota that
+    /// an error names.
     #[must_use]
     pub fn is_memory_full(&self) -> bool {
         self.is_memory_full.load(Relaxed)
     }
 
-    /// Takes a command that a client submits from what is left. `now`: the monotonic clock, which is
-    /// read only if there is a limit.
+    /// Admits and charges one client command. `now` reads the monotonic clock, and is called only if there is
+    /// a limit.
     ///
     /// # Errors
-    /// When nothing is left, of commands or of fuel.
+    /// If the tenant has exhausted its command rate or its fuel rate.
     pub fn take_command(&self, now: impl Fn() -> Duration) -> Result<(), RateExceeded> {
         self.check_fuel(&now)?;
         let exceeded = |retry_after| RateExceeded {
@@ -111,10 +115,10 @@ impl Meter {
         Ok(())
     }
 
-    /// Whether any fuel is left, for a query.
+    /// Checks that the tenant has fuel left, without charging it. Queries need only this check.
     ///
     /// # Errors
-    /// When none is.
+    /// If the tenant has exhausted its fuel rate.
     pub fn check_fuel(&self, now: impl Fn() -> Duration) -> Result<(), RateExceeded> {
         let exceeded = |retry_after| RateExceeded {
             quota: "fuel_per_second",
@@ -124,19 +128,21 @@ impl Meter {
         self.allowances.fuel.check(now).map_err(exceeded)
     }
 
-    /// Takes what is never held back: timers, and signs of life of sessions.
+    /// Charges commands without an admission check, as for timers and session keep-alives, which are never
+    /// refused.
     pub fn charge_commands(&self, count: u64) {
         self.allowances.commands.charge(count);
     }
 
-    /// Counts what was applied or answered: so many commands, with so much fuel, which is known only now.
+    /// Records the usage of applied commands or answered queries, and charges their fuel, which is known only
+    /// afterwards.
     pub fn note(&self, commands: u64, fuel: u64) {
         self.allowances.commands.note(commands);
         self.allowances.fuel.note(fuel);
         self.allowances.fuel.charge(fuel);
     }
 
-    /// What was used since this was last asked, which is so long ago.
+    /// Returns and resets the usage since the last call, as per-second rates over `elapsed`.
     pub fn take_use(&self, elapsed: Duration) -> Rates<RateUse> {
         let Rates { commands, fuel } = &self.allowances;
         Rates { commands: commands.take_use(elapsed), fuel: fuel.take_use(elapsed) }

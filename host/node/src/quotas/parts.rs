@@ -1,22 +1,28 @@
+//! Caches this node's shares of the tenants' rate limits, with a fallback for when the catalog's leader does
+//! not answer.
+
 use quorate_types::{Rates, TenantName, TenantShares, TenantUse, TenantUses};
 use std::time::Duration;
 
-/// For so long a node goes on with the parts that it was last told.
+/// How long a node keeps using the shares that it last received.
 const KEPT_MAX: Duration = Duration::from_secs(10);
 
-/// The parts of quotas that tenants may use on this node.
+/// This node's shares of the tenants' quotas, as assigned by the catalog's leader.
 #[derive(Debug, Default)]
 pub struct Parts {
     shares: TenantShares,
-    /// When it was told them, or first asked for them. None: nothing is used here, so nobody is asked.
+    /// When the shares were last received, or first requested. `None` while this node has no usage and so
+    /// sends no reports.
     since: Option<Duration>,
 }
 
 impl Parts {
-    /// Whether to ask for them, now that this was used since the last time.
+    /// Returns whether to report `uses`, the usage since the last call, and request new shares. Resets the
+    /// shares if there is no usage.
     pub fn are_due(&mut self, now: Duration, uses: &TenantUses) -> bool {
         let is_used = uses.values().any(|uses| *uses != TenantUse::default());
-        // Once more at the end, so that others hear of it.
+        // Report once more after the usage drops to zero, so that other nodes can take over this node's
+        // share.
         let is_due = is_used || self.since.is_some();
         if is_used {
             self.since.get_or_insert(now);
@@ -26,21 +32,22 @@ impl Parts {
         is_due
     }
 
-    /// The node that leads the catalog has said them.
+    /// Stores the shares that the catalog's leader returned.
     pub fn tell(&mut self, now: Duration, shares: TenantShares) {
         if self.since.is_some() {
             *self = Self { shares, since: Some(now) };
         }
     }
 
-    /// What is known of tenants on all nodes; nothing: it was not said lately.
+    /// Returns the tenants' cluster-wide usage and shares, or `None` if no recent response contained any.
     #[must_use]
     pub fn shares(&self, now: Duration) -> Option<&TenantShares> {
         let since = self.since?;
         (now.saturating_sub(since) <= KEPT_MAX && !self.shares.is_empty()).then_some(&self.shares)
     }
 
-    /// What a tenant may use here, if it may use `max` in a cluster of so many nodes.
+    /// Returns the tenant's rate limits on this node, given its cluster-wide limits `max` and the number of
+    /// nodes.
     #[must_use]
     pub fn of(
         &self,
@@ -53,7 +60,7 @@ impl Parts {
         let nodes = u64::try_from(nodes).unwrap_or(u64::MAX).max(1);
         let shares = self.shares.get(tenant).copied().unwrap_or_default();
         let part = |max: Option<u64>, told: Option<u64>| {
-            // Without word of the others each takes that they want as much.
+            // Without recent shares, each node assumes that all nodes have the same demand.
             let is_known = now.saturating_sub(since) <= KEPT_MAX;
             max.map(|max| if is_known { told.unwrap_or(max).min(max) } else { max / nodes })
         };

@@ -1,10 +1,12 @@
+//! Tracks pending batches of requests that share one waiter.
+
 use quorate_consensus::RequestId;
 use std::collections::BTreeMap;
 
-/// Requests with consecutive numbers, for all of which one waits. `T` is whoever that is.
+/// The pending batches. Each is a run of consecutive request IDs with a single waiter of type `T`.
 #[derive(Debug)]
 pub struct PendingBatches<T> {
-    /// By the first number: how many they are, and who waits.
+    /// Each batch's size and waiter, keyed by its first request ID.
     waiting: BTreeMap<RequestId, (usize, T)>,
 }
 
@@ -15,12 +17,13 @@ impl<T> Default for PendingBatches<T> {
 }
 
 impl<T> PendingBatches<T> {
-    /// Somebody waits for so many requests from `first` on, whose numbers no other has.
+    /// Registers a waiter for `count` request IDs starting at `first`. The IDs must not overlap another
+    /// batch.
     pub fn begin(&mut self, first: RequestId, count: usize, who: T) {
         self.waiting.insert(first, (count, who));
     }
 
-    /// Whoever waits for this request among others, if somebody does.
+    /// Returns the waiter of the batch that contains `request`, if any.
     #[must_use]
     pub fn get(&self, request: RequestId) -> Option<&T> {
         let (first, (count, who)) = self.waiting.range(..=request).next_back()?;
@@ -28,19 +31,19 @@ impl<T> PendingBatches<T> {
         (place < *count).then_some(who)
     }
 
-    /// How many requests wait, those of a batch counted whole until it has ended.
+    /// Returns the number of pending requests. A batch counts in full until it is removed.
     #[must_use]
     pub fn count(&self) -> usize {
         self.waiting.values().map(|(count, _)| count).sum()
     }
 
-    /// For how many batches somebody waits.
+    /// Returns the number of pending batches.
     #[must_use]
     pub fn batches(&self) -> usize {
         self.waiting.len()
     }
 
-    /// Whoever waited for the requests from `first` on, and does no longer.
+    /// Removes the batch that starts at `first`, and returns its waiter.
     pub fn take(&mut self, first: RequestId) -> Option<T> {
         self.waiting.remove(&first).map(|(_, who)| who)
     }

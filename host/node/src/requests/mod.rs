@@ -1,5 +1,5 @@
-//! Requests that wait: what whoever made one may take for certain, when a read is asked again, and how old
-//! the state may be that answers it.
+//! Pending requests: what a caller may conclude about an outcome, when a read is retried, and how stale the
+//! state that answers a read may be.
 
 mod batches;
 mod freshness;

@@ -1,60 +1,64 @@
+//! The retry policy for reads.
+
 use super::Unanswered;
 use quorate_consensus::Refusal;
 use std::time::Duration;
 
-/// Decides how long an attempt to read is waited for, and whether another one follows.
+/// Decides how long to wait for a read attempt, and whether to retry it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadAttempts {
-    /// After so long without a word its messages are taken for lost.
+    /// The time without a response after which an attempt's messages are presumed lost.
     pub attempt_max: Duration,
-    /// The pause before a read that nobody could answer is asked again.
+    /// The delay before retrying a read that failed temporarily, such as for lack of a leader.
     pub pause: Duration,
 }
 
-/// How an attempt went that has no answer.
+/// Why a read attempt ended without an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReadCame {
-    /// Raft does not answer it.
+    /// Raft refused the read, or lost track of it.
     Unanswered(Unanswered),
-    /// Whoever had it has dropped it: a worker that broke, or a replica that was closed.
+    /// The read was dropped, because its worker failed or its replica was closed.
     Dropped,
-    /// Nothing was heard in the time that the attempt had.
+    /// No response arrived within the attempt's timeout.
     Silence {
-        /// Whether it is known how new the state must be: then nothing is lost on the way any more.
+        /// Whether the read index was already confirmed. If so, the read no longer depends on messages that
+        /// can be lost.
         is_confirmed: bool,
     },
 }
 
-/// What is done about a read next.
+/// The next action after a failed read attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReadStep {
-    /// The same attempt is waited for, as long as the read has time.
+    /// Keep waiting for the same attempt, up to the read's deadline.
     Wait,
-    /// It is asked again, after this pause.
+    /// Retry the read after this delay.
     AskAgain(Duration),
-    /// It has failed.
+    /// Fail the read with this error.
     GiveUp(Unread),
 }
 
-/// Why a read has failed.
+/// Why a read failed for good.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Unread {
-    /// Asking again does not help.
+    /// Raft refused the read, and a retry would not help.
     Refused(Refusal),
-    /// In the time that it had no majority has confirmed it.
+    /// No quorum confirmed the read before its deadline.
     Unconfirmed,
-    /// The state was not new enough in time, or the plugin has not answered.
+    /// The read index was confirmed, but the replica did not catch up or the plugin did not answer before the
+    /// deadline.
     Late,
 }
 
 impl ReadAttempts {
-    /// How long an attempt is waited for, of a read that has so much time left.
+    /// Returns the timeout of one attempt, given the time that remains until the read's deadline.
     #[must_use]
     pub fn patience(&self, remaining: Duration) -> Duration {
         self.attempt_max.min(remaining)
     }
 
-    /// What follows an attempt that went so, of a read that has so much time left.
+    /// Returns the next action after a failed attempt, given the time that remains until the read's deadline.
     #[must_use]
     pub fn next(&self, remaining: Duration, came: ReadCame) -> ReadStep {
         let pause = match came {
@@ -63,7 +67,7 @@ impl ReadAttempts {
             }
             ReadCame::Silence { is_confirmed: true } => return ReadStep::Wait,
             ReadCame::Silence { is_confirmed: false } => Duration::ZERO,
-            // A read changes nothing, so that it may be asked again whatever became of it.
+            // A read has no side effects, so it is safe to retry even if its outcome is unknown.
             ReadCame::Unanswered(
                 Unanswered::Unknown { .. }
                 | Unanswered::Refused(Refusal::NotLeader { .. } | Refusal::Unavailable { .. }),

@@ -1,18 +1,19 @@
-//! Session IDs that only one group accepts.
+//! Scopes session IDs, so that each is valid in only one group.
 
 use crate::planted::planted;
 use quorate_catalog::CatalogState;
 use quorate_consensus::Command;
 use quorate_types::{GroupId, Level};
 
-/// The range of a cluster's first scope. It keeps the IDs of the first million groups below 2^53, where JavaScript's
-/// numbers are exact.
+/// The number of possible per-cluster offsets for session scopes. It keeps the session IDs of the first
+/// million groups below 2^53, where JavaScript's numbers are exact.
 const CLUSTER_OFFSETS: u32 = 1 << 20;
 
-/// The command that opens a session in `group`.
+/// Returns the command that opens a session in `group`.
 ///
-/// Clients address groups by name, and terms and session numbers start over in a re-created group. The scope keeps an
-/// old ticket from matching a new session: always within a cluster, and almost always when the cluster was rebuilt.
+/// Clients address groups by name, and terms and session numbers start over in a re-created group. The scope
+/// keeps an old ticket from matching a new session: always within a cluster, and almost always when the
+/// cluster was rebuilt.
 #[must_use]
 pub fn open_session(catalog: &CatalogState, group: GroupId, timeout_ms: u64) -> Command {
     let is_scoped = catalog.level() >= Level::SAFEGUARDS && !planted!(UnscopedSession);

@@ -1,7 +1,9 @@
-//! Reconciles a range that is in no resharding with the catalog's map, and deletes it once it is retired and unused.
+//! Reconciles a range that is not being resharded with the catalog's map, and deletes it once it is retired
+//! and unused.
 //!
-//! The two differ only after a loss. A recovered or replaced range takes its bounds from the map. A recovered catalog
-//! takes a border from the upper of its two ranges, which has the newer data, since keys only ever move up.
+//! The range and the map differ only after data loss. A recovered or replaced range takes its bounds from the
+//! map. A recovered catalog takes a border from the upper of its two ranges, which has the newer data, since
+//! keys only ever move up.
 
 use super::{Facts, RETRY_PAUSE_MAX, Resharder, Situation, Step};
 use crate::planted::planted;
@@ -15,7 +17,7 @@ use std::time::Duration;
 
 /// A retired range is kept at least this long, so that routers and watches learn where its keys went.
 const RETIRED_MS_MIN: u64 = 10_000;
-/// The pause between the log entries that let the sessions of a retired range expire.
+/// The interval between the log entries that let the sessions of a retired range expire.
 const EXPIRY_PAUSE: Duration = Duration::from_secs(5);
 
 fn restore_border(source: GroupId, target: GroupId, upper: &RangeState) -> Step {
@@ -23,7 +25,7 @@ fn restore_border(source: GroupId, target: GroupId, upper: &RangeState) -> Step 
     Step::Change(Change::Ranges(RangeChange::RestoreBorder { source, target, border, generation }))
 }
 
-/// Why the events of a range that was emptied `age_ms` ago keep it from being deleted.
+/// Describes why the events of a range that was emptied `age_ms` ago block its deletion, if they do.
 fn needed_events(tables: &Tables, limits: &GroupLimits, age_ms: u64) -> Option<&'static str> {
     let events = tables.events.as_ref().filter(|events| events.count() > 0)?;
     if events.pending_bytes() > 0 {
@@ -32,7 +34,8 @@ fn needed_events(tables: &Tables, limits: &GroupLimits, age_ms: u64) -> Option<&
     (age_ms < limits.event_retention_ms).then_some("its retained events to expire")
 }
 
-/// The obstacle to deleting a range that a merge has emptied, in words; none for any other range.
+/// Describes what blocks the deletion of a range that a merge has emptied. Returns `None` for any other
+/// range.
 #[must_use]
 pub fn deletion_waits_for(facts: &Facts<'_>) -> Option<&'static str> {
     let group = facts.catalog.group(facts.group)?;
@@ -51,7 +54,8 @@ impl Resharder {
         if (fits || planted!(RecoveredKeepsBounds)) && !facts.applied.is_fenced() {
             let resharding = range.newest_resharding();
             if range.closed < resharding {
-                // The range was a target, and missed the end. Closing makes it measure its size.
+                // The range was a target, and missed the end of the resharding. Closing makes it measure its
+                // size.
                 return self
                     .refresh(situation)
                     .unwrap_or_else(|| situation.order(RangeOrder::Close { resharding }));
@@ -62,7 +66,7 @@ impl Resharder {
             return step;
         }
         if let Some(slice) = &range.outgoing {
-            // Its resharding has ended, so the map shows the verdict.
+            // The slice's resharding has ended, so the catalog's map shows whether the target adopted it.
             let is_kept = wanted.overlaps(&slice.bounds);
             let verdict = if is_kept {
                 Verdict::Refused("the source was recovered".to_owned())
@@ -86,7 +90,7 @@ impl Resharder {
         }))
     }
 
-    /// The next step if the catalog may have lost a merge into this range or out of it.
+    /// Returns the next step if the catalog may have lost a merge into this range or out of it.
     fn correct_map(&mut self, situation: &Situation<'_>, wanted: &Bounds) -> Option<Step> {
         let Situation { facts, sharded, range } = *situation;
         if !range.bounds.is_empty() && range.bounds.start < wanted.start {
@@ -95,7 +99,7 @@ impl Resharder {
         let above = sharded.above(facts.group).filter(|_| facts.catalog.epoch() > 0)?;
         match self.state_of(above.group) {
             None => Some(Step::Call { group: above.group, order: None }),
-            // It may have passed this range's keys on, and corrects its own entry first.
+            // The upper range may have passed this range's keys on, and must correct its own map entry first.
             Some(upper) if upper.bounds.is_empty() => {
                 self.peer = None;
                 Some(Step::Wait(RETRY_PAUSE_MAX))
@@ -105,7 +109,8 @@ impl Resharder {
         }
     }
 
-    /// The next step towards deleting the range; none if it is not retired, or its events are still needed.
+    /// Returns the next step toward deleting the range, or `None` if it is not retired or its events are
+    /// still needed.
     fn retire(&mut self, now: Duration, situation: &Situation<'_>) -> Option<Step> {
         let Situation { facts, sharded, range } = *situation;
         let retired = sharded.retired.iter().find(|retired| retired.group == facts.group)?;
@@ -117,7 +122,7 @@ impl Resharder {
             }
             // Only this range can tell a session whether its command was applied.
             if !tables.sessions.is_empty() && age_ms < limits.session_timeout_ms_max {
-                // Repeating this order is no retry.
+                // Repeating this control entry does not count as a retry, so it causes no backoff.
                 (self.resume_at, self.last) = (now + EXPIRY_PAUSE, None);
                 return Some(situation.order(RangeOrder::Close { resharding: range.closed }));
             }

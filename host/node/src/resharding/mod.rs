@@ -1,7 +1,8 @@
-//! The work of a range's leader: moving slices, fitting the range to the catalog's map, and deleting it once it is empty.
+//! The work of a range's leader: moving slices, reconciling the range with the catalog's map, and deleting it
+//! once it is empty.
 //!
-//! A [`Resharder`] takes one [`Step`] at a time, and derives each from the range's state and the catalog. A successor
-//! therefore continues after a crash, and the orders of a deposed leader do nothing.
+//! A [`Resharder`] takes one [`Step`] at a time, and derives each from the range's state and the catalog. A
+//! successor therefore continues after a crash, and the control entries of a deposed leader have no effect.
 
 mod fitting;
 mod measuring;
@@ -19,13 +20,13 @@ use quorate_replica::{RangeOrder, ports::AppliedPoint};
 use quorate_types::{GroupId, NodeId, RangeState};
 use std::{sync::Arc, time::Duration};
 
-/// The bounds of the pause after a step that failed or had no effect.
+/// The bounds of the backoff after a step that failed or had no effect.
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(10);
 const RETRY_PAUSE_MAX: Duration = Duration::from_millis(500);
-/// The pause after a change of the catalog, which may have ignored it.
+/// The delay after proposing a catalog change, which the catalog may have ignored.
 const CHANGE_PAUSE: Duration = Duration::from_millis(200);
 
-/// How fast a node moves keys.
+/// Limits how fast a node moves keys between ranges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pace {
     /// The approximate size of a slice.
@@ -34,13 +35,13 @@ pub struct Pace {
     pub time_percent: u32,
 }
 
-/// The knowledge of a range's leader. Both the catalog and the applied point may be stale.
+/// The inputs from which a range's leader decides. Both the catalog and the applied point may be stale.
 #[derive(Clone, Copy, Debug)]
 pub struct Facts<'a> {
     pub catalog: &'a CatalogState,
     pub group: GroupId,
     pub applied: &'a AppliedPoint,
-    /// In milliseconds since the Unix epoch.
+    /// The wall-clock time, in milliseconds since the Unix epoch.
     pub wall_ms: u64,
     pub pace: Pace,
 }
@@ -54,19 +55,21 @@ pub struct Inheritance {
     pub priorities: Vec<(NodeId, u32)>,
 }
 
-/// The next action of a range's leader. The first four must end with [`Resharder::answered`].
+/// The next action of a range's leader. The outcome of the first four variants must be reported with
+/// [`Resharder::record_outcome`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(clippy::large_enum_variant)] // One at a time.
+#[allow(clippy::large_enum_variant)] // Only one step exists at a time.
 pub enum Step {
     /// Pass a read barrier of the catalog, and then one of this range.
     Refresh,
-    /// At the leader of this range or another, apply the order, or else pass a read barrier. Then read its state.
+    /// On the leader of `group`, apply `order`, or pass a read barrier if there is none. Then read that
+    /// range's state.
     Call { group: GroupId, order: Option<RangeOrder> },
     /// Apply the settings at the target's leader.
     Inherit(Inheritance),
     /// Change the catalog.
     Change(Change),
-    /// Ask again after this time.
+    /// Request the next step after this delay.
     Wait(Duration),
     /// Drop the resharder, and create another when [`has_work`] holds again.
     Done,
@@ -83,13 +86,14 @@ pub enum StepOutcome {
     Failed,
 }
 
-/// Whether a group's leader should run a [`Resharder`]. This depends on the time too, so ask about once a second.
+/// Returns whether a group's leader should run a [`Resharder`]. The result also depends on the time, so poll
+/// about once a second.
 #[must_use]
 pub fn has_work(facts: &Facts<'_>) -> bool {
     Resharder::default().decide(Duration::ZERO, facts) != Step::Done
 }
 
-/// The facts of a group that both the catalog and its own log know as a range.
+/// The `Facts` of a group that is a range according to both the catalog and its own log.
 struct Situation<'a> {
     facts: &'a Facts<'a>,
     sharded: &'a ShardedGroup,
@@ -102,12 +106,12 @@ impl Situation<'_> {
     }
 }
 
-/// Decides for one range while this node leads it. Times are monotonic.
+/// Decides the resharding steps of one range while this node leads it. Times are monotonic.
 #[derive(Debug)]
 pub struct Resharder {
     /// The latest step, and whether it addressed another range.
     last: Option<(Step, bool)>,
-    /// The latest reply of another range; none within if that call failed.
+    /// The other range that was last called, with its state. The state is `None` if the call failed.
     peer: Option<(GroupId, Option<Arc<RangeState>>)>,
     /// The latest resharding that the target was asked to close.
     closed_at_target: u64,
@@ -139,7 +143,7 @@ impl Default for Resharder {
 }
 
 impl Resharder {
-    /// The next step. The previous one must have ended.
+    /// Returns the next step. The previous step must have finished.
     pub fn next(&mut self, now: Duration, facts: &Facts<'_>) -> Step {
         if now < self.resume_at {
             return Step::Wait(self.resume_at - now);
@@ -154,7 +158,7 @@ impl Resharder {
         step
     }
 
-    /// Takes the result of the latest step.
+    /// Records the outcome of the latest step.
     pub fn answered(&mut self, now: Duration, outcome: StepOutcome) {
         if self.is_retrying || outcome == StepOutcome::Failed {
             self.resume_at = self.resume_at.max(now + self.retry_pause);
@@ -177,7 +181,8 @@ impl Resharder {
         }
     }
 
-    /// The obstacle that makes the resharder repeat its step, in words; none while it makes progress.
+    /// Describes the obstacle that makes the resharder repeat its step. Returns `None` while it makes
+    /// progress.
     #[must_use]
     pub fn waits_for(&self) -> Option<&'static str> {
         Some(match self.last.as_ref().filter(|_| self.is_retrying)? {
@@ -205,14 +210,15 @@ impl Resharder {
         }
         match sharded.resharding_of(group) {
             Some(resharding) if resharding.source == group => self.advance(now, &situation, resharding),
-            // The source drives. It ends the resharding if this range is fenced, because that refuses slices.
+            // The source range drives the resharding. A fenced target refuses slices, which makes the source
+            // end it.
             Some(_) => Step::Done,
             None => self.fit(now, &situation),
         }
     }
 
-    /// A refresh, unless neither the range nor the map has changed since before the last one. Only then do both
-    /// describe the same moment.
+    /// Returns `Step::Refresh`, unless neither the range nor the map has changed since before the last
+    /// refresh. Only then do both describe the same moment.
     fn refresh(&mut self, situation: &Situation<'_>) -> Option<Step> {
         let current = Some((situation.range.clone(), situation.sharded.version));
         (self.refreshed != current).then(|| {
@@ -221,7 +227,7 @@ impl Resharder {
         })
     }
 
-    /// The state of another range, if it answered the latest call.
+    /// Returns the state of another range, if it answered the latest call.
     fn state_of(&self, group: GroupId) -> Option<&RangeState> {
         self.peer.as_ref().filter(|(peer, _)| *peer == group)?.1.as_deref()
     }

@@ -1,4 +1,5 @@
-//! Resharders against a real catalog and real replicas without Raft, with a fault at every step.
+//! Tests of resharders against a real catalog and real replicas without Raft, with a fault injected at every
+//! step.
 
 use super::*;
 use crate::placement::tests::cluster::Cluster;
@@ -33,7 +34,7 @@ fn nodes() -> RangeNodes {
 }
 
 impl World {
-    /// One range with a count of 1 for each key.
+    /// Creates a world with one range, in which each key has a count of 1.
     fn new() -> Self {
         let (ranges, resharders) = Default::default();
         let mut world = Self {
@@ -53,7 +54,7 @@ impl World {
         world
     }
 
-    /// A split of three keys, or a merge of three keys, that has just been requested.
+    /// Creates a world in which a split or a merge of three keys has just been requested.
     fn resharding(is_merge: bool) -> Self {
         let mut world = Self::new();
         world.begin(Goal::At(if is_merge { "t" } else { "c" }.into()));
@@ -180,7 +181,7 @@ impl World {
     }
 }
 
-/// A split and a merge, interrupted after each number of steps.
+/// Yields a split and a merge, each interrupted after every possible number of steps.
 fn at_every_step() -> impl Iterator<Item = World> {
     (0..2 * STEPS).map(|case| {
         let mut world = World::resharding(case >= STEPS);

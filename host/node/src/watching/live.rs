@@ -8,7 +8,8 @@ use std::mem;
 pub struct LiveReader {
     topics: Topics,
     cursor: EventId,
-    /// The ID from which the next event counts on; none after a gap, when a lagging replica may repeat a command.
+    /// The ID from which the next event's ID is counted. `None` after a gap, when a lagging replica may
+    /// repeat a command.
     previous: Option<EventId>,
     /// Whether the next event may not be the first of its command.
     has_overflowed: bool,
@@ -17,7 +18,7 @@ pub struct LiveReader {
 impl LiveReader {
     /// Starts after `last`, or with the next event. Also returns the first messages.
     ///
-    /// `recent` has the events since that point, or is none if some may be missing.
+    /// `recent` holds the events since that point, or is `None` if some may be missing.
     #[must_use]
     pub fn start(
         topics: Topics,
@@ -34,16 +35,18 @@ impl LiveReader {
         (reader, first)
     }
 
-    /// The ID of the last event that the watcher received. Before the first, it matches no event.
+    /// Returns the ID of the last event that the watcher received. Before the first event, the ID matches no
+    /// event.
     #[must_use]
     pub fn cursor(&self) -> EventId {
         self.cursor
     }
 
-    /// The message for the replica's next event, if its topic matches.
+    /// Returns the message for the replica's next event, if its topic matches.
     pub fn event(&mut self, event: GroupEvent) -> Option<WatchMessage> {
         if mem::take(&mut self.has_overflowed) {
-            // The true count is unknown. Resuming from a count that is too low would repeat events; this one gives a gap.
+            // The true count is unknown. Resuming from a count that is too low would repeat events, whereas
+            // `u32::MAX` reports a gap.
             self.previous = Some(EventId { count: u32::MAX, ..EventId::next(None, event.position) });
         }
         self.topics.matches(&event.topic).then(|| {
@@ -53,13 +56,13 @@ impl LiveReader {
         })
     }
 
-    /// The message for a gap of unknown size between two commands.
+    /// Returns the message for a gap of unknown size between two commands.
     pub fn gap(&mut self) -> WatchMessage {
         self.previous = None;
         WatchMessage::Missed { count: 0 }
     }
 
-    /// The message for `count` events that left the replica's buffer before the watcher read them.
+    /// Returns the message for `count` events that left the replica's buffer before the watcher read them.
     pub fn overflow(&mut self, count: u64) -> WatchMessage {
         self.has_overflowed = true;
         WatchMessage::Missed { count }

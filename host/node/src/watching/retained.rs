@@ -43,11 +43,11 @@ pub struct EventPage {
 /// When to read the next page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NextPage {
-    /// When the stream changes: the reader has caught up.
+    /// Read again when the stream changes: the reader has caught up.
     OnChange,
-    /// At once, to keep up with new events.
+    /// Read again immediately, to keep up with new events.
     Now,
-    /// After a pause and at background priority, because commands take precedence over a backlog.
+    /// Read again after a delay and at background priority, because commands take precedence over a backlog.
     Backlog { pause: Duration },
 }
 
@@ -63,7 +63,7 @@ impl RetainedReader {
         self.is_strict
     }
 
-    /// The position up to which all matching events were returned.
+    /// Returns the position up to which all matching events were returned.
     #[must_use]
     pub fn cursor(&self) -> Cursor {
         self.cursor

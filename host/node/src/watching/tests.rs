@@ -1,3 +1,5 @@
+//! Tests of starting, resuming and reading watches of a single group.
+
 use super::{
     retained::{BACKLOG_PAUSE, PAGE_EVENTS_MAX},
     *,

@@ -1,4 +1,4 @@
-//! One replica of a check.
+//! An in-memory replica for the determinism check.
 
 use super::{DeterminismFailure, Subject, log::Entry};
 use crate::{
@@ -10,22 +10,22 @@ use bytes::Bytes;
 use quorate_types::{GroupId, NameError};
 use std::sync::Arc;
 
-/// A number that no group ever has.
+/// A group ID that no real group ever has.
 const GROUP: GroupId = GroupId(u64::MAX);
 const GROUP_NAME: &str = "check/trial";
 const TERM: u64 = 1;
 
-/// What came of an entry, and where the replica stood then.
+/// The result of applying an entry, and the replica's applied point afterwards.
 pub(super) struct Record {
     pub(super) result: EntryResult,
     pub(super) applied: AppliedPoint,
-    /// The bytes that were saved there.
+    /// The snapshot's content, if the entry took a checkpoint.
     pub(super) saved: Option<Bytes>,
 }
 
 pub(super) struct CheckedReplica {
     pub(super) memory: InMemoryReplica,
-    /// Instances that are only there, so that others lie elsewhere in memory.
+    /// Unused instances that exist only to change the memory addresses of the real ones.
     ballast: Vec<Box<dyn Instance>>,
 }
 
@@ -34,7 +34,7 @@ impl CheckedReplica {
         Self::open_logging(subject, Arc::new(NoLogSink))
     }
 
-    /// Opens a replica that has its plugin log to `log_sink` while it saves, loads and migrates.
+    /// Opens a replica whose plugin logs to `log_sink` while it saves, loads and migrates its state.
     pub(super) fn open_logging(
         subject: &Subject,
         log_sink: Arc<dyn LogSink>,
@@ -53,7 +53,7 @@ impl CheckedReplica {
         Ok(Self { memory, ballast: Vec::new() })
     }
 
-    /// Applies an entry, which the replica's own log takes first.
+    /// Appends an entry to the replica's log, and applies it.
     pub(super) fn apply(&mut self, entry: &Entry) -> Result<Record, ReplicaFault> {
         let Entry { index, body, .. } = entry;
         let result = self.memory.apply(&CommittedEntry { index: *index, term: TERM, body: body.clone() })?;
@@ -61,7 +61,8 @@ impl CheckedReplica {
         Ok(Record { result, applied: self.memory.replica.applied().clone(), saved })
     }
 
-    /// Opens the replica again from its disk, which may have lost what was not yet durable.
+    /// Reopens the replica from its disk. If `lose_unsynced` is set, writes that were not durable are lost
+    /// first, as in a crash.
     pub(super) fn restart(&mut self, lose: bool) -> Result<(), ReplicaFault> {
         if lose {
             self.memory.disk.state.crash();
@@ -71,7 +72,8 @@ impl CheckedReplica {
         self.memory.reopen()
     }
 
-    /// Fills or frees memory that instances would take.
+    /// Grows or shrinks the ballast to `instances` unused instances, which shifts the addresses of later
+    /// ones.
     pub(super) fn shift(&mut self, instances: usize) -> Result<(), ReplicaFault> {
         self.ballast.truncate(instances);
         let start = &self.memory.start;

@@ -1,18 +1,20 @@
+//! Describes the first difference that the determinism check found between two runs.
+
 use crate::ports::{Call, Outcome};
 use bytes::Bytes;
 use std::fmt;
 
-/// The most bytes of a command or an answer that a message repeats.
+/// The maximum number of bytes of a command or a response that a message quotes.
 const SHOWN_BYTES_MAX: usize = 60;
 
-/// Under which conditions a plugin did something else than on a replica that nothing disturbs.
+/// The conditions under which a plugin behaved differently than on the undisturbed replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Conditions {
-    /// The replica was restarted, asked, told of its life and moved in memory in between.
+    /// Between entries, the replica was restarted, queried, sent lifecycle events and moved in memory.
     Disturbed,
-    /// The replica began from a snapshot of another.
+    /// The replica started from another replica's snapshot.
     FromSnapshot,
-    /// Entries of the log held the same commands packed in another way.
+    /// The same commands were batched into log entries differently.
     Repacked,
 }
 
@@ -28,18 +30,19 @@ impl fmt::Display for Conditions {
     }
 }
 
-/// The first thing that was not the same.
+/// The first difference between two runs of the same commands.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
-    /// Number of the command, from 1: the one that showed the difference, or the last one before it showed.
+    /// The 1-based number of the command that showed the difference, or of the last command before the
+    /// difference appeared.
     pub number: usize,
-    /// Bytes of that command.
+    /// The bytes of that command.
     pub command: Bytes,
-    /// What was different: the outcome, the fuel, the events, the state, the snapshot.
+    /// A phrase that names what differed, such as "the outcome was" or "the fuel used was".
     pub what: &'static str,
-    /// What that was on the undisturbed replica.
+    /// The value on the undisturbed replica.
     pub first: String,
-    /// What it was under these conditions.
+    /// The value under `conditions`.
     pub second: String,
     pub conditions: Conditions,
 }
@@ -55,14 +58,15 @@ impl fmt::Display for Difference {
     }
 }
 
-/// What differs between two calls of one command, if anything does, and both sides of it.
+/// Compares two calls of the same command. Returns the aspect that differs and both values, or `None` if the
+/// calls match.
 pub(super) fn between_calls(
     first: &Call,
     second: &Call,
     with_fuel: bool,
 ) -> Option<(&'static str, String, String)> {
     let same_outcome = match (&first.outcome, &second.outcome) {
-        // What an engine says about a trap is not replicated.
+        // The engine's trap message is not replicated, so only the kind is compared.
         (Outcome::Trapped(first), Outcome::Trapped(second)) => first.kind == second.kind,
         (first, second) => first == second,
     };
@@ -97,7 +101,7 @@ fn outcome(call: &Call) -> String {
     }
 }
 
-/// Bytes as they may stand in a message.
+/// Returns the bytes quoted, escaped and truncated for a message.
 pub(super) fn shown(bytes: &[u8]) -> String {
     let cut = &bytes[..bytes.len().min(SHOWN_BYTES_MAX)];
     let more = if cut.len() < bytes.len() { "…" } else { "" };

@@ -1,4 +1,4 @@
-//! The logs of a check: the same commands, packed into entries in one way or another.
+//! Builds the logs of the determinism check, which batch the same commands into entries in different ways.
 
 use crate::{
     Activation, EntryBody, Order,
@@ -9,35 +9,37 @@ use bytes::Bytes;
 use quorate_types::{PluginDigest, Position};
 use std::{collections::BTreeMap, sync::Arc};
 
-/// After so many commands comes a checkpoint and the firing of timers. No entry reaches over that.
+/// The number of commands per chunk. Each chunk ends with a timer entry and a checkpoint, and no entry spans
+/// two chunks.
 pub(super) const CHUNK_COMMANDS: usize = 16;
-/// The sizes of the entries of the first log, over and over.
+/// The entry sizes of `Packing::Mixed`, in commands. They repeat cyclically.
 const SIZES: [usize; 6] = [1, 3, 2, 1, 5, 4];
-/// The time of the first chunk: some day, since zero is what a plugin may not expect.
+/// The log time of the first chunk. It is a realistic date, because a plugin may not expect zero.
 const BEGIN_MS: u64 = 1_700_000_000_000;
-/// From chunk to chunk.
+/// The log time between two chunks.
 const CHUNK_MS: u64 = 60_000;
-/// The index of the first entry of a log.
 const FIRST_INDEX: u64 = 2;
 
-/// An entry of a log.
+/// An entry of a generated log.
 pub(super) struct Entry {
     pub(super) index: u64,
     pub(super) body: EntryBody,
-    /// The place of its first command among all commands; of other entries, that of the last command before.
+    /// The offset of the entry's first command among all commands. For an entry without commands, that of the
+    /// last command before it.
     pub(super) command: usize,
 }
 
-/// How commands are packed into entries.
+/// How commands are batched into entries.
 #[derive(Clone, Copy)]
 pub(super) enum Packing {
-    /// In entries of several sizes.
+    /// Entries of varying sizes.
     Mixed,
-    /// In entries of one size.
+    /// Entries of this many commands each.
     Equal(usize),
 }
 
-/// The log of these commands. `next`: a plugin to go over to behind the entry with the middle one of them.
+/// Builds a log of the commands. `next` is a plugin to activate after the entry that reaches the middle
+/// command.
 pub(super) fn log(commands: &[Bytes], packing: Packing, mut next: Option<PluginDigest>) -> Vec<Entry> {
     let middle = commands.len() / 2;
     let mut entries = Vec::new();
@@ -74,10 +76,10 @@ pub(super) fn log(commands: &[Bytes], packing: Packing, mut next: Option<PluginD
     entries
 }
 
-/// Where each call of one log stands in another log of the same commands.
+/// Maps each call's position in one log to its position in another log of the same commands.
 ///
-/// Where the same commands are packed in another way their positions differ, and a plugin may well use its
-/// position or what is derived from it. Told the positions of the first log, it must do as it did there.
+/// Batching the same commands differently changes their positions, and a plugin may legitimately use its
+/// position or values derived from it. Given the positions of the first log, it must behave as it did there.
 #[derive(Clone, Debug, Default)]
 pub(super) struct OtherPositions(Arc<Positions>);
 
@@ -121,7 +123,7 @@ impl Interceptor for OtherPositions {
     }
 }
 
-/// How many commands an entry holds.
+/// Returns the number of commands in an entry.
 pub(super) fn count(entry: &Entry) -> usize {
     match &entry.body {
         EntryBody::Commands { commands, .. } => commands.len(),

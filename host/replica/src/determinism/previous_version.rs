@@ -1,14 +1,16 @@
+//! A stand-in for a plugin's previous version, for checking that migrations are deterministic.
+
 use crate::ports::{GroupInfo, GroupLimits, HostFault, Instance, Plugin};
 use quorate_types::{ExecutionVersion, MachineKind, PluginDigest};
 use std::sync::Arc;
 
-/// The plugin itself, as one that keeps another version of the state: to migrate from. What it keeps is not
-/// what a true earlier version would, so the migration may well refuse, or trap; but it must do the same
-/// wherever it runs.
+/// Wraps a plugin and reports a different state version, to provide a state to migrate from. That state is
+/// not what a real earlier version would have stored, so the migration may refuse it or trap, but it must do
+/// so on every replica alike.
 pub(super) struct PreviousVersion(pub(super) Arc<dyn Plugin>);
 
 impl PreviousVersion {
-    /// What this version is known by.
+    /// Returns the digest that identifies this stand-in.
     pub(super) fn digest() -> PluginDigest {
         PluginDigest::of(b"the former version of a trial")
     }

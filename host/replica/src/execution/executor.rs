@@ -1,4 +1,4 @@
-//! The first execution of an entry, which decides what comes of each command.
+//! The first execution of an entry, which determines the outcome of each command.
 
 use super::{Admission, EntryTables, EntryTasks, Execution, Task, execute, output::EntryOutput};
 use crate::{
@@ -7,10 +7,10 @@ use crate::{
 };
 use quorate_types::Position;
 
-/// What differs between the kinds of machine when an entry is executed.
+/// The part of executing an entry that differs between store machines and memory machines.
 pub(crate) trait EntryMachine {
-    /// Asks the machine, and keeps what it changed if it replied. With the call, how many bytes of the store
-    /// that were. Unless `may_emit`, a call that emits events is undone.
+    /// Calls the plugin, and keeps its changes if it replied. Returns the result, and the number of store
+    /// bytes that changed. Unless `may_emit` is set, a call that emits events is rolled back.
     fn call(
         &mut self,
         task: &Task,
@@ -19,20 +19,20 @@ pub(crate) trait EntryMachine {
         may_emit: bool,
     ) -> Result<(Call, u64), ReplicaFault>;
 
-    /// The machine was not asked for the command at this position, which has been answered.
+    /// Records that the command at `position` was answered without calling the plugin.
     fn skip(&mut self, position: Position);
 
-    /// The machine is not asked for anything of the entry from this position on.
+    /// Records that the plugin is not called for the rest of the entry, starting at `position`.
     fn skip_from(&mut self, position: Position);
 
-    /// Whether timers stay pending.
+    /// Returns whether due timers must stay pending instead of firing.
     fn holds_timers(&self) -> bool {
         false
     }
 }
 
-/// Executes an entry for the first time: with its sessions, the policy on traps and the bound on what an
-/// entry gives back.
+/// Executes an entry for the first time, applying session deduplication, the freeze policy and the limit on
+/// an entry's output.
 pub(crate) struct EntryExecutor<'a, M> {
     start: &'a ReplicaStart,
     machine: &'a mut M,
@@ -44,7 +44,8 @@ pub(crate) struct EntryExecutor<'a, M> {
 }
 
 impl<'a, M: EntryMachine> EntryExecutor<'a, M> {
-    /// Executes the tasks of the entry that `point` is of.
+    /// Executes an entry's tasks and updates `point`, the entry's applied point. Returns the results in
+    /// order.
     pub(crate) fn run(
         start: &'a ReplicaStart,
         tasks: &EntryTasks,
@@ -59,7 +60,8 @@ impl<'a, M: EntryMachine> EntryExecutor<'a, M> {
         Ok(executor.calls)
     }
 
-    /// Why the machine is not asked for anything more, if it is not.
+    /// Returns the result for all remaining commands if the group is frozen or the entry's output limit is
+    /// reached.
     fn refusal(&self) -> Option<Call> {
         if self.poison.is_frozen() {
             Some(Call::of(Outcome::Frozen))
@@ -89,7 +91,7 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
         };
         self.machine.skip_from(position);
         match task {
-            // Timers stay pending, and the leader asks for another entry.
+            // The remaining timers stay pending, and the leader proposes another timer entry.
             Task::Timer(_) => Admission::End,
             Task::Command(..) | Task::Once(..) | Task::Keyed(_) | Task::Host(_) => {
                 self.calls.push(refusal);
@@ -111,7 +113,7 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
             }
             None => self.machine.call(task, position, timers, self.of_entry.may_emit())?,
         };
-        // The place that the client is told is the one that its session keeps.
+        // The position that the client receives must be the one that its session caches.
         assert_eq!(
             u32::try_from(self.calls.len()),
             Ok(position.ordinal),

@@ -1,12 +1,13 @@
-//! How much the calls of one entry have given back, which a replica holds until the last of them is made.
+//! Limits the total output of one entry's calls, which a replica holds in memory until the last call has
+//! finished.
 
 use crate::ports::{Call, GroupLimits, Outcome, Trap, TrapKind};
 
-/// What one entry has given back so far, held to the bound of its group.
+/// Counts an entry's output so far against the group's limit.
 ///
-/// A call is always made whole, and those behind it only while there is room: so a command that is alone in
-/// its entry never meets the bound, and no entry passes it by more than one call may give back. Counted is
-/// what is the same on every replica.
+/// The limit is checked between calls, never during one. A command that is alone in its entry is therefore
+/// never refused, and an entry exceeds the limit by at most one call's output. Only bytes that are the same
+/// on every replica are counted.
 pub(crate) struct EntryOutput {
     bytes: u64,
     max: u64,
@@ -17,12 +18,12 @@ impl EntryOutput {
         Self { bytes: 0, max: limits.entry_output_bytes_max }
     }
 
-    /// Whether the calls that follow are not made.
+    /// Returns whether the limit is reached, so that the entry's remaining calls must not run.
     pub(crate) fn is_full(&self) -> bool {
         self.bytes >= self.max
     }
 
-    /// A call was made, and changed so many bytes of the store.
+    /// Adds a call's output, and the `changed_bytes` that it wrote to the store.
     pub(crate) fn add(&mut self, call: &Call, changed_bytes: u64) {
         let answer = match &call.outcome {
             Outcome::Reply(answer) | Outcome::Rejection(answer) => length(answer.len()),
@@ -41,7 +42,7 @@ impl EntryOutput {
         self.bytes = self.bytes.saturating_add(all);
     }
 
-    /// What is answered to a command that is not run. It burns nothing.
+    /// Returns the result for a command that is not run because the limit is reached. It consumes no fuel.
     pub(crate) fn refusal(&self) -> Call {
         let message = format!(
             "earlier commands in the same log entry returned {} bytes, and the group's limit is {}: this \

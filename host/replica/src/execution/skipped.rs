@@ -1,3 +1,5 @@
+//! Records the calls that a memory machine's replay must leave out.
+
 use crate::range::RangeChange;
 use quorate_types::Position;
 use std::{
@@ -5,37 +7,38 @@ use std::{
     sync::Arc,
 };
 
-/// What an instance that is made again from its base is not asked, of the entries since: the commands that
-/// trapped, those that their session had done before, and those that were refused because the group was
-/// frozen or their entry was full.
+/// The calls since the base that a replay must leave out: commands that trapped, duplicates that a session
+/// answered, and commands that were refused because the group was frozen or their entry's output limit was
+/// reached.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Skipped {
-    /// Calls by index and ordinal.
+    /// Individual skipped calls, as `(index, ordinal)`.
     calls: BTreeSet<(u64, u32)>,
-    /// The ordinal from which on nothing of an entry was done, by the index of the entry.
+    /// For each entry that was cut short, by index: the first ordinal that was not executed.
     ends: BTreeMap<u64, u32>,
-    /// The range orders that changed the bounds, by index. All others are skipped.
+    /// Each `RangeOrder` that changed the bounds, by index. A replay skips all others.
     range_changes: BTreeMap<u64, Arc<RangeChange>>,
 }
 
 impl Skipped {
-    /// Notes that the call at this position trapped, or was not made.
+    /// Records that the call at `position` trapped or was not made.
     pub(crate) fn add(&mut self, position: Position) {
         self.calls.insert((position.index, position.ordinal));
     }
 
-    /// Notes that nothing of an entry was done from this position on.
+    /// Records that the rest of an entry was not executed, starting at `position`.
     pub(crate) fn add_from(&mut self, position: Position) {
         self.ends.entry(position.index).or_insert(position.ordinal);
     }
 
-    /// Tells the ordinals of the skipped calls of an entry, and the one from which on nothing was done.
+    /// Returns the ordinals of an entry's skipped calls, and the ordinal at which the entry was cut short, if
+    /// it was.
     pub(crate) fn of_entry(&self, index: u64) -> (Vec<u32>, Option<u32>) {
         let calls = self.calls.range((index, 0)..=(index, u32::MAX)).map(|(_, ordinal)| *ordinal);
         (calls.collect(), self.ends.get(&index).copied())
     }
 
-    /// Reads what [`of_entry`](Self::of_entry) told.
+    /// Creates the set for a single entry from the result of [`for_entry`](Self::for_entry).
     pub(crate) fn in_entry(index: u64, calls: Vec<u32>, end: Option<u32>) -> Self {
         Self {
             calls: calls.into_iter().map(|ordinal| (index, ordinal)).collect(),

@@ -1,4 +1,4 @@
-//! What an entry asks of the machine, one call after the other.
+//! The tasks of a log entry: the commands, host operations and timer firings that it executes in order.
 
 use super::apply_instance::LogCalls;
 use crate::{
@@ -9,23 +9,23 @@ use bytes::Bytes;
 use quorate_proto::entry::{Command, EntryBody, KeyedCommand, Routing, Ticket};
 use quorate_types::{Caller, Position};
 
-/// Something an entry asks.
+/// One unit of work in a log entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Task<'a> {
-    /// A client's command.
+    /// A client's command without a session.
     Command(&'a Bytes, Option<&'a Caller>, &'a Routing),
-    /// A client's command that is of a session.
+    /// A client's command in a session, which is applied at most once.
     Once(&'a Ticket, &'a Bytes, Option<&'a Caller>, &'a Routing),
     /// A client's command with an idempotency key.
     Keyed(&'a KeyedCommand),
     /// An operation on a session or a consumer, which never reaches the plugin.
     Host(&'a Command),
-    /// The timer of this number is due, unless a call of the same entry before this one has cancelled it or
-    /// set it anew.
+    /// The firing of the timer with this ID, unless an earlier call in the same entry cancels or reschedules
+    /// it.
     Timer(u64),
 }
 
-/// What an entry asks, in order. Nothing for an entry that has nothing to do with the machine.
+/// The tasks of an entry, in order. Empty for an entry that has neither commands nor timers.
 pub(crate) struct EntryTasks<'a> {
     pub(super) index: u64,
     pub(super) time_ms: u64,
@@ -33,7 +33,7 @@ pub(crate) struct EntryTasks<'a> {
 }
 
 impl<'a> EntryTasks<'a> {
-    /// Lists the tasks of an entry, before which these timers are set.
+    /// Lists the tasks of an entry, given the timers that are pending before it.
     pub(crate) fn of(entry: &'a CommittedEntry, timers: &PendingTimers) -> Self {
         let (time_ms, tasks) = tasks(&entry.body, timers);
         Self { index: entry.index, time_ms, tasks }
@@ -50,7 +50,7 @@ fn tasks<'a>(body: &'a EntryBody, timers: &PendingTimers) -> (u64, Vec<Task<'a>>
         EntryBody::Timers { time_ms } => {
             (*time_ms, timers.due(*time_ms).into_iter().map(Task::Timer).collect())
         }
-        // Consensus hands nothing withheld to a replica that has a machine.
+        // Consensus never delivers a withheld entry to a replica that runs a plugin.
         EntryBody::Empty
         | EntryBody::Checkpoint { .. }
         | EntryBody::BackgroundCheckpoint { .. }
@@ -85,7 +85,7 @@ impl<'a> Task<'a> {
         }
     }
 
-    /// None unless the task is a command for the plugin.
+    /// Returns the routing of a command for the plugin, or `None` for any other task.
     pub(super) fn routing(&self) -> Option<&'a Routing> {
         match *self {
             Self::Command(.., routing) | Self::Once(.., routing) => Some(routing),
@@ -94,7 +94,8 @@ impl<'a> Task<'a> {
         }
     }
 
-    /// Whether the call is to be made. A timer that fires is no longer pending.
+    /// Begins the task, and returns whether to call the plugin. A timer that fires is removed from the
+    /// pending timers.
     pub(super) fn begin(&self, timers: &mut PendingTimers, time_ms: u64) -> bool {
         match self {
             Self::Command(..) | Self::Once(..) | Self::Keyed(_) | Self::Host(_) => true,
@@ -118,7 +119,7 @@ impl<'a> Task<'a> {
         }
     }
 
-    /// What is answered to a command that is too large to be handed over.
+    /// Returns the trap for a command that is too large to be passed to the plugin, or `None` if it fits.
     pub(super) fn oversized(&self, start: &ReplicaStart) -> Option<Call> {
         match *self {
             Self::Command(command, ..)
@@ -130,7 +131,7 @@ impl<'a> Task<'a> {
         }
     }
 
-    /// Makes the call and holds it to the limits of the group.
+    /// Calls the plugin, and enforces the group's limits on the result.
     pub(crate) fn perform(
         &self,
         start: &ReplicaStart,
@@ -154,14 +155,15 @@ impl<'a> Task<'a> {
                 ));
             }
             Self::Timer(id) if start.plugin.has_timers() => instance.fired(position, id, store)?,
-            // Set by the plugin that the group ran before.
+            // The timer was set by the group's previous plugin.
             Self::Timer(_) => (Call::of(Outcome::Trapped(no_timers())), store),
         };
         Ok((check_call(start, call, timers, &start.limits, start.limits.fuel_per_command)?, store))
     }
 }
 
-/// Turns a call of the log into a trap if it exceeds `limits`. A trap is charged all of `budget`.
+/// Turns the result of a call from the log into a trap if it exceeds `limits`. A trap is charged all of
+/// `budget`.
 pub(crate) fn check_call(
     start: &ReplicaStart,
     mut call: Call,
@@ -170,7 +172,7 @@ pub(crate) fn check_call(
     budget: u64,
 ) -> Result<Call, HostFault> {
     if let Outcome::Trapped(Trap { kind: TrapKind::Watchdog, message }) = &call.outcome {
-        // What the watchdog does depends on the node, so it is never what came of a command.
+        // Whether the watchdog fires depends on the node, so it must never become a command's outcome.
         return Err(HostFault::because(format!("the watchdog interrupted a command: {message}")));
     }
     if matches!(call.outcome, Outcome::Reply(_)) && !call.timers.is_empty() {

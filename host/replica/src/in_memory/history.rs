@@ -1,3 +1,5 @@
+//! An in-memory log of committed entries.
+
 use crate::{
     CommittedEntry,
     ports::{AppliedPoint, History, HostFault},
@@ -13,9 +15,9 @@ pub struct MemoryHistory {
 
 #[derive(Debug, Default)]
 struct Log {
-    /// Entries in the order of their indexes.
+    /// The entries, sorted by index.
     entries: Vec<CommittedEntry>,
-    /// What was cut off.
+    /// The index of the last compacted entry.
     cut_through: u64,
 }
 
@@ -24,7 +26,7 @@ impl MemoryHistory {
         self.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds an entry behind the last one (the first has index 2, as in every group) and gives it.
+    /// Appends an entry with the next index, and returns it. As in every group, the first entry has index 2.
     pub fn push(&self, term: u64, body: EntryBody) -> CommittedEntry {
         let mut log = self.log();
         let last = log.entries.last().map_or(log.cut_through, |last| last.index);
@@ -33,14 +35,14 @@ impl MemoryHistory {
         entry
     }
 
-    /// Adds an entry that was made elsewhere.
+    /// Inserts an entry that already has an index.
     pub fn insert(&self, entry: CommittedEntry) {
         let mut log = self.log();
         let place = log.entries.partition_point(|known| known.index < entry.index);
         log.entries.insert(place, entry);
     }
 
-    /// The entry at this index.
+    /// Returns the entry at `index`, if the log has it.
     #[must_use]
     pub fn entry(&self, index: u64) -> Option<CommittedEntry> {
         let log = self.log();
@@ -48,12 +50,12 @@ impl MemoryHistory {
         log.entries.get(place).cloned()
     }
 
-    /// Loses an entry, as a disk that is damaged.
+    /// Removes one entry, to simulate a damaged disk.
     pub fn lose(&self, index: u64) {
         self.log().entries.retain(|entry| entry.index != index);
     }
 
-    /// Forgets every entry up to this index, as a log that is cut.
+    /// Compacts the log by removing all entries up to and including `index`.
     pub fn cut_through(&self, index: u64) {
         let mut log = self.log();
         log.entries.retain(|entry| entry.index > index);

@@ -1,15 +1,18 @@
+//! A log sink that collects a plugin's log lines in memory.
+
 use crate::ports::{LogLine, LogSink};
 use std::{
     mem,
     sync::{Arc, Mutex, PoisonError},
 };
 
-/// What a plugin logged while its replica saved, loaded or migrated the state. Clones share it.
+/// Collects the lines that a plugin logs while its state is saved, loaded or migrated. Clones share the
+/// lines.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryLog(Arc<Mutex<Vec<LogLine>>>);
 
 impl MemoryLog {
-    /// Takes the lines since this was last called.
+    /// Removes and returns the lines collected since the last call.
     #[must_use]
     pub fn take(&self) -> Vec<LogLine> {
         mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))

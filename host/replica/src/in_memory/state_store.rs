@@ -1,3 +1,5 @@
+//! An in-memory key-value store for store machines, which can simulate crashes.
+
 use crate::ports::{
     AppliedPoint, HostFault, ScanRange, StateLoader, StateSize, StateStore, StoreChanges, StoreView,
 };
@@ -10,9 +12,9 @@ use std::{
 
 type Pairs = BTreeMap<Bytes, Bytes>;
 
-/// The state of one replica of a store machine.
+/// The in-memory store of one replica of a store machine.
 ///
-/// Like a database without synced writes it can lose its last commits: see [`MemoryStore::crash`].
+/// Like a database with unsynced writes, it can lose its latest commits: see [`MemoryStore::crash`].
 #[derive(Clone, Debug, Default)]
 pub struct MemoryStore {
     now: Arc<Mutex<State>>,
@@ -22,13 +24,13 @@ pub struct MemoryStore {
 #[derive(Clone, Debug, Default)]
 struct State {
     pairs: Arc<Pairs>,
-    /// Without its sessions, which are in rows.
+    /// The applied point without the rows of the host's tables, which are in `table_rows`.
     applied: Option<AppliedPoint>,
     sessions: Arc<Pairs>,
     size: Option<StateSize>,
 }
 
-/// What stands in the record of a point.
+/// Returns the point as it is stored: without the rows of the host's tables.
 fn without_sessions(point: &AppliedPoint) -> AppliedPoint {
     AppliedPoint { tables: point.tables.without_rows(), ..point.clone() }
 }
@@ -42,19 +44,19 @@ impl MemoryStore {
         self.durable.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes durable what was committed so far.
+    /// Makes all commits so far durable.
     pub fn flush(&self) {
         let now = self.now().clone();
         *self.durable() = now;
     }
 
-    /// Loses what was committed since the last [`MemoryStore::flush`] or finished load.
+    /// Simulates a crash: discards all commits since the last [`MemoryStore::flush`] or finished load.
     pub fn crash(&self) {
         let durable = self.durable().clone();
         *self.now() = durable;
     }
 
-    /// Everything in it.
+    /// Returns a copy of all key-value pairs.
     #[must_use]
     pub fn pairs(&self) -> BTreeMap<Bytes, Bytes> {
         Pairs::clone(&self.now().pairs)

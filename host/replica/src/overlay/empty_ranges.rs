@@ -1,32 +1,35 @@
+//! Caches key ranges that are known to be empty, so that scans skip over deleted keys.
+
 use super::{length, ranges::RangeSet, successor};
 use crate::ports::KeyRange;
 use bytes::Bytes;
 use std::mem;
 
-/// Once the ranges that were added have so many bytes, those that no scan meets any more are forgotten step
-/// by step.
+/// The size at which the recent ranges become the old generation. Old ranges that no scan uses are evicted at
+/// the next rotation.
 const RECENT_BYTES_MAX: u64 = if cfg!(test) { 100 } else { 128 << 10 };
 
-/// Ranges of keys that scans found empty, so that the next scan jumps over them.
+/// Key ranges that scans found empty, which later scans skip.
 ///
-/// Without it a command could remove many keys and scan over them again and again: each scan would walk over
-/// all that is removed, for the price of one that finds nothing. What a scan gives does not depend on it. It
-/// outlives the entry, since the store clears away only by and by what was removed from it: a queue would get
-/// slower with every message that it ever had.
+/// Without this cache, a command could delete many keys and then scan them repeatedly: each scan would walk
+/// over all deleted keys, but be charged like an empty scan. The cache never affects a scan's result. It
+/// outlives the entry, because the store removes tombstones only gradually: otherwise a queue would get
+/// slower with every message that it ever held.
 #[derive(Default)]
 pub(crate) struct EmptyRangeCache {
-    /// Ranges that are empty with the commands that are kept.
+    /// Recent ranges that are empty given the committed commands.
     entry: RangeSet,
-    /// How many bytes were added to them.
+    /// The total size of the keys added to `entry` since the last rotation.
     entry_bytes: u64,
-    /// The same ranges from before. What a scan meets of them is added again.
+    /// The previous generation of `entry`. A range that a scan uses is promoted back to `entry`.
     old: RangeSet,
-    /// Ranges that are empty with the command that runs as well, if it has changed anything.
+    /// Ranges that are empty given the current command's uncommitted changes.
     command: RangeSet,
 }
 
 impl EmptyRangeCache {
-    /// Remembers that a range is empty; `changed` when the command that runs has changed anything.
+    /// Records that a range is empty. `has_command_changes` is whether the current command has changed
+    /// anything, on which that may depend.
     pub(super) fn add(&mut self, range: KeyRange, changed: bool) {
         if changed {
             self.command.insert(range);
@@ -40,7 +43,7 @@ impl EmptyRangeCache {
             return;
         }
         self.entry_bytes += length(&range.start) + range.end.as_deref().map_or(0, length);
-        // Its ends may be keys of the entry, which share their memory with others.
+        // Copy the bounds, because they may share a buffer with the rest of the log entry.
         let copy = |key: &Bytes| Bytes::copy_from_slice(key);
         self.entry.insert(KeyRange { start: copy(&range.start), end: range.end.as_ref().map(copy) });
         if self.entry_bytes > RECENT_BYTES_MAX {
@@ -49,7 +52,7 @@ impl EmptyRangeCache {
         }
     }
 
-    /// Notes that a key is set.
+    /// Records that a key was written, which removes it from the empty ranges.
     pub(super) fn fill(&mut self, key: &Bytes) {
         for ranges in [&mut self.entry, &mut self.old, &mut self.command] {
             ranges.split(key);
@@ -66,8 +69,8 @@ impl EmptyRangeCache {
         self.command = RangeSet::default();
     }
 
-    /// Moves the end of a range at which a scan begins behind the empty ranges there; says whether there was
-    /// one.
+    /// Shrinks `rest` past any known empty ranges at the end where the scan starts. Returns whether any were
+    /// skipped.
     pub(super) fn jump(&mut self, rest: &mut KeyRange, reverse: bool) -> bool {
         let mut jumped = false;
         while !rest.is_empty() {
@@ -93,7 +96,7 @@ impl EmptyRangeCache {
     }
 }
 
-/// What is left of a range behind a key, for a scan that goes this way.
+/// Returns the part of `range` that comes after `key` in scan order.
 pub(super) fn behind(key: &Bytes, range: &KeyRange, reverse: bool) -> KeyRange {
     if reverse {
         KeyRange { start: range.start.clone(), end: Some(key.clone()) }
@@ -102,7 +105,7 @@ pub(super) fn behind(key: &Bytes, range: &KeyRange, reverse: bool) -> KeyRange {
     }
 }
 
-/// What of a range a scan that goes this way meets before a key.
+/// Returns the part of `range` that comes before `key` in scan order.
 pub(super) fn before(key: &Bytes, range: &KeyRange, reverse: bool) -> KeyRange {
     if reverse {
         KeyRange { start: successor(key), end: range.end.clone() }

@@ -1,4 +1,4 @@
-//! What the commands of one entry change in the store before it is written.
+//! Buffers the store changes of one entry's commands until the entry is written.
 
 mod empty_ranges;
 mod growth;
@@ -15,31 +15,31 @@ pub(crate) use empty_ranges::EmptyRangeCache;
 use ranges::RangeSet;
 use std::{cell::RefCell, collections::BTreeMap, fmt, iter, mem, ops::Bound, sync::Arc};
 
-/// Why a store call of a plugin did not go through.
+/// Why a plugin's store call failed.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// The plugin passed a limit of its group: it traps with `LimitExceeded` and this message.
+    /// The plugin exceeded a limit of its group, and traps with `LimitExceeded` and this message.
     #[error("{what} is {bytes} bytes, but the group's limit is {max}")]
     Limit {
-        /// What is too large.
+        /// The item that is too large, such as "a key".
         what: &'static str,
-        /// How large it is.
+        /// The item's size in bytes.
         bytes: u64,
-        /// How large it may be.
+        /// The limit in bytes.
         max: u64,
     },
     #[error(transparent)]
     Host(#[from] HostFault),
 }
 
-/// The changes of one entry over a view of the store: those of the commands before, which are kept, and those
-/// of the command that runs, which are kept or dropped when it ends.
+/// The changes of one entry, layered over a view of the store: those of earlier commands, which are final,
+/// and those of the current command, which are committed or rolled back when it ends.
 ///
-/// An owned value, so that an instance can hold it while a command runs and hand it back. That moves it a dozen times
-/// a command, hence the box.
+/// An overlay is an owned value, so that an instance can hold it during a command and return it. That moves
+/// it about a dozen times per command, hence the box.
 pub struct Overlay(Box<Layers>);
 
-/// The view, and what lies over it.
+/// The store view, and the two layers of changes on top of it.
 struct Layers {
     view: Arc<dyn StoreView>,
     limits: StoreLimits,
@@ -56,7 +56,7 @@ struct StoreLimits {
     changed_bytes_max: u64,
 }
 
-/// Changes on top of something: keys that are set or removed, and ranges in which all else is removed.
+/// One layer of changes: keys that are set or deleted, and ranges in which all other keys are deleted.
 #[derive(Default)]
 struct Layer {
     keys: BTreeMap<Bytes, Option<Bytes>>,
@@ -68,7 +68,8 @@ impl Layer {
         self.keys.is_empty() && self.removed.is_empty()
     }
 
-    /// What this layer says of a key: nothing, that it is removed, or its value.
+    /// Returns `None` if this layer does not affect the key, `Some(None)` if it deletes the key, and
+    /// otherwise the key's value.
     fn get(&self, key: &[u8]) -> Option<Option<&Bytes>> {
         match self.keys.get(key) {
             Some(value) => Some(value.as_ref()),
@@ -82,24 +83,24 @@ impl Layer {
         self.removed.insert(range);
     }
 
-    /// Takes the changes of a layer that was on top of this one.
+    /// Moves the changes of `top`, the layer above, into this layer.
     fn take(&mut self, top: &mut Self) {
         for range in mem::take(&mut top.removed).into_ranges() {
             self.remove_range(range);
         }
-        // One by one: the map keeps its memory for the next command.
+        // Move the keys one by one, so that the map keeps its allocation for the next command.
         self.keys.extend(iter::from_fn(|| top.keys.pop_first()));
     }
 }
 
 impl Overlay {
-    /// Nothing changed yet, over this view.
+    /// Creates an overlay without changes on top of `view`.
     #[must_use]
     pub fn new(view: Arc<dyn StoreView>, limits: &GroupLimits) -> Self {
         Self::with_room(view, limits, limits.changed_bytes_per_command_max)
     }
 
-    /// Makes an overlay for a migration of a whole state, which may change more than a command.
+    /// Creates an overlay for a migration of the whole state, which may change more bytes than a command.
     #[must_use]
     pub fn for_migration(view: Arc<dyn StoreView>, limits: &GroupLimits) -> Self {
         Self::with_room(view, limits, limits.changed_bytes_per_migration_max)
@@ -121,19 +122,19 @@ impl Overlay {
         }))
     }
 
-    /// The same, knowing what is empty in the view.
+    /// Adds a cache of the ranges that are known to be empty in the view.
     pub(crate) fn knowing(mut self, empty_ranges: EmptyRangeCache) -> Self {
         self.0.empty_ranges = RefCell::new(empty_ranges);
         self
     }
 
-    /// An overlay of nothing, for memory machines.
+    /// Creates an overlay on an empty store, for memory machines.
     #[must_use]
     pub fn empty() -> Self {
         Self::new(Arc::new(EmptyView), &GroupLimits::default())
     }
 
-    /// The value of a key, as the command that runs sees it.
+    /// Returns a key's value as the current command sees it.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.check_key(key)?;
         match self.0.command.get(key).or_else(|| self.0.entry.get(key)) {
@@ -156,7 +157,7 @@ impl Overlay {
         Ok(())
     }
 
-    /// Removes a key, whether it is there or not.
+    /// Deletes a key. The key need not exist.
     pub fn delete(&mut self, key: Bytes) -> Result<(), StoreError> {
         self.check_key(&key)?;
         self.charge(length(&key))?;
@@ -164,7 +165,7 @@ impl Overlay {
         Ok(())
     }
 
-    /// Removes every key in a range.
+    /// Deletes every key in a range.
     pub fn delete_range(&mut self, range: KeyRange) -> Result<(), StoreError> {
         self.check_range(&range)?;
         if range.is_empty() {
@@ -175,7 +176,7 @@ impl Overlay {
         Ok(())
     }
 
-    /// The pairs in a range, as the command that runs sees them. Gives no more than [`SCAN_BYTES_MAX`].
+    /// Returns the pairs in a range as the current command sees them, up to [`SCAN_BYTES_MAX`].
     pub fn scan(&self, range: &ScanRange) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
         self.check_range(&range.keys)?;
         let bytes_max = range.bytes_max.min(SCAN_BYTES_MAX);
@@ -189,7 +190,7 @@ impl Overlay {
         )?)
     }
 
-    /// Keeps what the command changed: it replied. Gives the bytes of that.
+    /// Commits the current command's changes to the entry, after a reply. Returns their size in bytes.
     pub fn keep_command(&mut self) -> u64 {
         let bytes = mem::take(&mut self.0.command_bytes);
         self.0.entry.take(&mut self.0.command);
@@ -197,28 +198,29 @@ impl Overlay {
         bytes
     }
 
-    /// Drops what the command changed: it rejected or trapped.
+    /// Discards the current command's changes, after a rejection or a trap.
     pub fn drop_command(&mut self) {
         self.0.command_bytes = 0;
         self.0.command = Layer::default();
         self.0.empty_ranges.get_mut().drop_command();
     }
 
-    /// What the kept commands changed.
+    /// Returns the changes of the committed commands.
     #[must_use]
     pub fn into_changes(self) -> StoreChanges {
         let Layer { keys, removed } = self.0.entry;
         StoreChanges { removed: removed.into_ranges().collect(), keys, ..StoreChanges::default() }
     }
 
-    /// The same, and what is empty in the view once they are made.
+    /// Returns the changes of the committed commands, and the ranges that are known to be empty once those
+    /// are written.
     pub(crate) fn into_changes_and_empty_ranges(mut self) -> (StoreChanges, EmptyRangeCache) {
         let mut empty_ranges = mem::take(self.0.empty_ranges.get_mut());
         empty_ranges.drop_command();
         (self.into_changes(), empty_ranges)
     }
 
-    /// Charges a change against what one command may change.
+    /// Charges `bytes` against the limit on one command's changes.
     fn charge(&mut self, bytes: u64) -> Result<(), StoreError> {
         let bytes = self.0.command_bytes.saturating_add(bytes);
         let max = self.0.limits.changed_bytes_max;
@@ -255,7 +257,7 @@ fn length(bytes: &[u8]) -> u64 {
     u64::try_from(bytes.len()).expect("no platform has lengths over 64 bits")
 }
 
-/// The first key behind this one.
+/// Returns the smallest key that is greater than `key`.
 pub(crate) fn successor(key: &Bytes) -> Bytes {
     let mut next = BytesMut::with_capacity(key.len() + 1);
     next.put_slice(key);

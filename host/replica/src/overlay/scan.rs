@@ -1,3 +1,5 @@
+//! Range scans that merge the store's view with the overlay's two layers of changes.
+
 use super::{
     Layer,
     empty_ranges::{self, EmptyRangeCache},
@@ -7,13 +9,13 @@ use crate::ports::{HostFault, KeyRange, ScanRange, StoreView};
 use bytes::Bytes;
 use std::{collections::VecDeque, iter::Peekable, ops::Bound};
 
-/// The most pairs asked of the view at once.
+/// The maximum number of pairs read from the view in one page.
 const PAGE_PAIRS_MAX: usize = 1024;
 
-/// A scan remembers where it passed over so many keys that are gone.
+/// A scan caches a gap as empty if it skipped at least this many deleted keys in it.
 const EMPTY_KEYS_MIN: usize = if cfg!(test) { 1 } else { 16 };
 
-/// Scans the view with two layers of changes on top. What comes depends on the merged content alone, not on
+/// Scans the view with two layers of changes on top. The result depends only on the merged content, not on
 /// how the view was paged.
 pub(super) fn scan(
     view: &dyn StoreView,
@@ -26,7 +28,7 @@ pub(super) fn scan(
     let mut bytes = 0_u64;
     let mut rest = range.keys.clone();
     let changed = !command.is_empty();
-    // Once for each stretch between empty ranges.
+    // One iteration for each stretch between known empty ranges.
     loop {
         known.jump(&mut rest, range.reverse);
         if rest.is_empty() {
@@ -51,8 +53,8 @@ pub(super) fn scan(
                 Some((key, _)) => empty_ranges::before(key, &rest, range.reverse),
                 None => rest.clone(),
             };
-            // The first gap may have cost the view much as well, where what was removed is not yet cleared
-            // away.
+            // Always cache the first gap: it may have been expensive in the view too, if the store still has
+            // tombstones there.
             if pairs.is_empty() || merge.passed >= EMPTY_KEYS_MIN {
                 known.add(gap, changed);
             }
@@ -83,10 +85,10 @@ struct Merge<'a> {
     base: BaseCursor<'a>,
     entry: Peekable<ChangedKeys<'a>>,
     command: Peekable<ChangedKeys<'a>>,
-    /// The layer whose ranges hide keys of the entry's layer.
+    /// The layer whose deleted ranges hide keys of the entry's layer.
     hidden: &'a Layer,
     reverse: bool,
-    /// How many keys the last [`Merge::next`] passed over because they are gone.
+    /// The number of deleted keys that the last [`Merge::next`] skipped.
     passed: usize,
 }
 
@@ -123,17 +125,17 @@ impl Merge<'_> {
     }
 }
 
-/// The pairs of the view that no removed range hides, page by page, jumping over the ranges.
+/// Iterates page by page over the view's pairs that no deleted range hides, and seeks past those ranges.
 struct BaseCursor<'a> {
     view: &'a dyn StoreView,
     layers: [&'a Layer; 2],
-    /// What was not asked for yet; none when all was.
+    /// The range that has not been fetched yet, or `None` if the view is exhausted.
     rest: Option<KeyRange>,
     page: VecDeque<(Bytes, Bytes)>,
     limit: usize,
     bytes_max: u64,
     reverse: bool,
-    /// How many keys were passed over because a range hides them.
+    /// The number of keys that were skipped because a deleted range hides them.
     passed: usize,
 }
 
@@ -182,10 +184,9 @@ impl<'a> BaseCursor<'a> {
             bytes_max: self.bytes_max,
             reverse: self.reverse,
         })?;
-        // More than was asked for, if what came is gone.
+        // Double the page size, in case the fetched keys turn out to be deleted.
         self.limit = self.limit.saturating_mul(2).min(PAGE_PAIRS_MAX);
-        // A page that is not full may have met the limit of bytes: only an empty one says that there is no
-        // more.
+        // A short page may have hit the byte limit, so only an empty page marks the end.
         self.rest = page.last().map(|(last, _)| {
             if self.reverse {
                 KeyRange { end: Some(last.clone()), ..rest }

@@ -1,28 +1,31 @@
+//! The results of calls into a plugin: outcomes, traps, events, log lines and callbacks.
+
 use super::{RetentionAnswer, SessionAnswer, TimerChanges};
 use bytes::Bytes;
 use quorate_types::{Member, Position, RangeRefusal, ReplicaId};
 use std::{fmt, sync::Arc};
 
-/// What one call into a plugin gave.
+/// The result of one call into a plugin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call {
     pub outcome: Outcome,
-    /// What the call burnt; the whole budget when it trapped.
+    /// The fuel that the call consumed. A trap is charged the whole budget.
     pub fuel: u64,
-    /// What it emitted; empty unless the outcome is a reply.
+    /// The events that the call emitted. Empty unless the outcome is a reply.
     pub events: Vec<Event>,
     /// The routing key that the plugin named for these events. A command's own routing key takes precedence.
     pub event_key: Option<Bytes>,
-    /// What it did to the timers of the group; nothing unless the outcome is a reply.
+    /// The call's changes to the group's timers. Empty unless the outcome is a reply.
     pub timers: TimerChanges,
-    /// What it logged, whatever the outcome.
+    /// The lines that the call logged, whatever its outcome.
     pub logs: Vec<LogLine>,
-    /// Where the command was applied, when its session repeats what came of it then: no call was made.
+    /// For a duplicate command that got its cached outcome without a call into the plugin: the position at
+    /// which it was first applied.
     pub repeats: Option<Position>,
 }
 
 impl Call {
-    /// A call that gave this outcome, burnt no fuel and did nothing else.
+    /// Creates a result with this outcome, no fuel consumption and no side effects.
     #[must_use]
     pub fn of(outcome: Outcome) -> Self {
         let (events, timers, logs) = (Vec::new(), TimerChanges::new(), Vec::new());
@@ -30,33 +33,33 @@ impl Call {
     }
 }
 
-/// How a command, the firing of a timer or a query ended, the same on every replica.
+/// The outcome of a command, a timer firing or a query. It is the same on every replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The command was done.
+    /// The call succeeded, with this reply.
     Reply(Bytes),
-    /// The plugin refused it; the state is as it was.
+    /// The plugin rejected the request. The state is unchanged.
     Rejection(Bytes),
-    /// The plugin broke; the state is as if it had never run.
+    /// The plugin trapped. The state is as if the call had never run.
     Trapped(Trap),
-    /// The plugin was not asked: the group is frozen, after too many traps.
+    /// The plugin was not called, because the group is frozen after too many traps.
     Frozen,
-    /// The plugin replied, and the state is as it was all the same: the group is full, and the command would
-    /// have filled it further.
+    /// The plugin replied, but its changes were rolled back: the group is full, and the command would have
+    /// grown it.
     Full,
-    /// The plugin was not asked: it was about a session, or of one that does not allow it.
+    /// The plugin was not called: the command was a session operation, or its session refused it.
     Session(SessionAnswer),
     /// The host changed a consumer, or refused the command because of its events or its idempotency key.
     Retention(RetentionAnswer),
-    /// The plugin was not asked, because this range does not serve the routing key.
+    /// The plugin was not called, because this range does not serve the routing key.
     Range(RangeRefusal),
 }
 
-/// How a plugin broke.
+/// The abnormal end of a plugin call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Trap {
     pub kind: TrapKind,
-    /// Words for the plugin's author. Not compared between replicas.
+    /// A message for the plugin's author. It is not compared between replicas.
     pub message: String,
 }
 
@@ -66,31 +69,32 @@ impl fmt::Display for Trap {
     }
 }
 
-/// The ways a plugin breaks.
+/// The cause of a trap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum TrapKind {
-    /// The plugin burnt its budget.
+    /// The plugin exhausted its fuel budget.
     OutOfFuel,
-    /// The plugin broke after its memory or table was not let grow.
+    /// The plugin trapped after it was denied growing its memory or a table.
     OutOfMemory,
-    /// The plugin recursed too deep.
+    /// The plugin exceeded the maximum call depth.
     StackOverflow,
-    /// The plugin passed a limit of the group: a reply, event, key or value too large, too many of something.
+    /// The plugin exceeded a limit of the group, such as the size of a reply, event, key or value, or the
+    /// number of events.
     LimitExceeded,
-    /// The plugin called what may not be called there, such as `store.put` in a query.
+    /// The plugin called a host function that is not allowed in this context, such as `store.put` in a query.
     NotAllowed,
-    /// The plugin executed an instruction that traps: `unreachable` (a panic), a division by zero, an access
-    /// out of bounds.
+    /// The plugin executed a trapping instruction: `unreachable` (a panic), a division by zero or an
+    /// out-of-bounds access.
     Instruction,
-    /// The command was not run: those before it in its entry of the log gave back all that one entry may.
+    /// The command was not run, because earlier commands in its log entry reached the entry's output limit.
     EntryFull,
-    /// The watchdog ended it. Of queries and callbacks only: for a command that is a
-    /// [`HostFault`](super::HostFault).
+    /// The watchdog interrupted a query or a callback. For a command, an interrupt is a
+    /// [`HostFault`](super::HostFault) instead.
     Watchdog,
 }
 
 impl TrapKind {
-    /// The stable code of this kind, as digests and the wire hold it.
+    /// Returns the stable code of this kind, as used in digests and on the wire.
     #[must_use]
     pub fn code(self) -> u8 {
         match self {
@@ -105,7 +109,7 @@ impl TrapKind {
         }
     }
 
-    /// The kind that has this code.
+    /// Returns the kind with this code, or `None` if the code is unknown.
     pub(crate) fn of_code(code: u8) -> Option<Self> {
         let all = [
             Self::OutOfFuel,
@@ -120,8 +124,8 @@ impl TrapKind {
         all.into_iter().find(|kind| kind.code() == code)
     }
 
-    /// Whether the verdict may hang on what the instance did before, so that a fresh instance is asked as
-    /// well.
+    /// Returns whether the trap may depend on the instance's earlier calls, in which case the call is retried
+    /// on a fresh instance.
     #[must_use]
     pub fn depends_on_history(self) -> bool {
         matches!(self, Self::OutOfFuel | Self::OutOfMemory)
@@ -143,31 +147,30 @@ impl fmt::Display for TrapKind {
     }
 }
 
-/// Something a plugin tells those who watch the group.
+/// A notification that a plugin emits to the group's watchers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// What it is about.
+    /// The topic by which watchers filter events.
     pub topic: Arc<str>,
-    /// May share its memory with much else of its entry: whoever keeps it copies it.
+    /// May share a buffer with the rest of its log entry, so copy it before retaining it.
     pub payload: Bytes,
 }
 
-/// A line a plugin logged.
+/// A line that a plugin logged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogLine {
-    /// How much it matters.
     pub level: LogLevel,
     pub message: String,
 }
 
-/// As scripts have it: level, space, message.
+/// Formats the line as test scripts expect it: the level, a space and the message.
 impl fmt::Display for LogLine {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{} {}", self.level, self.message)
     }
 }
 
-/// How much a log line matters.
+/// The severity of a log line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum LogLevel {
     Trace,
@@ -189,50 +192,51 @@ impl fmt::Display for LogLevel {
     }
 }
 
-/// Why `snapshot.save` or `snapshot.load` failed, by the plugin's doing: the same on every replica.
+/// Why the plugin failed to save, load or migrate its state. Unlike a host fault, this is the same on every
+/// replica.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallFailure {
-    /// It answered with an error.
+    /// The plugin returned an error.
     #[error("the plugin refused: {0}")]
     Refused(String),
-    /// It trapped.
+    /// The plugin trapped.
     #[error("the plugin trapped: {0}")]
     Trapped(Trap),
 }
 
-/// What a plugin that exports `lifecycle` is told.
+/// An event for a plugin that exports `lifecycle`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LifecycleEvent {
-    /// This replica leads the group in `term`, and has applied all that was committed before.
+    /// This replica leads the group in `term`, and has applied all entries committed before that term.
     LeaderStart { term: u64 },
-    /// This replica no longer leads.
+    /// This replica is no longer the leader.
     LeaderStop {
-        /// The term in which it led.
+        /// The term in which the replica was the leader.
         term: u64,
     },
-    /// This replica follows `leader`.
+    /// This replica has started following `leader` in `term`.
     StartFollowing { leader: ReplicaId, term: u64 },
     /// This replica no longer follows `leader`.
     StopFollowing { leader: ReplicaId, term: u64 },
-    /// The members of the group changed.
+    /// The group's membership changed.
     ConfigurationCommitted {
-        /// By the entry at this index.
+        /// The index of the configuration entry.
         index: u64,
-        /// They are these now.
+        /// The new members.
         members: Vec<Member>,
     },
-    /// The replica met a fault and applies no more.
+    /// A fault has stopped the replica, and it applies no more entries.
     Error { message: String },
-    /// The replica is being closed in good order.
+    /// The replica is shutting down gracefully.
     Shutdown,
 }
 
-/// What a lifecycle callback gave.
+/// The result of a lifecycle callback.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Callback {
-    /// Commands it wants proposed; empty when it failed.
+    /// The commands that the callback proposed. Empty if it failed.
     pub proposals: Vec<Bytes>,
     pub logs: Vec<LogLine>,
-    /// How it broke, if it did. Nothing replicated is touched by that.
+    /// The trap, if the callback failed. It does not affect replicated state.
     pub failure: Option<Trap>,
 }

@@ -1,9 +1,11 @@
+//! The error type for failures of the host, as opposed to failures of a plugin.
+
 use std::{error::Error, fmt, io};
 
-/// A failure of the host itself: a disk, memory, a cache, the watchdog, a bug.
+/// A failure of the host itself, such as a disk error, a lack of memory, a watchdog interrupt or a bug.
 ///
 /// A fault is never the outcome of a command, because other replicas do not share it. It stops this replica,
-/// and the group goes on without it.
+/// and the group continues without it.
 #[derive(Debug)]
 pub struct HostFault {
     doing: String,
@@ -11,7 +13,7 @@ pub struct HostFault {
     kind: FaultKind,
 }
 
-/// What whoever meets a fault must know of it.
+/// The classification of a fault, which determines how callers react to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FaultKind {
     Other,
@@ -21,44 +23,46 @@ enum FaultKind {
 }
 
 impl HostFault {
-    /// A fault met while `doing` something ("reading the state of group 7"), because of `source`.
+    /// Creates a fault from the operation that failed ("reading the state of group 7") and its cause.
     pub fn new(doing: impl Into<String>, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self { doing: doing.into(), source: Some(source.into()), kind: FaultKind::Other }
     }
 
-    /// A fault that `what` says all of.
+    /// Creates a fault that consists only of a message.
     pub fn because(what: impl Into<String>) -> Self {
         Self { doing: what.into(), source: None, kind: FaultKind::Other }
     }
 
-    /// A fault for lack of room for another instance on this node, for now; `what` says all of it.
+    /// Creates a fault for a temporary lack of capacity for another instance on this node.
     pub fn no_room(what: impl Into<String>) -> Self {
         Self { kind: FaultKind::NoRoom, ..Self::because(what) }
     }
 
-    /// Whether it is that there was no room for another instance: once some have ended, the same may go well.
+    /// Returns whether the node had no capacity for another instance. A retry may succeed once other
+    /// instances have been dropped.
     #[must_use]
     pub fn is_no_room(&self) -> bool {
         self.kind == FaultKind::NoRoom
     }
 
-    /// The data on disk is not what was written to it; `doing` and `source` as of [`HostFault::new`].
+    /// Creates a fault for corrupt data on disk. The arguments are as for [`HostFault::new`].
     pub fn damage(doing: impl Into<String>, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self { kind: FaultKind::Damage, ..Self::new(doing, source) }
     }
 
-    /// Whether damaged data is at the bottom of it: another attempt would end the same way.
+    /// Returns whether the root cause is corrupt data, so that a retry would fail the same way.
     #[must_use]
     pub fn is_damage(&self) -> bool {
         self.is_because_of(FaultKind::Damage)
     }
 
-    /// The disk has no room for what was to be written; `doing` and `source` as of [`HostFault::new`].
+    /// Creates a fault for a write that failed because the disk is full. The arguments are as for
+    /// [`HostFault::new`].
     pub fn disk_full(doing: impl Into<String>, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self { kind: FaultKind::DiskFull, ..Self::new(doing, source) }
     }
 
-    /// Whether a disk without room is at the bottom of it.
+    /// Returns whether the root cause is a full disk.
     #[must_use]
     pub fn is_disk_full(&self) -> bool {
         self.is_because_of(FaultKind::DiskFull)
@@ -73,7 +77,7 @@ impl HostFault {
             if let Some(fault) = error.downcast_ref::<Self>() {
                 return fault.is_because_of(kind);
             }
-            // A reader can only hand on what it met inside of an error of its own.
+            // A `Read` implementation can return a fault only by wrapping it in an `io::Error`.
             cause = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
         }
         false
@@ -90,7 +94,7 @@ impl fmt::Display for HostFault {
     }
 }
 
-// The source stands in the message already: giving it again would print it twice.
+// `source` is not implemented: the message already includes the cause, which would be printed twice.
 impl Error for HostFault {}
 
 impl From<io::Error> for HostFault {

@@ -21,13 +21,13 @@ const UNROUTED_PREFIX: [u8; 4] = [0; 4];
 /// The first byte of a routed record's location: at or before a position, or above all positions.
 const AT_POSITION: u8 = 0;
 const LAST: u8 = 1;
-/// Above this fraction of a limit, merging two ranges could leave too little room for new keys.
+/// Above this fraction of a limit, merging two ranges could leave too little capacity for new keys.
 const CROWDED_DIVISOR: u64 = 4;
 
 /// The idempotency keys of a group. A key is never removed before it expires.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct IdempotencyKeys {
-    /// By row key.
+    /// The records, keyed by their row key.
     records: RedBlackTreeMapSync<Bytes, Record>,
     by_expiry: RedBlackTreeSetSync<(u64, Bytes)>,
     bytes: u64,
@@ -100,7 +100,8 @@ impl IdempotencyKeys {
         self.bytes
     }
 
-    /// The number and the size of the keys that have not expired at this time. An idle group keeps its expired keys.
+    /// Returns the number and the size of the keys that have not expired at `time_ms`. An idle group keeps
+    /// its expired keys.
     #[must_use]
     pub fn unexpired(&self, time_ms: u64) -> (u64, u64) {
         let expired = self.by_expiry.iter().take_while(|(expires_ms, _)| *expires_ms < time_ms);
@@ -108,7 +109,8 @@ impl IdempotencyKeys {
         sizes.fold((self.count(), self.bytes), |(count, bytes), size| (count - 1, bytes - size))
     }
 
-    /// If the keys take more than a quarter of a limit, the log time at which the last one expires; otherwise 0.
+    /// If the keys take more than a quarter of a limit, returns the log time at which the last one expires.
+    /// Otherwise returns 0.
     #[must_use]
     pub fn crowded_until_ms(&self, limits: &GroupLimits) -> u64 {
         let is_crowded = self.count() > limits.idempotency_keys_max / CROWDED_DIVISOR
@@ -116,19 +118,19 @@ impl IdempotencyKeys {
         if is_crowded { self.by_expiry.last().map_or(0, |(expires_ms, _)| *expires_ms) } else { 0 }
     }
 
-    /// Whether any outcome is restricted to its caller, which nodes before level 13 would ignore.
+    /// Returns whether any outcome is restricted to its caller, which nodes before level 13 would ignore.
     #[must_use]
     pub fn has_owners(&self) -> bool {
         self.records.values().any(|record| record.kept.owner.is_some())
     }
 
-    /// Whether any record has a routing key, which nodes before level 16 cannot read.
+    /// Returns whether any record has a routing key, which nodes before level 16 cannot read.
     #[must_use]
     pub fn has_routes(&self) -> bool {
         self.records.range(RowKind::RoutedKey.key(&[])..).next().is_some()
     }
 
-    /// Returns the first outcome of a repeated command, or none if the plugin is to run it.
+    /// Returns the first outcome of a repeated command, or `None` if the plugin must run it.
     pub(crate) fn begin(
         &mut self,
         command: &KeyedCommand,

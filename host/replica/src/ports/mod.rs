@@ -1,6 +1,6 @@
-//! What a replica needs from outside, as traits, and the words those traits use.
+//! The traits through which a replica reaches plugins and storage, and the types that those traits use.
 //!
-//! `machine` implements [`Plugin`] and [`Instance`] with wasmtime, `catalog` implements them natively;
+//! `machine` implements [`Plugin`] and [`Instance`] with wasmtime, and `catalog` implements them natively.
 //! `storage` implements [`StateStore`], [`Snapshots`] and [`History`].
 
 mod activation;

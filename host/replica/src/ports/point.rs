@@ -1,3 +1,5 @@
+//! The applied point, which is a replica's replicated metadata at one log index, and its stored encoding.
+
 use super::{
     ActivationRecord, ActivePlugin, Full, GroupLimits, HostFault, PendingTimers, Poison, Sessions, Tables,
 };
@@ -8,9 +10,9 @@ use quorate_proto::{
 use quorate_types::{GroupSettings, PluginDigest, Position, RangeState};
 use std::{fmt, sync::Arc};
 
-/// The rolling SHA-256 over every outcome and every change a replica has made, in order.
+/// The rolling SHA-256 hash of all of a replica's outcomes and state changes, in order.
 ///
-/// Replicas of a group that stand at the same index have the same digest, or one of them has diverged.
+/// A group's replicas have the same digest at the same index, unless one of them has diverged.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct StateDigest(pub [u8; 32]);
 
@@ -26,44 +28,46 @@ impl fmt::Debug for StateDigest {
     }
 }
 
-/// How far a state has come: what stands beside it on disk, in the same batch, and in every snapshot.
+/// A replica's progress and replicated metadata at one log index. It is written atomically with the state,
+/// and included in every snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AppliedPoint {
-    /// The last entry that is in the state.
+    /// The index of the last entry that the state includes.
     pub index: u64,
     pub term: u64,
-    /// The newest time stamp any entry up to there carried, in milliseconds since the Unix epoch.
+    /// The newest log time of any entry up to this point, in milliseconds since the Unix epoch.
     pub time_ms: u64,
-    /// The digest of everything up to there.
+    /// The rolling digest of all entries up to this point.
     pub digest: StateDigest,
-    /// Members of the group as of there.
+    /// The group's members at this point.
     pub configuration: Configuration,
-    /// The timers that are set as of there.
+    /// The timers that are pending at this point.
     pub timers: PendingTimers,
-    /// Plugin that the group runs as of there; none: the one that it began with.
+    /// The plugin that the group runs at this point, or `None` if it still runs its initial plugin.
     pub active: Option<ActivePlugin>,
-    /// The settings for the entries after this point; none: those that the group was created with.
+    /// The settings for the entries after this point, or `None` if the group still has its initial settings.
     pub settings: Option<Arc<GroupSettings>>,
-    /// The outcome of the newest order to run another plugin or to change the settings.
+    /// The outcome of the latest plugin upgrade or reconfiguration.
     pub activation: Option<Arc<ActivationRecord>>,
-    /// What is done about commands that trap.
+    /// The policy that freezes the group after repeated traps, and its current state.
     pub poison: Poison,
-    /// Since its tenant has stored all that it may: what the group takes still.
+    /// Set while the group is full because its tenant has reached a quota. It limits the state's further
+    /// growth.
     pub full: Option<Full>,
-    /// What was noted at the last entry that asked for it.
+    /// The digest that was recorded at the last entry that requested a comparison of the replicas.
     pub attested: Option<Attested>,
     /// The sessions, retained events and idempotency keys at this point.
     pub tables: Tables,
-    /// The positions that the group owns; none if it is not sharded.
+    /// The key range that the group owns, or `None` if it is not sharded.
     pub range: Option<Arc<RangeState>>,
 }
 
-/// The digest that a replica had when an entry of the log asked for it. Replicas of a group have noted the
-/// same, or one of them has diverged.
+/// The digest that a replica recorded when a log entry requested it. All replicas of a group record the same
+/// digest, unless one of them has diverged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attested {
     pub index: u64,
-    /// Digest of everything before that entry.
+    /// The digest of all entries before `index`.
     pub digest: StateDigest,
 }
 
@@ -71,10 +75,10 @@ pub struct Attested {
 const FORMAT: u32 = 1;
 
 impl AppliedPoint {
-    /// The index and the term at which the log of every group begins: nothing stands there.
+    /// The index and the term at which every group's log begins. No entry has this index.
     pub const FIRST: u64 = 1;
 
-    /// Where a new group begins: nothing applied, with these members.
+    /// Returns the point of a new group with these members, before any entry is applied.
     #[must_use]
     pub fn initial(configuration: Configuration) -> Self {
         let digest = StateDigest::default();
@@ -96,26 +100,27 @@ impl AppliedPoint {
         }
     }
 
-    /// The plugin the group runs as of there, when it began with this one.
+    /// Returns the plugin that the group runs at this point, given its initial plugin.
     #[must_use]
     pub fn plugin(&self, initial_plugin: PluginDigest) -> PluginDigest {
         self.active.map_or(initial_plugin, |active| active.plugin)
     }
 
-    /// Where a replica begins that joins a group which runs already: it holds nothing, not even what the
-    /// group began with, and waits for a snapshot.
+    /// Returns the point of a replica that joins an existing group. Such a replica has no state, not even the
+    /// group's initial state, and waits for a snapshot.
     #[must_use]
     pub fn joining() -> Self {
         Self { index: 0, term: 0, ..Self::initial(Configuration::default()) }
     }
 
-    /// The position behind everything that is applied, as queries and callbacks see it.
+    /// Returns the position after all applied commands, as queries and callbacks see it.
     #[must_use]
     pub fn position(&self) -> Position {
         Position { index: self.index, ordinal: u32::MAX, time_ms: self.time_ms }
     }
 
-    /// Whether due timers stay pending, because the group is frozen, fenced, or has no space for their changes or events.
+    /// Returns whether due timers stay pending, because the group is frozen, is fenced, or has no space for
+    /// their changes or events.
     #[must_use]
     pub fn holds_timers(&self, limits: &GroupLimits) -> bool {
         self.poison.is_frozen()
@@ -124,7 +129,7 @@ impl AppliedPoint {
             || self.tables.events.as_ref().is_some_and(|events| events.free_bytes(limits) == 0)
     }
 
-    /// The stored form, without the rows of the tables.
+    /// Encodes the point for storage, without the rows of the tables.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         StoredPoint {
@@ -158,7 +163,7 @@ impl AppliedPoint {
         .encode_to_vec()
     }
 
-    /// Reads what [`AppliedPoint::encode`] wrote. The tables are empty.
+    /// Decodes the result of [`AppliedPoint::encode`]. The tables are empty.
     pub fn decode(bytes: &[u8]) -> Result<Self, HostFault> {
         let stored = StoredPoint::decode(bytes)
             .map_err(|error| HostFault::damage("decoding an applied point, which is damaged", error))?;
@@ -253,13 +258,13 @@ struct StoredPoint {
     attested: Option<StoredAttested>,
     #[prost(uint64, tag = "14")]
     sessions_opened: u64,
-    /// From level 5 of the catalog on.
+    /// Since level 5.
     #[prost(message, optional, tag = "15")]
     full: Option<StoredFull>,
-    /// From level 9 of the catalog on.
+    /// Since level 9.
     #[prost(message, optional, tag = "16")]
     settings: Option<settings_wire::GroupSettings>,
-    /// From level 16 of the catalog on.
+    /// Since level 16.
     #[prost(message, optional, tag = "17")]
     range: Option<wire::RangeState>,
 }
@@ -339,7 +344,7 @@ struct StoredTimer {
     id: u64,
     #[prost(uint64, tag = "2")]
     at_ms: u64,
-    /// Always 0 below level 10 of the catalog.
+    /// Always 0 below level 10.
     #[prost(uint32, tag = "3")]
     traps: u32,
 }

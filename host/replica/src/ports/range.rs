@@ -9,15 +9,15 @@ use quorate_proto::entry::{ConsumerChange, ConsumerCommand, SlicePart};
 use quorate_types::{Bounds, ConsumerName};
 
 impl AppliedPoint {
-    /// Whether this is a range that was recovered after its bounds were set. It may have lost a release, so it serves
-    /// nothing until [`SetBounds`](crate::SetBounds) fits it to its neighbors.
+    /// Returns whether this is a range that was recovered after its bounds were set. It may have lost a
+    /// release, so it serves nothing until [`SetBounds`](crate::SetBounds) fits it to its neighbors.
     #[must_use]
     pub fn is_fenced(&self) -> bool {
         self.range.as_ref().is_some_and(|range| range.epoch < self.configuration.epoch)
     }
 
-    /// The part of the outgoing slice that starts at `offset`, without copying it. None if no slice is outgoing, or if
-    /// it is shorter than that.
+    /// Returns the part of the outgoing slice that starts at `offset`, without copying it. Returns `None` if
+    /// no slice is outgoing, or if the slice ends before `offset`.
     #[must_use]
     pub fn outgoing_part(&self, offset: u64) -> Option<SlicePart> {
         let slice = self.range.as_ref()?.outgoing.clone().filter(|slice| offset <= slice.bytes)?;
@@ -77,8 +77,8 @@ impl MovedRows {
         Ok(moved)
     }
 
-    /// Adds the rows, even beyond the group's limits. Only a new range takes the consumers: another one may have just
-    /// deleted them.
+    /// Adds the rows, even beyond the group's limits. Only a new range adopts the consumers, because an
+    /// existing range may have just deleted them.
     pub(crate) fn adopt(self, tables: &mut Tables, is_new: bool, rows: &mut TableRows) {
         tables.keys.merge(&self.keys, rows);
         let Some(events) = tables.events.as_mut().filter(|_| is_new) else { return };

@@ -1,4 +1,5 @@
-//! A cluster without Raft, whose driver runs on node 1. Messages arrive at once, and a move takes one step.
+//! A test cluster without Raft, whose placement driver runs on node 1. Messages arrive immediately, and a
+//! move takes one step.
 
 use crate::{
     finalization::raise_level,
@@ -72,7 +73,8 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Each group is led by its first node. The catalog's voters are pinned to nodes 1 to 3.
+    /// Creates a cluster in which each group is led by its first node. The catalog's voters are pinned to
+    /// nodes 1 to 3.
     pub(crate) fn new(nodes: u64, groups: &[[u64; 3]]) -> Self {
         let now = Duration::from_secs(10_000);
         let mut cluster = Self {
@@ -119,7 +121,8 @@ impl Cluster {
         cluster
     }
 
-    /// Four nodes with three replicas and one leader each, which the driver has surveyed.
+    /// Creates a cluster of four nodes with three replicas and one leader each, which the driver has already
+    /// surveyed.
     pub(super) fn balanced() -> Self {
         let mut cluster = Self::new(4, &[[1, 2, 3], [2, 3, 4], [3, 4, 1], [4, 1, 2]]);
         cluster.run(2);

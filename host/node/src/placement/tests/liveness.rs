@@ -1,3 +1,5 @@
+//! Tests of how the placement driver detects silent and dead nodes, and of when it plans.
+
 use super::cluster::{Cluster, DEAD_AFTER_SECONDS, TestNode};
 use crate::placement::DriverWait;
 use quorate_placement::NodeHealth;

@@ -1,17 +1,19 @@
+//! Tests of replica moves: filling new nodes, drains, retries and full disks.
+
 use super::cluster::{Cluster, GIB};
 use crate::placement::{DriverWait, creation_facts};
 use quorate_catalog::PlacementChange;
 use quorate_placement::{Wanted, place};
 use quorate_types::{GroupPlacement, NodeId, PlacementAction, PlacementMode, PlacementRule};
 
-/// The target of the only move in flight.
+/// Returns the target node of the only move in flight.
 fn target(cluster: &mut Cluster) -> NodeId {
     let moves = cluster.inspect().overview().moves;
     assert_eq!(moves.len(), 1);
     moves[0].to
 }
 
-/// A drain of node 4, whose one move never finishes.
+/// Creates a cluster that is draining node 4, with one move that never finishes.
 fn stuck_drain() -> Cluster {
     let mut cluster = Cluster::new(5, &[[1, 2, 4]]);
     cluster.finishes_moves = false;

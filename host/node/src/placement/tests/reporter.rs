@@ -1,3 +1,5 @@
+//! Tests of the incremental reports that a node sends to the placement driver.
+
 use super::cluster::{sample, vitals};
 use crate::placement::{GroupSample, Reporter};
 use quorate_types::{GroupId, NodeId, NodeReport, REPORT_CHANGES_MAX, ReportSequence, Survey};

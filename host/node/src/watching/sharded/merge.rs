@@ -48,11 +48,11 @@ pub enum MergeEffect {
 
 #[derive(Debug, Default)]
 struct Feed {
-    /// The position of the last message that left the queue; none until a new range's feed has started.
+    /// The position of the last message that left the queue. `None` until a new range's feed has started.
     cursor: Option<String>,
     /// Each message, with the round that must precede it.
     queue: VecDeque<(WatchMessage, u64)>,
-    /// The generation of the last page; none until the feed is open.
+    /// The bounds generation of the last page. `None` until the feed is open.
     generation: Option<u64>,
     /// The round that must precede events of that generation.
     needed_round: u64,
@@ -138,10 +138,11 @@ impl Merge {
         }
     }
 
-    /// Takes the newest set of ranges. `round` is that of a [`MergeEffect::ReadCatalog`], or 0 for any other change.
+    /// Updates the set of ranges. `round` is that of a [`MergeEffect::ReadCatalog`], or 0 for any other
+    /// change.
     ///
     /// # Errors
-    /// `EventsGone` if a range was deleted that may have had unread retained events. The watch is then over.
+    /// `EventsGone` if a range was deleted that may have had unread retained events. This ends the watch.
     pub fn ranges(&mut self, set: &RangeSet, round: u64) -> Result<(), RetentionRefusal> {
         let mut has_gap = false;
         for (range, feed) in self.feeds.extract_if(.., |range, _| !set.ranges.contains(range)) {
@@ -165,7 +166,7 @@ impl Merge {
         Ok(())
     }
 
-    /// Takes a page of a range. A feed that was reopened after its last message may start again.
+    /// Queues a page of a range's feed. A feed that was reopened after its last message may start again.
     pub fn page(&mut self, range: GroupId, page: FeedPage) {
         let Some(feed) = self.feeds.get_mut(&range) else { return };
         if feed.generation.replace(page.generation) != Some(page.generation) {
@@ -184,7 +185,7 @@ impl Merge {
         }
     }
 
-    /// Returns a bounded batch of the messages that are ready. Call it until it returns none.
+    /// Returns a bounded batch of the messages that are ready. Call it until the batch is empty.
     pub fn messages(&mut self) -> Vec<WatchMessage> {
         let (mut messages, mut bytes) = (Vec::new(), 0);
         if !self.has_started {
@@ -233,7 +234,8 @@ impl Merge {
         missed.map(|count| WatchMessage::Missed { count })
     }
 
-    /// The range with the oldest queued event, unless another range may still deliver an event that precedes it.
+    /// Returns the range with the oldest queued event, unless another range may still deliver an event that
+    /// precedes it.
     fn next_range(&mut self) -> Option<GroupId> {
         let heads = self.feeds.iter().filter_map(|(range, feed)| match feed.queue.front()? {
             (WatchMessage::Event { event, .. }, round) => Some((event.position.time_ms, *range, *round)),
@@ -270,7 +272,7 @@ impl Merge {
         self.has_skipped
     }
 
-    /// The cursor up to which all matching events were returned, for a message to the client.
+    /// Returns the cursor up to which all matching events were returned, for a message to the client.
     pub fn report_cursor(&mut self) -> String {
         self.has_skipped = false;
         self.cursor()

@@ -1,3 +1,5 @@
+//! Tests of merging the events of a sharded group's ranges, and of its cursors.
+
 use super::*;
 use crate::watching::{GroupEvent, WatchMessage, WatchSpec, WatchStart};
 use quorate_replica::ports::RetentionRefusal;
@@ -44,7 +46,7 @@ fn times(merge: &mut Merge) -> Vec<u64> {
     merge.messages().into_iter().filter_map(time).collect()
 }
 
-/// A watch of the ranges 1 and 2 that has completed its first round.
+/// Returns a watch of the ranges 1 and 2 that has completed its first round.
 fn running() -> Merge {
     let set = set(&[1, 2], &[], 0);
     let mut merge = Merge::open(&spec(WatchStart::Oldest), &set).expect("opens");

@@ -24,7 +24,7 @@ pub struct EventStream {
     start_offset: u64,
     /// Every event of every entry after this log index is retained.
     start_index: u64,
-    /// By the number of their last event.
+    /// The pages, keyed by the number of their last event.
     pages: RedBlackTreeMapSync<u64, Page>,
     /// The number of the last event that each consumer acknowledged. Never below that of `start`.
     consumers: RedBlackTreeMapSync<ConsumerName, u64>,
@@ -68,7 +68,7 @@ impl EventStream {
         self.end_offset() - self.start_offset
     }
 
-    /// Whether any event has a routing key, which nodes before level 17 cannot read.
+    /// Returns whether any event has a routing key, which nodes before level 17 cannot read.
     #[must_use]
     pub fn has_keys(&self) -> bool {
         self.pages.values().any(|page| !page.keys.is_empty())
@@ -136,7 +136,7 @@ impl EventStream {
         Ok(low)
     }
 
-    /// The page with the event that follows the event `number`, and the number of its last event.
+    /// Returns the page that holds the event after event `number`, with the number of the page's last event.
     fn page_after(&self, number: u64) -> Option<(u64, &Page)> {
         self.pages.range(number.saturating_add(1)..).next().map(|(last, page)| (*last, page))
     }

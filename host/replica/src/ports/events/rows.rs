@@ -105,7 +105,7 @@ impl EventStream {
     /// Prepares an imported stream for a log that starts after `index`. Earlier indexes are no longer starting points,
     /// because they may be from a part of the source's history that was not restored.
     pub(crate) fn restart_indexes(&mut self, index: u64) -> Result<(), HostFault> {
-        // Leaves room to grow, so that the group's own snapshots stay loadable.
+        // Leaves headroom for the counters, so that the group's own snapshots stay loadable.
         let is_in_range = self.start.number.max(self.start_offset) <= COUNTER_MAX / 2;
         if self.newest_index() > index || !is_in_range {
             return Err(damaged("an event's index or number is too high for the new group"));

@@ -1,67 +1,69 @@
+//! The host's answers to session operations, and its reasons for refusing a session's command.
+
 use quorate_types::SessionId;
 
-/// What came of a command about a session, or of one of a session that the machine was not asked.
+/// The result of a session operation, or of a session's command that did not reach the plugin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SessionAnswer {
-    /// It is open.
+    /// The session was opened.
     Opened(OpenedSession),
-    /// The session was used.
+    /// A keep-alive renewed the session.
     Kept,
-    /// The session has ended, now or before.
+    /// The session was closed, or had already ended.
     Closed,
-    /// Nothing was done.
+    /// The operation or command had no effect.
     Refused(SessionRefusal),
 }
 
-/// A session that was opened.
+/// The parameters of a newly opened session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpenedSession {
     pub session: SessionId,
-    /// Time of the log that may pass without a use before the session ends.
+    /// The log time without any use after which the session expires, in milliseconds.
     pub timeout_ms: u64,
-    /// Commands of it that may wait for the client to say that it has their answers.
+    /// The maximum number of commands whose replies the client has not acknowledged yet.
     pub commands_max: u64,
 }
 
-/// Why nothing was done. The machine was not asked.
+/// Why a session operation or command was refused without calling the plugin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SessionRefusal {
-    /// There is no such session.
+    /// The session has ended or never existed.
     #[error("the group has no session {session}: it has ended or never existed")]
     Unknown { session: SessionId },
-    /// The group has as many sessions as it may.
+    /// The group has reached its limit on open sessions.
     #[error("the group has reached its limit of {max} sessions")]
     TooMany { max: u64 },
-    /// The time-out that was asked for is none that the group allows.
+    /// The requested timeout is outside the range that the group allows.
     #[error("the session timeout for this group must be from {min} to {max} milliseconds")]
     Timeout { min: u64, max: u64 },
-    /// Too many commands of the session wait for the client to say that it has their answers.
+    /// The session has too many commands whose replies the client has not acknowledged.
     #[error(
         "too many unacknowledged commands in the session: the client has acknowledged the replies below sequence \
         number {answered_below}, and may be at most {max} commands ahead"
     )]
     TooFarAhead {
-        /// What it has said.
+        /// The client has acknowledged all replies below this sequence number.
         answered_below: u64,
-        /// How many there may be.
+        /// The limit on unacknowledged commands.
         max: u64,
     },
-    /// The answers that are kept have as many bytes as they may.
+    /// The cached replies of the session, or of all sessions together, have reached their size limit.
     #[error("unacknowledged replies use {bytes} bytes, and the limit is {max}")]
     RepliesFull {
         bytes: u64,
-        /// How many there may be.
+        /// The limit in bytes.
         max: u64,
     },
-    /// The client has said that it has the answer, so it was forgotten.
+    /// The client has already acknowledged this command's reply, which is therefore no longer cached.
     #[error(
         "the client has already acknowledged all replies of this session below sequence number {answered_below}"
     )]
     Answered {
-        /// What it has said.
+        /// The client has acknowledged all replies below this sequence number.
         answered_below: u64,
     },
-    /// The sequence number was used for another command.
+    /// The sequence number was already used for a different command.
     #[error(
         "this sequence number was already used for a different command in the session, or by another caller"
     )]
@@ -69,7 +71,7 @@ pub enum SessionRefusal {
 }
 
 impl SessionRefusal {
-    /// The stable code of this refusal, as digests hold it.
+    /// Returns the stable code that represents this refusal in digests.
     pub(crate) fn code(self) -> u8 {
         match self {
             Self::Unknown { .. } => 1,

@@ -109,7 +109,7 @@ impl Kept {
 }
 
 impl TableRows {
-    /// Whether a key is that of a kept reply, and not of a session.
+    /// Returns whether a row key belongs to a cached reply rather than to a session.
     pub(crate) fn is_reply(key: &[u8]) -> bool {
         key.len() == REPLY_KEY_BYTES
     }
@@ -159,7 +159,7 @@ fn read(mut key: &[u8], value: &[u8]) -> Result<Row, HostFault> {
 }
 
 impl Sessions {
-    /// Every row, in the order of the keys.
+    /// Returns all rows, sorted by key.
     #[must_use]
     pub fn rows(&self) -> Vec<(Bytes, Bytes)> {
         let mut rows = Vec::new();

@@ -1,3 +1,5 @@
+//! Tests of session deduplication, limits, expiry and storage.
+
 use super::*;
 use crate::ports::{Outcome, Tables, Trap, TrapKind};
 use bytes::Bytes;
@@ -16,7 +18,7 @@ fn limits() -> GroupLimits {
     }
 }
 
-/// A table, and the rows that everything it did has left.
+/// A session table, together with the stored rows that its operations have produced.
 #[derive(Default)]
 struct Kit {
     sessions: Sessions,
@@ -37,7 +39,7 @@ impl Kit {
         value
     }
 
-    /// What the rows say, and what a snapshot holds, is the table.
+    /// Asserts that both the stored rows and the snapshot encoding reproduce the table.
     fn is_whole(&self) {
         let tables = Tables::from(self.sessions.clone());
         let mut read = tables.without_rows();
@@ -102,7 +104,7 @@ fn an_answer_is_repeated_until_the_client_says_that_it_has_it() {
     }
     assert!(matches!(kit.begin(session, 3, 3, 300), Turn::Repeat(_)));
     assert_eq!(kit.begin(session, 2, 0, 300), Turn::Refused(SessionRefusal::Answered { answered_below: 3 }));
-    // It cannot have the answer of a command that it asks for now.
+    // A client cannot acknowledge the command that it is sending.
     assert_eq!(kit.begin(session, 4, 9, 300), Turn::Apply);
     assert_eq!(kit.sessions.reply_bytes(), 0);
 }
@@ -211,7 +213,7 @@ fn damaged_rows_are_refused() {
     let bytes = Tables::from(kit.sessions.clone()).encode();
     for length in 1..bytes.len() {
         let mut read = Tables::default();
-        // Cut between two rows it is whole, only less.
+        // Truncating at a row boundary leaves a valid but smaller table.
         let cut = read.decode(bytes.slice(..length));
         assert!(cut.is_err() || read.sessions != kit.sessions, "{length}");
     }
