@@ -1,19 +1,19 @@
-//! Refusals and failed logins on their way into the node's trail of them. A flood of them costs little memory
-//! and a bounded part of the trail.
+//! Buffers denied requests and failed logins before they are written to the node's audit log. Duplicates are
+//! merged and the buffer is bounded, so a flood uses little memory and a bounded part of the log.
 
 use quorate_consensus::Now;
 use quorate_types::Refusal;
 use std::{collections::BTreeMap, time::Duration};
 
-/// The same one again within this time only counts up.
+/// Identical refusals within this window are merged into one record with a count.
 const MERGED_FOR: Duration = Duration::from_secs(10);
-/// Different ones that may wait. Further ones are lost, and counted.
+/// The maximum number of distinct buffered refusals. Further ones are dropped, and the caller counts them.
 const WAITING_MAX: usize = 500;
 
-/// Refusals that have yet to be written down.
+/// Refusals that have not been written to the audit log yet.
 #[derive(Debug, Default)]
 pub struct Refusals {
-    /// By what they are, without their time and number.
+    /// Keyed by the refusal with its time and count set to zero.
     waiting: BTreeMap<Refusal, Merged>,
 }
 
@@ -25,7 +25,8 @@ struct Merged {
 }
 
 impl Refusals {
-    /// Takes one that has just happened. False: there is no room, and it is lost.
+    /// Records a refusal that has just happened. Returns false if the buffer is full and the refusal was
+    /// dropped.
     pub fn note(&mut self, now: Now, refusal: Refusal) -> bool {
         let refusal = Refusal { time_ms: 0, count: 0, ..refusal };
         if let Some(merged) = self.waiting.get_mut(&refusal) {
@@ -40,14 +41,14 @@ impl Refusals {
         true
     }
 
-    /// Takes out those that are to be written down: nothing is added to them any more.
+    /// Removes and returns the refusals whose merge window has ended, oldest first.
     pub fn take_due(&mut self, now: Duration) -> Vec<Refusal> {
         let is_due = |merged: &Merged| now.saturating_sub(merged.began) >= MERGED_FOR;
         let due = self.waiting.extract_if(.., |_, merged| is_due(merged));
         in_order(due)
     }
 
-    /// Those that wait.
+    /// Returns the buffered refusals, oldest first.
     #[must_use]
     pub fn waiting(&self) -> Vec<Refusal> {
         in_order(self.waiting.iter().map(|(refusal, merged)| (refusal.clone(), *merged)))

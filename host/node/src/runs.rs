@@ -1,38 +1,41 @@
-//! Which run of each other node is heard. A data folder that was copied runs twice: two processes then promise
-//! in the name of one node, and raft would count the word of either.
+//! Tracks which incarnation (process) of each peer this node accepts. If a data directory is copied, two
+//! processes can vote and acknowledge under one node ID, and Raft would count either of them.
 
 use quorate_types::{Admission, Greeting, NodeId};
 use std::{collections::BTreeMap, time::Duration};
 
-/// Copies of one data folder that are remembered; the one that was seen longest ago is forgotten.
+/// The maximum number of duplicate incarnations remembered per node. The least recently seen is evicted.
 const COPIES_MAX: usize = 16;
 
-/// The runs of the other nodes, as one node hears them.
+/// The accepted incarnation of each peer.
 #[derive(Debug, Default)]
 pub struct Runs {
     nodes: BTreeMap<NodeId, Heard>,
 }
 
-/// The run of a node that is heard, and others that say that they are that node.
+/// A peer's accepted incarnation, and other incarnations that claim the same node ID.
 #[derive(Debug)]
 struct Heard {
     run: u64,
-    /// When something last came from it.
+    /// When the last message from the accepted incarnation arrived.
     at: Duration,
-    /// Whether it has hung up since.
+    /// Whether the accepted incarnation has disconnected since its last message.
     has_left: bool,
-    /// Another one, which greeted while this one was heard, and since when it is known.
+    /// Another incarnation that connected while the accepted one was live, and when it was first seen.
     rival: Option<(u64, Duration)>,
-    /// Runs that greeted while this one went on, and when each last did.
+    /// Incarnations that were found to run concurrently with an accepted one, and when each was last seen.
     copies: BTreeMap<u64, Duration>,
 }
 
 impl Runs {
-    /// Something comes from a node that greets so. A run that was heard within `silence_max` is not over yet:
-    /// another one has to wait. If that one goes on all the same, both live.
+    /// Records contact from the peer with this handshake, and decides whether to accept it.
+    ///
+    /// An incarnation that was in contact within `silence_max` counts as live, so a new one must wait. If the
+    /// old one is still in contact `silence_max` later, both are running, and the new one is marked as a
+    /// copy.
     pub fn hear(&mut self, greeting: &Greeting, now: Duration, silence_max: Duration) -> Admission {
         let run = greeting.run;
-        // Earlier releases do not say it.
+        // Earlier releases do not send an incarnation.
         if run == 0 {
             return Admission::Welcome;
         }
@@ -59,14 +62,15 @@ impl Runs {
         Admission::OtherRun
     }
 
-    /// A node has hung up: it may have ended, and come back at once.
+    /// Records that a peer disconnected. It may be restarting, so its next incarnation is accepted
+    /// immediately.
     pub fn leave(&mut self, greeting: &Greeting) {
         if let Some(heard) = self.nodes.get_mut(&greeting.node).filter(|heard| heard.run == greeting.run) {
             heard.has_left = true;
         }
     }
 
-    /// The nodes that have sent a message since then, and have not disconnected.
+    /// Returns the nodes that have sent a message at or after `since`, and have not disconnected.
     pub fn heard_since(&self, since: Duration) -> impl Iterator<Item = NodeId> {
         self.nodes
             .iter()
@@ -74,7 +78,8 @@ impl Runs {
             .map(|(node, _)| *node)
     }
 
-    /// Whether a copy of this node's data folder was refused since then.
+    /// Returns whether a process that runs on a copy of `node`'s data directory was refused at or after
+    /// `since`.
     #[must_use]
     pub fn has_copy(&self, node: NodeId, since: Duration) -> bool {
         self.nodes.get(&node).is_some_and(|heard| heard.copies.values().any(|seen| *seen >= since))
@@ -106,7 +111,7 @@ mod tests {
         Greeting { node: NodeId(3), folder: FolderId(7), cluster: None, reads: Level::READ, run }
     }
 
-    /// What becomes of each of these, `(run, when in milliseconds)`.
+    /// Returns the admission for each contact, given as `(incarnation, time in milliseconds)`.
     fn heard(runs: &mut Runs, said: &[(u64, u64)]) -> Vec<Admission> {
         let hear =
             |(run, at): &(u64, u64)| runs.hear(&greeting(*run), Duration::from_millis(*at), SILENCE_MAX);

@@ -1,50 +1,54 @@
-//! What the replicas of a group have noted at one entry, as their leader collects it.
+//! Detects diverged replicas: the leader collects and compares the state digests that a group's replicas
+//! report for one log index.
 
 use crate::ports::{Attested, StateDigest};
 use quorate_types::ReplicaId;
 use std::collections::BTreeMap;
 
-/// What came of comparing.
+/// The result of comparing the digests reported so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Finding {
-    /// Nobody has said anything else so far.
+    /// There is no new conclusion.
     Nothing,
-    /// All have said the same.
+    /// All voters have reported, and all reported digests match.
     Agreed,
-    /// Most have said this, and somebody else has not: the leader proposes the verdict. Found once.
+    /// A majority reported the same digest and another replica did not, so the leader proposes a verdict.
+    /// Returned once per index.
     Verdict {
-        /// What most have said.
+        /// The index, and the majority's digest.
         attested: Attested,
-        /// The last entry at which all agreed; 0: not known.
+        /// The last index at which all replicas agreed, or 0 if unknown.
         agreed: u64,
     },
-    /// Replicas differ, and whatever is still to come, no majority will say the same: nobody knows who is
-    /// right. Found once.
+    /// The digests differ and none can reach a majority, so the correct state is unknown. Returned once per
+    /// index.
     Undecided {
-        /// Where they were found to differ.
+        /// The index at which the digests differ.
         index: u64,
-        /// The last entry at which all agreed; 0: not known.
+        /// The last index at which all replicas agreed, or 0 if unknown.
         agreed: u64,
     },
 }
 
-/// Collects what the replicas say of the newest entry that asked them.
+/// Collects the replicas' digests for the newest log index at which they were requested.
 ///
-/// A majority of the voters that hold data decides. The leader counts as one of them: when it is the one that
-/// differs, it makes the verdict against itself, and stops when it applies it.
+/// A majority of the voters that hold data decides. The leader counts as one of them: if the leader has
+/// diverged, it proposes the verdict against itself, and stops when it applies that verdict.
 #[derive(Clone, Debug, Default)]
 pub struct Attestations {
     index: u64,
-    /// A handful, kept for as long as the replica leads: no larger than need be.
+    /// One digest per replica. The vector has no spare capacity, because it lives as long as the replica
+    /// leads.
     said: Vec<(ReplicaId, StateDigest)>,
-    /// The last entry before this one at which all agreed.
+    /// The last index before `index` at which all replicas agreed.
     agreed: u64,
     is_agreed: bool,
     is_found: bool,
 }
 
 impl Attestations {
-    /// Takes in what a replica has noted. `voters` hold data and vote.
+    /// Records a replica's digest and compares it with the others. `voters` are the voters that hold data, so
+    /// witnesses are excluded.
     pub fn take(&mut self, replica: ReplicaId, attested: Attested, voters: &[ReplicaId]) -> Finding {
         if attested.index < self.index {
             return Finding::Nothing;
@@ -79,7 +83,7 @@ impl Attestations {
             self.is_agreed = true;
             return Finding::Agreed;
         }
-        // A learner may speak up after all others have agreed.
+        // A learner may report a different digest after all voters have agreed.
         self.is_agreed = false;
         if self.is_found {
             return Finding::Nothing;

@@ -1,34 +1,40 @@
+//! Decides when a checkpoint, a snapshot or a sync of the state is due.
+
 use crate::CommittedEntry;
 use quorate_proto::entry::EntryBody;
 
-/// The retained events and keys that a snapshot may rewrite for each `entries_max` or `commands_max` of log.
+/// The bytes of retained events and keys that a snapshot may rewrite for each `entries_max` or `commands_max`
+/// of log.
 const RETAINED_BYTES_PER_STRETCH: u64 = 2 << 20;
 /// A resharding that has moved no slice for this long no longer defers snapshots.
 const RESHARDING_IDLE_MS: u64 = 10_000;
 
-/// When a leader should propose a checkpoint (memory machine) or a node take a snapshot (store machine): as
-/// soon as anything has grown past its bound since the last one. A question of cost only, so it is not
-/// replicated.
+/// Decides when a leader proposes a checkpoint (memory machine) or a node takes a snapshot (store machine):
+/// as soon as any counter has reached its threshold since the last one. This affects only cost, so the policy
+/// is not replicated.
 ///
-/// What a snapshot costs is the size of the state, whatever has changed. So a large state is saved less
-/// often: its bounds are stretched, until the log since the last snapshot has come to a part of that
-/// snapshot's size, and never further than [`stretch_max`](Self::stretch_max) times.
+/// A snapshot's cost depends on the size of the state, not on how much has changed. A large state is
+/// therefore saved less often: the thresholds are scaled up until the log since the last snapshot amounts to
+/// a fraction of that snapshot's size, by a factor of at most [`stretch_max`](Self::stretch_max).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CheckpointPolicy {
-    /// Entries.
+    /// The threshold for the number of log entries.
     pub entries_max: u64,
-    /// Commands in them, of a memory machine: it applies them again whenever it is made anew.
+    /// The threshold for the number of commands, which a memory machine replays whenever its instance is
+    /// rebuilt.
     pub commands_max: u64,
-    /// Bytes of those commands.
+    /// The threshold for the total size of the commands, in bytes.
     pub bytes_max: u64,
-    /// The bounds above are stretched until the bytes may come to so many hundredths of the last snapshot.
+    /// The thresholds above are scaled up until `bytes_max` reaches this percentage of the last snapshot's
+    /// size.
     pub bytes_percent_of_state: u64,
-    /// The most times that the bounds are stretched: it limits the log, and what a restart applies again.
+    /// The largest factor by which the thresholds are scaled. It bounds the log, and the replay after a
+    /// restart.
     pub stretch_max: u64,
-    /// Commands applied once more because of traps: a memory machine is rebuilt from its checkpoint after
-    /// each.
+    /// The threshold for commands replayed because of traps. After each trap, a memory machine is rebuilt
+    /// from its checkpoint.
     pub repeated_commands_max: u64,
-    /// When time has passed, so many entries are enough; with fewer there is nothing worth a snapshot.
+    /// The minimum number of entries for a time-triggered snapshot. Fewer are not worth a snapshot.
     pub timed_entries_min: u64,
 }
 
@@ -46,7 +52,7 @@ impl Default for CheckpointPolicy {
     }
 }
 
-/// What has grown since the last checkpoint, snapshot or measurement.
+/// The log growth since the last checkpoint, snapshot or measurement.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Growth {
     pub(crate) entries: u64,
@@ -87,15 +93,15 @@ impl Growth {
 }
 
 impl CheckpointPolicy {
-    /// Whether one is due, of a state whose last snapshot has so many bytes. It is asked for only where it
-    /// can matter.
+    /// Returns whether a checkpoint or snapshot is due. `state_bytes` returns the size of the last snapshot,
+    /// and is called only if it can affect the result.
     pub(crate) fn is_due(
         &self,
         growth: &Growth,
         retained_bytes: u64,
         state_bytes: impl FnOnce() -> u64,
     ) -> bool {
-        // An entry at least, so that a bound of zero does not ask for checkpoints of nothing.
+        // Require at least one entry, so that a threshold of zero does not trigger empty checkpoints.
         growth.entries > 0
             && (growth.is_resized
                 || growth.repeated_commands >= self.repeated_commands_max
@@ -111,14 +117,15 @@ impl CheckpointPolicy {
             || growth.bytes >= self.bytes_max.saturating_mul(stretch)
     }
 
-    /// How many times the bounds are stretched for a state of this size.
+    /// Returns the factor by which the thresholds are scaled for a state of this size.
     fn stretch(&self, state_bytes: u64) -> u64 {
         let bytes = u128::from(state_bytes) * u128::from(self.bytes_percent_of_state) / 100;
         let stretch = bytes / u128::from(self.bytes_max.max(1));
         u64::try_from(stretch).unwrap_or(u64::MAX).clamp(1, self.stretch_max.max(1))
     }
 
-    /// Whether a sync of the state is due. Its cost does not depend on the state's size, so no bound is stretched.
+    /// Returns whether a sync of the state is due. Its cost does not depend on the state's size, so the
+    /// thresholds are not scaled.
     pub(crate) fn is_sync_due(&self, growth: &Growth) -> bool {
         let entries = growth.entries.saturating_sub(growth.synced_entries);
         let bytes = growth.bytes.saturating_sub(growth.synced_bytes);
@@ -162,7 +169,7 @@ mod tests {
         assert!(is_due(1, 10_000, 3));
     }
 
-    /// What the bytes, the entries and the commands must come to, each alone, for a state of this size.
+    /// Returns the effective thresholds for bytes, entries and commands, for a state of this size.
     fn bounds(state_bytes: u64) -> [Option<u64>; 3] {
         let first =
             |growth: fn(u64) -> Growth| (1..=100_000).find(|count| is_due(growth(*count), state_bytes));

@@ -1,12 +1,14 @@
+//! A stateless schedule that staggers periodic work across groups and nodes.
+
 use quorate_types::{GroupId, NodeId};
 use std::time::Duration;
 
-/// Moments at which something is to be done about a group, such as a snapshot: once in every interval, each
-/// group of a node and each node of a group at another moment of it, so that neither all groups of a node nor
-/// all replicas of a group are busy at once.
+/// Schedules periodic work on groups, such as snapshots. Each group is due once per interval, at an offset
+/// that depends on the group and the node, so that neither a node's groups nor a group's replicas are all
+/// busy at the same time.
 ///
-/// Nothing is kept for a group: a moment follows from the numbers of the group and the node. A question of
-/// cost only, so it is not replicated.
+/// No state is kept per group: the offset is computed from the group ID and the node ID. The schedule affects
+/// only cost, so it is not replicated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupSchedule {
     interval: Duration,
@@ -14,39 +16,40 @@ pub struct GroupSchedule {
 }
 
 impl GroupSchedule {
-    /// The schedule of a node. None when the interval is zero: then time alone never asks for it.
+    /// Creates a node's schedule. Returns `None` if the interval is zero, which disables the periodic work.
     #[must_use]
     pub fn new(interval: Duration, node: NodeId) -> Option<Self> {
         (!interval.is_zero()).then_some(Self { interval, node })
     }
 
-    /// Whether a moment of the group lies after `from` and not after `through`, both counted from when the
-    /// node started.
+    /// Returns whether the group is due at some time in `(from, through]`. Both times are measured from the
+    /// node's start.
     #[must_use]
     pub fn is_due(&self, group: GroupId, from: Duration, through: Duration) -> bool {
         let first = self.first_nanos(group);
         self.moments(first, through) > self.moments(first, from)
     }
 
-    /// How many moments lie up to here, of which this is the first.
+    /// Returns the number of due times up to and including `through`, given the first one in nanoseconds.
     fn moments(&self, first: u64, through: Duration) -> u64 {
         nanos(through).checked_sub(first).map_or(0, |since| since / nanos(self.interval).max(1) + 1)
     }
 
-    /// When the first moment of the group is; never at the very beginning, which is when the node starts.
-    /// Multiples of these fractions of a circle spread evenly over it (the R2 sequence of M. Roberts), and
-    /// take no time to compute: every group is asked at every look.
+    /// Returns the group's first due time in nanoseconds. It is never zero, which is the node's start.
+    ///
+    /// The offsets follow M. Roberts's R2 low-discrepancy sequence. It spreads them evenly over the interval
+    /// and is cheap to compute, which matters because every poll checks every group.
     fn first_nanos(&self, group: GroupId) -> u64 {
         const OF_GROUPS: u64 = 0xC13F_A9A9_02A6_328F;
         const OF_NODES: u64 = 0x91E1_0DA5_C79E_7B1D;
         let part = group.0.wrapping_mul(OF_GROUPS).wrapping_add(self.node.0.wrapping_mul(OF_NODES));
-        // Less than the interval, since `part` is less than 2^64; at least 1.
+        // Less than the interval, since `fraction` is less than 2^64, and at least 1.
         let offset = (u128::from(nanos(self.interval)) * u128::from(part)) >> u64::BITS;
         u64::try_from(offset).unwrap_or(u64::MAX).max(1)
     }
 }
 
-/// Five centuries at most.
+/// Converts to nanoseconds, saturating at about five centuries.
 fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
@@ -61,7 +64,7 @@ mod tests {
         GroupSchedule::new(INTERVAL, NodeId(node)).expect("an interval")
     }
 
-    /// The seconds, of so many, in which the group is due.
+    /// Returns the seconds in `0..seconds` in which the group is due.
     fn due(schedule: GroupSchedule, group: u64, seconds: u64) -> Vec<u64> {
         let second = Duration::from_secs;
         (0..seconds).filter(|&at| schedule.is_due(GroupId(group), second(at), second(at + 1))).collect()

@@ -1,4 +1,4 @@
-//! A plugin whose calls are seen before its instances get them.
+//! A plugin wrapper that runs a hook before each call into the plugin's instances.
 
 use crate::{
     Overlay,
@@ -14,7 +14,7 @@ use std::{
     sync::Arc,
 };
 
-/// What an instance is asked.
+/// The kind of call into an instance.
 #[derive(Clone, Copy, Debug)]
 pub enum Request {
     Command,
@@ -27,9 +27,9 @@ pub enum Request {
     Lifecycle,
 }
 
-/// Sees every call of a plugin's instances.
+/// A hook that runs before every call into a plugin's instances.
 pub trait Interceptor: Clone + Send + Sync + 'static {
-    /// Sees a call before it is made, and says at which position the instance is to believe it is.
+    /// Runs before a call at the position `at`, and returns the position that the instance will see instead.
     fn before(
         &self,
         request: Request,
@@ -38,7 +38,7 @@ pub trait Interceptor: Clone + Send + Sync + 'static {
     ) -> Result<Position, HostFault>;
 }
 
-/// A plugin, and who sees its calls.
+/// A plugin whose calls pass through an interceptor.
 pub struct InterceptedPlugin<I> {
     pub plugin: Arc<dyn Plugin>,
     pub interceptor: I,

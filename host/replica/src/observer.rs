@@ -1,3 +1,5 @@
+//! Runs queries and lifecycle callbacks, on instances that are separate from the apply instance.
+
 use crate::{
     ReplicaFault, ReplicaStart, bounds,
     execution::{self, Replay},
@@ -11,28 +13,29 @@ use bytes::Bytes;
 use quorate_types::{Caller, PluginDigest, Position, Route};
 use std::sync::Arc;
 
-/// The most queries that one instance of a store machine answers: a plugin that frees nothing has more memory after
-/// every one.
+/// The maximum number of queries that one instance of a store machine answers. The memory of a plugin that
+/// never frees any grows with each query.
 pub(crate) const QUERIES_PER_INSTANCE_MAX: u32 = 256;
 
-/// A moment of a replica: what a query or a callback sees. Cheap to take and to keep for a while.
+/// A consistent view of a replica's state, which a query or a callback reads. It is cheap to create and to
+/// hold briefly.
 #[derive(Clone)]
 pub struct ReadPoint {
     pub(crate) start: Arc<ReplicaStart>,
     pub(crate) applied: Arc<AppliedPoint>,
     pub(crate) view: Arc<dyn StoreView>,
-    /// Where the apply instance of a memory machine stood.
+    /// For a memory machine, the base and the skipped calls from which an observer reproduces this state.
     pub(crate) memory: Option<MemoryPoint>,
 }
 
 impl ReadPoint {
-    /// How far the replica had come.
+    /// Returns the replica's applied point in this view.
     #[must_use]
     pub fn applied(&self) -> &AppliedPoint {
         &self.applied
     }
 
-    /// The generation of the bounds; none if the group is not sharded.
+    /// Returns the generation of the range's bounds, or `None` if the group is not sharded.
     fn generation(&self) -> Option<u64> {
         self.applied.range.as_ref().map(|range| range.generation)
     }
@@ -40,22 +43,23 @@ impl ReadPoint {
 
 /// Answers queries and runs lifecycle callbacks, never on the instance that applies commands.
 ///
-/// A store machine has a fresh instance over a read-only view for every callback, and for queries that wait
-/// together, so any number of observers may run side by side. A memory machine's observer keeps an instance that
-/// follows by applying the same entries and discarding what comes of it; it catches up when it is asked, by the
-/// log. May be sent to another thread, and dropped at any time.
+/// For a store machine, each callback and each batch of queries gets a fresh instance over a read-only view,
+/// so any number of observers can run concurrently. For a memory machine, the observer keeps an instance that
+/// replays the same entries and discards their results. It catches up from the log on demand. An observer can
+/// be sent to another thread, and dropped at any time.
 pub struct Observer {
     start: Arc<ReplicaStart>,
     follower: Option<Follower>,
     shared: Option<SharedInstance>,
 }
 
-/// The instance of a store machine, kept while more queries wait.
+/// A store machine's instance, reused while more queries are waiting.
 struct SharedInstance {
-    /// What it was started with. After an upgrade it is asked nothing any more.
+    /// The parameters that the instance was started with. After an upgrade they differ from the read point's,
+    /// and the instance is not reused.
     start: Arc<ReplicaStart>,
     instance: Box<dyn Instance>,
-    /// How many queries it has answered.
+    /// The number of queries that the instance has answered.
     queries: u32,
     /// The generation of its bounds, which a plugin may cache for the life of the instance.
     generation: Option<u64>,
@@ -74,14 +78,14 @@ impl SharedInstance {
     }
 }
 
-/// The instance of a memory machine's observer, and where it stands.
+/// A memory machine's observer instance, with its position in the log.
 struct Follower {
     plugin: PluginDigest,
     instance: Box<dyn Instance>,
     at: Position,
-    /// The timers that are set there.
+    /// The timers that are pending at that position.
     timers: PendingTimers,
-    /// The generation of the bounds there.
+    /// The generation of the range's bounds at that position.
     generation: Option<u64>,
 }
 
@@ -90,32 +94,33 @@ impl Observer {
         Self { start, follower: None, shared: None }
     }
 
-    /// Lets go of every instance, until it is asked again.
+    /// Drops all instances. The next query or callback recreates what it needs.
     pub fn rest(&mut self) {
         self.follower = None;
         self.end_sharing();
     }
 
-    /// Lets go of the instance that [`Observer::query_sharing`] kept: no further query waits, or others may want its
-    /// room before the next one is answered.
+    /// Drops the instance that [`Observer::query_sharing`] retained. Call it when no further query is
+    /// waiting, or when other groups may need its capacity before the next query runs.
     pub fn end_sharing(&mut self) {
         self.shared = None;
     }
 
-    /// Whether it keeps an instance until it rests, which only that of a memory machine does.
+    /// Returns whether the observer holds a long-lived instance, which only happens for a memory machine.
     #[must_use]
     pub fn keeps_instance(&self) -> bool {
         self.follower.is_some()
     }
 
-    /// Whether the instance it would keep for this point is one that the node has no room for: it may be
-    /// used, and should not stay ([`Observer::rest`]).
+    /// Returns whether serving `at` needs a new long-lived instance for which the node has no capacity. The
+    /// instance may still be used, but should then be dropped with [`Observer::drop_instances`].
     #[must_use]
     pub fn lacks_room_for(&self, at: &ReadPoint) -> bool {
         at.memory.is_some() && self.follower.is_none() && !at.start.plugin.has_room()
     }
 
-    /// Answers a query as of `at` or, where a memory machine's observer has gone further already, later.
+    /// Answers a query from the state at `at`, or from a later state if a memory machine's observer is
+    /// already past it.
     pub fn query(&mut self, at: &ReadPoint, request: &Bytes) -> Result<Call, ReplicaFault> {
         self.query_as(at, request, None)
     }
@@ -132,8 +137,9 @@ impl Observer {
         answered
     }
 
-    /// Answers one of several queries that wait together: to make and drop an instance of a store machine costs more
-    /// than most queries do, so it stays for the next one, until [`Observer::end_sharing`]. Each sees its own moment.
+    /// Answers one query of a batch. Creating and dropping a store machine's instance costs more than most
+    /// queries, so the instance is reused until [`Observer::end_sharing`]. Each query still sees its own read
+    /// point.
     ///
     /// A range checks `route` against the bounds of the state that the query reads.
     pub fn query_sharing(
@@ -144,7 +150,7 @@ impl Observer {
         route: Option<&Route>,
     ) -> Result<Call, ReplicaFault> {
         let start = &at.start;
-        // Observers on other cores count the references to the same.
+        // Avoid a needless clone: observers on other cores contend for the same reference count.
         if !Arc::ptr_eq(&self.start, start) {
             self.start = start.clone();
         }
@@ -171,7 +177,7 @@ impl Observer {
         Ok(bounds::enforce(call, &start.limits, budget))
     }
 
-    /// Asks a store machine, if possible on the instance that has answered the query before this one.
+    /// Queries a store machine, reusing the previous query's instance if possible.
     fn ask_shared(
         &mut self,
         at: &ReadPoint,
@@ -180,7 +186,7 @@ impl Observer {
         route: Option<&Route>,
     ) -> Result<Call, ReplicaFault> {
         loop {
-            // One that is of no more use goes first: there may be no room for another beside it.
+            // Drop an unusable instance first, because there may be no capacity for a second one.
             let kept = self.shared.take().filter(|shared| shared.may_answer(at));
             let was_fresh = kept.is_none();
             let mut shared = match kept {
@@ -189,7 +195,8 @@ impl Observer {
             };
             let call = ask(shared.instance.as_mut(), at.applied.position(), at, request, caller, route)?;
             match &call.outcome {
-                // No answer may depend on what the queries before it did to the instance.
+                // Retry on a fresh instance: an answer must not depend on what earlier queries did to the
+                // instance.
                 Outcome::Trapped(trap) if trap.kind.depends_on_history() && !was_fresh => {}
                 Outcome::Trapped(_) => return Ok(call),
                 _ => {
@@ -201,7 +208,8 @@ impl Observer {
         }
     }
 
-    /// Tells the plugin of its replica's life; does nothing when it does not want to know.
+    /// Runs the plugin's lifecycle callback for `event`. Does nothing if the plugin does not export
+    /// `lifecycle`.
     pub fn lifecycle(&mut self, at: &ReadPoint, event: &LifecycleEvent) -> Result<Callback, ReplicaFault> {
         self.start = at.start.clone();
         if !self.start.plugin.has_lifecycle() {
@@ -216,19 +224,20 @@ impl Observer {
         Ok(bounds::enforce_callback(callback, &self.start.limits))
     }
 
-    /// Makes a call on an instance that stands at the point; the call also says whether it trapped.
+    /// Runs `call` on an instance at the read point. `call` returns its result, and whether the plugin
+    /// trapped.
     fn run<T>(
         &mut self,
         point: &ReadPoint,
         call: impl FnOnce(&mut dyn Instance, Position) -> Result<(T, bool), ReplicaFault>,
     ) -> Result<T, ReplicaFault> {
         let Some(memory) = &point.memory else {
-            // There may be no room for another instance beside it.
+            // There may be no capacity for a second instance.
             self.end_sharing();
             let mut instance = self.start.instance(point.applied.range.as_ref())?;
             return call(instance.as_mut(), point.applied.position()).map(|(value, _)| value);
         };
-        // Put back only when all went well: an instance that trapped, or met a fault, is never called again.
+        // The instance is put back only on success. After a trap or a fault, it must never be called again.
         let mut follower = self.catch_up(&point.applied, memory)?;
         follower.generation = follower.generation.max(point.generation());
         let (value, trapped) = call(follower.instance.as_mut(), follower.at)?;
@@ -238,10 +247,11 @@ impl Observer {
         Ok(value)
     }
 
-    /// An instance that stands at the point, or later.
+    /// Returns an instance that is at or past the applied point.
     fn catch_up(&mut self, applied: &AppliedPoint, memory: &MemoryPoint) -> Result<Follower, ReplicaFault> {
         self.try_catch_up(applied, memory).map_err(|fault| {
-            // The snapshot, or the entries behind it, may be gone because the replica has a newer one by now.
+            // The snapshot or the entries after it may have been removed, because the replica now has a newer
+            // snapshot.
             match self.start.snapshots.newest() {
                 Ok(Some(newest)) if newest.header.point.index > memory.base.index => {
                     ReplicaFault::Behind { index: applied.index }
@@ -256,7 +266,8 @@ impl Observer {
         applied: &AppliedPoint,
         memory: &MemoryPoint,
     ) -> Result<Follower, ReplicaFault> {
-        // The log may be cut behind the base, and the commands that trapped before it are forgotten.
+        // An instance from before the base is unusable: the log up to the base may be compacted, and its
+        // skipped calls are no longer recorded.
         let plugin = self.start.plugin_digest;
         let kept = self.follower.take();
         let kept = kept.filter(|kept| kept.plugin == plugin && kept.at.index >= memory.base.index);
@@ -265,9 +276,10 @@ impl Observer {
         {
             return Ok(follower);
         }
-        // What it was asked since its base may have used up its memory: not so one made anew.
+        // Earlier queries may have used up the old instance's memory, so start a fresh instance from the
+        // base.
         let base = &memory.base;
-        // The apply instance has loaded the same, and its lines are in the log.
+        // The apply instance has loaded the same base, and has already logged these lines.
         let silent = ReplicaStart { log_sink: Arc::new(NoLogSink), ..ReplicaStart::clone(&self.start) };
         let loaded = execution::load_base(&silent, base)?;
         let instance = loaded.map_err(|failure| ReplicaFault::Snapshot { index: base.index, failure })?;
@@ -280,7 +292,8 @@ impl Observer {
         Err(ReplicaFault::Diverged { base: base.index, index: applied.index })
     }
 
-    /// Whether it came up to the point, without a trap that the apply instance did not meet.
+    /// Replays the log up to the applied point. Returns false if a call trapped that had not trapped on the
+    /// apply instance.
     fn follow(
         &self,
         follower: &mut Follower,

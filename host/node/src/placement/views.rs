@@ -1,4 +1,4 @@
-//! What the driver shows to operators and to metrics.
+//! The placement driver's status types, for operators and metrics.
 
 use quorate_placement::{Explanation, GroupCounts, GroupFacts, NodeFacts, NodeFigures, Rebalance, Wait};
 use quorate_types::{GroupId, NodeId, PlacementDecision, PlacementRule, PlacementSettings};
@@ -29,7 +29,8 @@ pub struct NodeOverview {
     pub figures: NodeFigures,
     /// `None` unless the node is live.
     pub uptime_ms: Option<u64>,
-    /// How much of [`PlacementSettings::dead_after_ms`] has elapsed. It stays 0 while another node hears this one.
+    /// How much of [`PlacementSettings::dead_after_ms`] has elapsed. It stays 0 while another node is in
+    /// contact with this node.
     pub silent_ms: u64,
     /// The node responds, but its storage has failed or its data directory was lost. That counts as silence.
     pub is_failed: bool,
@@ -42,11 +43,11 @@ pub struct MoveInFlight {
     pub from: NodeId,
     pub to: NodeId,
     pub rule: PlacementRule,
-    /// In milliseconds since the Unix epoch.
+    /// The start time, in milliseconds since the Unix epoch.
     pub began_ms: u64,
 }
 
-/// Why the driver does not do more.
+/// A reason why the placement driver is holding back further moves or transfers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DriverWait {
     /// An operator paused the driver.
@@ -59,7 +60,7 @@ pub enum DriverWait {
 }
 
 impl DriverWait {
-    /// The stable name in the API.
+    /// Returns the stable name that the API uses for this reason.
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self {
@@ -84,13 +85,13 @@ impl fmt::Display for DriverWait {
     }
 }
 
-/// Why a group is placed as it is.
+/// The explanation of a group's current placement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupExplanation {
     /// For the catalog, only the voters, the leader and the pin are filled in.
     pub facts: GroupFacts,
     pub explanation: Explanation,
-    /// The driver's own waits, followed by those in `explanation`.
+    /// The driver's own reasons for waiting, followed by the planner's reasons from `explanation`.
     pub waits: Vec<DriverWait>,
     pub in_flight: Option<MoveInFlight>,
 }

@@ -1,33 +1,36 @@
+//! A lock-free token bucket that enforces one rate limit on one node.
+
 use quorate_types::RateUse;
 use std::{
     sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed},
     time::Duration,
 };
 
-/// What stands for a rate that is not limited.
+/// The sentinel rate that disables the limit.
 const UNLIMITED: u64 = u64::MAX;
-/// What is left is counted in thousandths: so much a second is as many thousandths a millisecond.
+/// The balance is kept in thousandths of a token, so a rate of N tokens per second adds N to it every
+/// millisecond.
 const THOUSANDTHS: i64 = 1_000;
-/// What a tenant has used too much is paid off, but for what is more than so many seconds' worth.
+/// The maximum debt, in seconds at the current rate. Any debt beyond that is forgiven.
 const OWED_SECONDS_MAX: i64 = 60;
-/// Nobody is told to come again sooner: there would be next to nothing.
+/// The shortest retry delay that is returned. After a shorter one, the bucket would still be almost empty.
 const WAIT_MIN_MS: u64 = 50;
 
-/// How much may be used of one thing on this node. Threads use it without waiting for each other.
+/// A lock-free token bucket for one resource (commands or fuel) on this node.
 ///
-/// A second's worth may be used at once. What costs more than is left is allowed while anything is left, and
-/// paid off: only afterwards is it known how much fuel a command burns.
+/// The burst size is one second's worth of tokens. A request is admitted as long as the balance is positive,
+/// and may drive it negative, because a command's fuel cost is known only after it has run.
 #[derive(Debug)]
 pub(super) struct Allowance {
-    /// Used since it was last told, limited or not.
+    /// The usage since the last call of `take_usage`. It is counted even without a limit.
     used: AtomicU64,
-    /// Whether somebody was refused since then.
+    /// Whether a request was refused since the last call of `take_usage`.
     is_short: AtomicBool,
-    /// What may be used in a second.
+    /// The refill rate in tokens per second, or `UNLIMITED`.
     rate: AtomicU64,
-    /// In thousandths; below zero: what is to be paid off.
+    /// The balance in thousandths of a token. A negative balance is debt.
     left: AtomicI64,
-    /// The millisecond up to which that has grown.
+    /// The monotonic time of the last refill, in milliseconds.
     grown_ms: AtomicU64,
 }
 
@@ -44,15 +47,15 @@ impl Default for Allowance {
 }
 
 impl Allowance {
-    /// Says how much may be used in a second from now on; none: as much as is wanted.
+    /// Sets the rate in tokens per second. `None` removes the limit.
     pub(super) fn limit(&self, rate: Option<u64>) {
         self.rate.store(rate.map_or(UNLIMITED, |rate| rate.clamp(1, UNLIMITED - 1)), Relaxed);
     }
 
-    /// Whether anything may be used now.
+    /// Checks whether a request may be admitted now. `now` is called only if there is a limit.
     ///
     /// # Errors
-    /// When nothing is left: after so long there is something again.
+    /// Returns the delay after which to retry if the bucket is empty.
     pub(super) fn check(&self, now: impl FnOnce() -> Duration) -> Result<(), Duration> {
         let rate = self.rate.load(Relaxed);
         if rate == UNLIMITED {
@@ -68,7 +71,7 @@ impl Allowance {
         Err(Duration::from_millis(wait_ms))
     }
 
-    /// Takes so much from what is left, whether there is as much or not.
+    /// Deducts `amount` tokens, even if that makes the balance negative.
     pub(super) fn charge(&self, amount: u64) {
         if self.rate.load(Relaxed) != UNLIMITED {
             let cost = signed(amount).saturating_mul(THOUSANDTHS);
@@ -76,12 +79,12 @@ impl Allowance {
         }
     }
 
-    /// Counts what was used.
+    /// Adds `amount` to the reported usage, without changing the balance.
     pub(super) fn note(&self, amount: u64) {
         self.used.fetch_add(amount, Relaxed);
     }
 
-    /// What was used since this was last asked, which is so long ago, by the second.
+    /// Returns and resets the usage since the last call, as a per-second rate over `elapsed`.
     pub(super) fn take_use(&self, elapsed: Duration) -> RateUse {
         let used = u128::from(self.used.swap(0, Relaxed)) * 1_000 / elapsed.as_millis().max(1);
         RateUse {
@@ -93,7 +96,7 @@ impl Allowance {
     fn grow(&self, rate: u64, now: Duration) {
         let now_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
         let grown_ms = self.grown_ms.load(Relaxed);
-        // One thread does it for all that come in the same millisecond.
+        // Only one thread performs the refill for any given millisecond.
         if now_ms <= grown_ms || self.grown_ms.compare_exchange(grown_ms, now_ms, Relaxed, Relaxed).is_err() {
             return;
         }
@@ -104,7 +107,7 @@ impl Allowance {
     }
 
     fn change_left(&self, change: impl Fn(i64) -> i64) {
-        // It always changes.
+        // This cannot fail, because the closure always returns `Some`.
         let _ = self.left.fetch_update(Relaxed, Relaxed, |left| Some(change(left)));
     }
 }
@@ -127,7 +130,8 @@ mod tests {
         allowance
     }
 
-    /// How much of one at a time is let through from then on, asked for every millisecond.
+    /// Drains the bucket one token at a time in every millisecond of the interval, and returns the number of
+    /// admitted requests.
     fn let_through(allowance: &Allowance, from_ms: u64, until_ms: u64) -> u64 {
         let mut let_through = 0;
         for ms in from_ms..until_ms {

@@ -2,8 +2,8 @@
 
 use quorate_types::GroupName;
 
-/// The consecutive measurements that must call for an eviction. They are fewer than it takes to mark groups as full, and
-/// enough for the previous eviction to show in the tenant's usage.
+/// The number of consecutive measurements that must call for an eviction. This is fewer than it takes to mark
+/// groups as full, but enough for the previous eviction to show in the tenant's usage.
 const MEASUREMENTS_MIN: u32 = 4;
 
 /// Decides when a tenant's next deleted group is purged.

@@ -1,59 +1,62 @@
-//! Which tenants give way on a node: those that use most of it, while one that uses much less is asked for anything.
+//! Decides which tenants a node throttles: those that use the most CPU time, while a much lighter tenant is
+//! receiving requests.
 
 use std::{
     sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     time::Duration,
 };
 
-/// What a tenant has used fades within about so long.
+/// The time constant of the moving average of a tenant's CPU usage.
 const FADES_WITHIN: Duration = Duration::from_secs(1);
-/// A tenant counts as one that may be asked again for so long.
+/// How long a tenant counts as active after its last request.
 const ASKED_FOR: Duration = Duration::from_secs(1);
-/// A tenant goes on giving way for so long: others may keep it from the cores for a moment.
+/// How long throttling lasts after its condition last held. Other tenants may briefly keep a busy tenant off
+/// the CPU.
 const GIVES_WAY_FOR: Duration = Duration::from_secs(2);
-/// Nobody gives way to begin with unless a tenant has a core for so many nanoseconds of a second.
+/// The CPU usage, in nanoseconds per second, below which throttling does not start.
 const BUSY_NS_PER_SECOND: u64 = 100_000_000;
-/// A tenant uses much less than another, for its weight, by this factor.
+/// A tenant counts as much lighter than another if its usage per unit of weight is smaller by this factor.
 const MUCH_LESS: u64 = 4;
-/// Who gives way uses less by that. So it goes on until both limits above are missed by this factor.
+/// Throttling itself lowers a tenant's usage, so the thresholds above are relaxed by this factor while it is
+/// throttled.
 const HYSTERESIS: u64 = 2;
 
-/// What one tenant has used of a node lately, and what follows of it.
+/// A tenant's recent CPU usage on this node, and whether the tenant is active or throttled.
 #[derive(Debug, Default)]
 pub struct Load {
-    /// Processor time since the last look.
+    /// The CPU time used since the last update.
     worked_ns: AtomicU64,
     is_asked: AtomicBool,
-    /// What only [`decide_who_gives_way`] changes.
+    /// The moving average of the CPU usage. Only `update_throttling` writes this field and the two below.
     used_ns_per_second: AtomicU64,
     asked_for_ns: AtomicU64,
     gives_way_for_ns: AtomicU64,
 }
 
 impl Load {
-    /// Its work has taken so much processor time.
+    /// Records CPU time that was spent on the tenant's work.
     pub fn note_work(&self, time: Duration) {
         self.worked_ns.fetch_add(nanoseconds(time), Relaxed);
     }
 
-    /// A client has a command or a query for it.
+    /// Records that a client sent a command or a query to the tenant.
     pub fn note_request(&self) {
         self.is_asked.store(true, Relaxed);
     }
 
-    /// Whether the tenant has received a command or a query within the last second.
+    /// Returns whether the tenant has received a command or a query within the last second.
     #[must_use]
     pub fn is_active(&self) -> bool {
         self.asked_for_ns.load(Relaxed) > 0
     }
 
-    /// Whether it gives way.
     #[must_use]
     pub fn gives_way(&self) -> bool {
         self.gives_way_for_ns.load(Relaxed) > 0
     }
 
-    /// Takes in what was noted within so long.
+    /// Folds the work and the requests recorded during `elapsed` into the moving average and the activity
+    /// timer.
     fn look(&self, elapsed: Duration) {
         let time = u128::from(nanoseconds(FADES_WITHIN));
         let had = u128::from(self.used_ns_per_second.load(Relaxed)) * time;
@@ -64,7 +67,7 @@ impl Load {
     }
 }
 
-/// Takes the time that has passed from what is left, or begins anew.
+/// Subtracts `elapsed` from a countdown, or restarts it at `reset_to` if that is given.
 fn count_down(left_ns: &AtomicU64, elapsed: Duration, anew: Option<Duration>) {
     let left = left_ns.load(Relaxed).saturating_sub(nanoseconds(elapsed));
     left_ns.store(anew.map_or(left, nanoseconds), Relaxed);
@@ -74,8 +77,8 @@ fn nanoseconds(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// Decides which of these tenants, each with its weight, give way from now on; the last time is so long ago. Whether any
-/// does.
+/// Decides which of the tenants, each given with its weight, are throttled from now on. `elapsed` is the time
+/// since the last call. Returns whether any tenant is throttled.
 pub fn decide_who_gives_way(tenants: &[(&Load, u32)], elapsed: Duration) -> bool {
     tenants.iter().for_each(|(load, _)| load.look(elapsed));
     let used = |load: &Load| load.used_ns_per_second.load(Relaxed);
@@ -102,8 +105,8 @@ mod tests {
     const LOOK: Duration = Duration::from_millis(100);
     const ASKED: bool = true;
 
-    /// Who gives way after ten seconds in which each had so many hundredths of a core, was asked or not, and had that
-    /// weight.
+    /// Simulates ten seconds, and returns which tenants are then throttled. Each tuple is a tenant's CPU
+    /// usage in percent of a core, whether it receives requests, and its weight.
     fn after<const N: usize>(loads: &[Load; N], uses: [(u32, bool, u32); N]) -> [bool; N] {
         let tenants: Vec<_> = loads.iter().zip(uses).map(|(load, (.., weight))| (load, weight)).collect();
         for _ in 0..100 {

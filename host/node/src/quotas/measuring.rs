@@ -1,19 +1,23 @@
+//! Limits how often a group's state size is measured.
+
 use quorate_types::GroupId;
 use std::{collections::BTreeMap, time::Duration};
 
-/// A group is measured again after so long at the earliest.
+/// The minimum interval between two measurements of a group.
 const PAUSE_MIN: Duration = Duration::from_secs(5);
-/// And so seldom that no more bytes a second are processed for it: a measurement reads or saves the whole state.
+/// The I/O budget per group, which lengthens the interval for large groups: a measurement reads or saves the
+/// whole state.
 const BYTES_PER_SECOND_MAX: u64 = 16 << 20;
 
-/// When groups were measured last, beside the snapshots that are taken anyhow.
+/// Tracks when each group may next be measured. Regular snapshots, which also measure the state, are not
+/// counted.
 #[derive(Debug, Default)]
 pub struct Measuring {
     next: BTreeMap<GroupId, Duration>,
 }
 
 impl Measuring {
-    /// Whether a group with so many bytes is to be measured now.
+    /// Returns whether a group of `bytes` bytes may be measured now. If so, starts its next interval.
     pub fn is_due(&mut self, now: Duration, group: GroupId, bytes: u64) -> bool {
         self.next.retain(|_, next| now < *next);
         if self.next.contains_key(&group) {

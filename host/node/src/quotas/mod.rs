@@ -1,9 +1,10 @@
-//! How much tenants may use: counted on the nodes that lead their groups, and added up and divided by the
-//! node that leads the catalog.
+//! Tenant quotas. Each node meters the groups that it leads. The catalog's leader sums up the usage and
+//! divides each rate limit among the nodes.
 //!
-//! Of a rate each node decides by the part that it was last given, before anything is proposed. None of it is
-//! in a log, so no replica can come to another state by it, and a part that is a second old is good enough.
-//! That groups are full is said by their logs, from where on all replicas refuse the same commands.
+//! A node enforces rate limits before it proposes a command, using the share that it last received. They are
+//! not part of any log, so they cannot make replicas diverge, and a share that is a second old is good
+//! enough. In contrast, a group is marked as full through its log, so that all replicas refuse the same
+//! commands from that entry on.
 
 mod allowance;
 mod division;

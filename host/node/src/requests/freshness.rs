@@ -1,31 +1,34 @@
+//! The consistency levels of queries, and the tracking that bounded-staleness reads need.
+
 use crate::planted::planted;
 use quorate_consensus::ReadMode;
 use std::time::Duration;
 
-/// How new the state must be that answers a query.
+/// How current the state that answers a query must be.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Consistency {
-    /// Everything that was answered before the query began, confirmed with a majority.
+    /// The state reflects every command that was acknowledged before the query began. A quorum confirms this.
     #[default]
     Linearizable,
-    /// The same, but for a leader that holds a lease: it answers at once, by its clock.
+    /// Like `Linearizable`, but a leader that holds a lease relies on its clock and answers without
+    /// contacting a quorum.
     Lease,
-    /// Everything that was answered so long before the query began.
+    /// The state reflects every command that was acknowledged at least `max_staleness` before the query
+    /// began.
     Bounded {
-        /// How long.
         max_staleness: Duration,
     },
-    /// What this node has applied, however old.
+    /// The state that this node has applied, however stale.
     Local,
 }
 
 impl Consistency {
-    /// How raft is to be asked how new the state must be. None: the replica may answer from the state that it
-    /// has, which `is_within` says for a staleness.
+    /// Returns how to obtain a read index from Raft, or `None` if the replica may answer from its current
+    /// state. `is_within` reports whether that state satisfies a given staleness bound.
     pub fn read_mode(self, is_within: impl FnOnce(Duration) -> bool) -> Option<ReadMode> {
         match self {
             Self::Local => None,
-            // One round of messages serves all that may be so stale, until it is too old itself.
+            // One quorum round serves all bounded-staleness queries until it is itself too old.
             Self::Bounded { max_staleness } if is_within(max_staleness) => None,
             Self::Linearizable | Self::Bounded { .. } => Some(ReadMode::Linearizable),
             Self::Lease => Some(ReadMode::Lease),
@@ -33,22 +36,23 @@ impl Consistency {
     }
 }
 
-/// How new the state of a replica is known to be, by the last read that a majority has confirmed: everything
-/// that was answered anywhere before that was asked is in the log up to its index.
+/// Tracks how current a replica's state is, from the last quorum-confirmed read: every command that was
+/// acknowledged before that read began is at or below its read index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Freshness {
     confirmed: Option<(Duration, u64)>,
 }
 
 impl Freshness {
-    /// A majority has confirmed a read that was asked at this time: it has to see the log up to `index`.
+    /// Records that a quorum confirmed the read index `index` for a read that began at `requested_at`.
     pub fn confirm(&mut self, asked: Duration, index: u64) {
         if self.confirmed.is_none_or(|(newest, _)| newest < asked) {
             self.confirmed = Some((asked, index));
         }
     }
 
-    /// Whether a state up to `applied` has everything that was answered anywhere until so long before `now`.
+    /// Returns whether a state at index `applied` reflects every command that was acknowledged at least
+    /// `max_staleness` before `now`.
     #[must_use]
     pub fn is_within(&self, max_staleness: Duration, now: Duration, applied: u64) -> bool {
         self.confirmed.is_some_and(|(asked, index)| {

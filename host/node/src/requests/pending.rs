@@ -1,22 +1,24 @@
+//! Tracks the requests that await an outcome, each with its waiter.
+
 use super::Unanswered;
 use crate::applying::Answer;
 use quorate_consensus::{Refusal, RequestId};
 use std::collections::BTreeMap;
 
-/// What came of a request.
+/// How a request ended, as reported by the replica or by Raft.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Came {
-    /// It was committed, and the replica says this of it.
+    /// The request reached the apply stage, and the replica returned this answer.
     Answered(Answer),
-    /// Raft does not answer it.
+    /// Raft refused the request, or lost track of it.
     Refused(Refusal),
 }
 
 impl Came {
-    /// What whoever made the request may take for certain.
+    /// Converts the outcome into the result for the caller.
     ///
     /// # Errors
-    /// When the request has no answer.
+    /// If the request was refused, or if it is unknown whether it took effect.
     pub fn into_answer(self) -> Result<Answer, Unanswered> {
         match self {
             Self::Answered(Answer::Lost) => Err(Refusal::Lost.into()),
@@ -26,7 +28,7 @@ impl Came {
     }
 }
 
-/// The requests of a node that are not answered yet. `T` is whoever waits.
+/// A node's unanswered requests, each with a waiter of type `T`.
 #[derive(Debug)]
 pub struct PendingRequests<T> {
     waiting: BTreeMap<RequestId, T>,
@@ -39,29 +41,30 @@ impl<T> Default for PendingRequests<T> {
 }
 
 impl<T> PendingRequests<T> {
-    /// Somebody waits for a request, whose number no other has.
+    /// Registers the waiter of a request. The request ID must be unique.
     pub fn begin(&mut self, request: RequestId, who: T) {
         self.waiting.insert(request, who);
     }
 
-    /// A request is over: who has waited for it, and what they may take for certain. None when nobody waits
-    /// any more.
+    /// Removes a finished request, and returns its waiter with the result to deliver. Returns `None` if the
+    /// caller no longer waits.
     pub fn end(&mut self, request: RequestId, came: Came) -> Option<(T, Result<Answer, Unanswered>)> {
         Some((self.take(request)?, came.into_answer()))
     }
 
-    /// Whoever waits for this request, for something else than an answer, or no longer.
+    /// Removes and returns a request's waiter, to deliver something other than an answer or because the
+    /// caller stopped waiting.
     pub fn take(&mut self, request: RequestId) -> Option<T> {
         self.waiting.remove(&request)
     }
 
-    /// How many requests are not answered yet.
+    /// Returns the number of unanswered requests.
     #[must_use]
     pub fn count(&self) -> usize {
         self.waiting.len()
     }
 
-    /// Whoever waits for this request, if somebody does.
+    /// Returns the waiter of a request, if it is still pending.
     #[must_use]
     pub fn get(&self, request: RequestId) -> Option<&T> {
         self.waiting.get(&request)

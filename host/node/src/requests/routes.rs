@@ -4,10 +4,12 @@ use quorate_catalog::ShardedGroup;
 use quorate_types::{GroupId, RangeState, Route};
 use std::sync::Arc;
 
-/// The range to which this node sends a route; none if there is no route and the group has several ranges.
+/// Returns the range to which this node sends `route`. Returns `None` if there is no route and the group has
+/// several ranges.
 ///
-/// During a resharding, the catalog assigns moved keys to the source, so the node also consults its `local` replicas. A node
-/// with neither redirects to the source's nodes, and those to the target's. The range itself checks the result.
+/// During a resharding, the catalog assigns moved keys to the source, so the node also consults its `local`
+/// replicas. A node that hosts neither range redirects to the source's nodes, which redirect to the target's.
+/// The range itself checks the result.
 pub fn select_range(
     sharded: &ShardedGroup,
     route: Option<&Route>,

@@ -1,22 +1,24 @@
+//! Distinguishes requests that certainly had no effect from requests whose outcome is unknown.
+
 use crate::planted::planted;
 use quorate_consensus::Refusal;
 
-/// Why a request has no answer, and so whether it may be made again.
+/// Why a request has no answer, which determines whether it is safe to retry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Unanswered {
-    /// Nothing was done, and nothing will be: whoever asks again does not ask twice.
+    /// The request had no effect and never will, so a retry cannot execute it twice.
     Refused(Refusal),
-    /// It may have been done, or be done yet, and nobody here will tell.
+    /// The request may have taken effect, or still may, and this node will not report the outcome.
     Unknown {
-        /// What kept the answer away.
+        /// Why the outcome is unknown, for the error message.
         why: &'static str,
     },
 }
 
 impl Unanswered {
-    /// Whoever made the request waits no longer.
+    /// The caller's deadline passed before the answer arrived.
     pub const LATE: Self = Self::Unknown { why: "it was not answered before the deadline" };
-    /// The node ends, and with it all that it would have been told.
+    /// The node is shutting down, and will not learn the outcome.
     pub const SHUT_DOWN: Self = Self::Unknown { why: "this node is shutting down" };
 }
 

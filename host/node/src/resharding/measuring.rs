@@ -9,28 +9,29 @@ use std::{collections::BTreeMap, time::Duration};
 const DRIFT_DIVISOR: u64 = 8;
 /// A range is reported as oversized above this multiple of its split threshold.
 const OVERSIZED_FACTOR: u64 = 2;
-/// The rate at which a changing range is read just in case it has grown by more than its commands.
+/// Spaces out the routine measurements of a changing range, in bytes read per millisecond. They detect growth
+/// that the size of the commands does not reveal.
 const ROUTINE_BYTES_PER_MS: u64 = 1 << 10;
 
 /// A leader's knowledge of its range's size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RangeSize {
-    /// The plugin's state at the last measurement, in bytes.
+    /// The size of the plugin's state at the last measurement, in bytes.
     pub measured: u64,
-    /// The commands since then, in bytes.
+    /// The total size of the commands since the last measurement, in bytes.
     pub written: u64,
-    /// Whether keys have moved since then.
+    /// Whether keys have moved into or out of the range since the last measurement.
     pub is_outdated: bool,
 }
 
 impl RangeSize {
-    /// Whether the measurement is good enough to halve the range by.
+    /// Returns whether the measurement is accurate enough for splitting the range in half.
     #[must_use]
     pub fn is_accurate(&self) -> bool {
         !self.is_outdated && self.written <= self.measured / DRIFT_DIVISOR
     }
 
-    /// Whether the range is so far above its threshold that its split is evidently held up.
+    /// Returns whether the range is so far above its split threshold that the split is evidently blocked.
     #[must_use]
     pub fn is_overdue(&self, sharded: &ShardedGroup, range: GroupId) -> bool {
         let policy = sharded.effective_policy();
@@ -40,7 +41,7 @@ impl RangeSize {
             && self.measured > policy.split_bytes.saturating_mul(OVERSIZED_FACTOR)
     }
 
-    /// The best guess at the size, in bytes.
+    /// Returns the best estimate of the range's size, in bytes.
     #[must_use]
     pub fn estimate(&self) -> u64 {
         if self.measured == 0 { self.written } else { self.measured }
@@ -56,7 +57,8 @@ pub struct SizeChecks {
 }
 
 impl SizeChecks {
-    /// Whether to measure a range now, because it may have crossed a threshold for a split or a merge.
+    /// Returns whether to measure a range now, because it may have crossed a threshold for a split or a
+    /// merge.
     pub fn is_due(&mut self, now: Duration, sharded: &ShardedGroup, range: GroupId, size: RangeSize) -> bool {
         let policy = sharded.effective_policy();
         if policy.is_fixed
@@ -80,7 +82,7 @@ impl SizeChecks {
         is_due
     }
 
-    /// Forgets deleted ranges.
+    /// Drops the entries of deleted ranges.
     pub fn prune(&mut self, catalog: &CatalogState) {
         self.changed_at.retain(|range, _| !catalog.was_deleted(*range));
     }

@@ -8,7 +8,8 @@ use quorate_replica::{RangeOrder, Release};
 use quorate_types::{Level, ReshardingFailure, ReshardingProgress, Slice, Verdict};
 use std::time::Duration;
 
-/// The longest pause between two slices. A slice that waited for an election says nothing about the load.
+/// The longest delay between two slices. The duration of a slice that waited for an election does not reflect
+/// the load.
 const SLICE_PAUSE_MAX: Duration = Duration::from_secs(1);
 /// A slice is requested at no more than this fraction of `changed_bytes_per_migration_max`, so that only a large key
 /// exceeds the limit on its size.
@@ -22,14 +23,14 @@ impl Situation<'_> {
         Some(&self.range.progress).filter(|progress| progress.resharding == resharding.number)
     }
 
-    /// Whether the range's own bounds can be trusted, which they cannot after a recovery or a replacement.
+    /// Returns whether the range's own bounds can be trusted. They cannot after a recovery or a replacement.
     fn is_intact(&self, resharding: &Resharding) -> bool {
         let matches_map =
             || self.sharded.range(resharding.source).is_some_and(|entry| entry.bounds == self.range.bounds);
         !self.facts.applied.is_fenced() && (self.progress(resharding).is_some() || matches_map())
     }
 
-    /// The release of the next slice; none if the resharding should end.
+    /// Returns the release of the next slice, or `None` if the resharding should end.
     fn next_release(&self, resharding: &Resharding) -> Option<Release> {
         let slice = self.range.next_slice(resharding.number).filter(|_| !resharding.is_stopping)?;
         let limit = self.facts.catalog.group(resharding.source)?.limits.changed_bytes_per_migration_max;
@@ -57,7 +58,7 @@ impl Situation<'_> {
         })
     }
 
-    /// The settings in this range's log that the target of a split lacks; none if there are none.
+    /// Returns the settings in this range's log that the target of a split lacks, if any.
     fn inheritance(&self, resharding: &Resharding) -> Option<Inheritance> {
         let Facts { catalog, applied, .. } = *self.facts;
         let is_due = resharding.goal != Goal::Merge
@@ -103,7 +104,7 @@ impl Resharder {
         if let Some(verdict) = target.and_then(|target| target.verdict_on(slice)) {
             return settle(verdict);
         }
-        // Without a reply, ask first: the target may have the slice already, or be unable to take it.
+        // Without a reply, query the target first: it may already have the slice, or be unable to adopt it.
         let part =
             target.and_then(|target| situation.facts.applied.outgoing_part(target.received_bytes(slice.id)));
         Step::Call { group: slice.target, order: part.map(RangeOrder::Adopt) }
@@ -147,7 +148,8 @@ impl Resharder {
         if range.closed < resharding.number {
             return situation.order(close);
         }
-        // A lost target must not block a stop, so there is one attempt. A target that misses it closes itself.
+        // A lost target must not block a stop, so only one attempt is made to close it. A target that misses
+        // it closes itself.
         if self.closed_at_target < resharding.number {
             self.closed_at_target = resharding.number;
             return Step::Call { group: resharding.target, order: Some(close) };

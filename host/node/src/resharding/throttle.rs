@@ -11,7 +11,7 @@ const LIMIT_FACTOR: u64 = 2;
 const LIMIT_BYTES_MIN: u64 = 4 << 20;
 /// Throttling ends if no keys have moved for this long. A split that cannot start must not cause an outage.
 const PATIENCE_MS: u64 = 20_000;
-/// Until then, the range may still grow by this fraction of the limit.
+/// While throttled, the range may still grow by `1 / TRICKLE_DIVISOR` of the limit within `STALL_TIMEOUT_MS`.
 const TRICKLE_DIVISOR: u64 = 4;
 /// The shortest time between two requests for a measurement.
 const MEASUREMENT_PAUSE: Duration = Duration::from_millis(250);
@@ -20,7 +20,7 @@ const MEASUREMENT_PAUSE: Duration = Duration::from_millis(250);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Writes {
     Admitted,
-    /// `measure` asks for a measurement, because overwrites also count as growth until the next one.
+    /// `measure` requests a size measurement, because overwrites also count as growth until the next one.
     Refused {
         measure: bool,
     },
@@ -43,7 +43,8 @@ struct Excess {
 }
 
 impl Throttle {
-    /// Takes the limit from the catalog. There is none unless the placement driver would split the range.
+    /// Updates the limit from the catalog. There is no limit unless the placement driver would split the
+    /// range.
     pub fn follow(
         &mut self,
         catalog: &CatalogState,
@@ -60,13 +61,15 @@ impl Throttle {
             is_driven.then(|| policy.split_bytes.saturating_mul(LIMIT_FACTOR).max(LIMIT_BYTES_MIN));
     }
 
-    /// Whether writers are waiting for the range to shrink, so that its split should not pause between slices.
+    /// Returns whether writers are waiting for the range to shrink, in which case its split should not pause
+    /// between slices.
     #[must_use]
     pub fn is_active(&self) -> bool {
         self.excess.is_some()
     }
 
-    /// Decides on the next commands. `range` returns the range's generation and size, and is called only if needed.
+    /// Decides whether to admit the next commands. `range` returns the range's generation and size, and is
+    /// called only if needed.
     pub fn check(
         &mut self,
         now: impl FnOnce() -> Duration,

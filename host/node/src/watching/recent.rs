@@ -15,7 +15,7 @@ const RECENT_BYTES_MAX: usize = 1024 * 1024;
 pub struct GroupEvent {
     /// The cursor of the event in an unfiltered watch of its log, which is the same for every watcher.
     pub id: WatchCursor,
-    /// The position of the command that emitted it.
+    /// The position of the command that emitted the event.
     pub position: Position,
     /// The routing key of that command, if it is known.
     pub key: Option<Bytes>,
@@ -38,7 +38,8 @@ impl GroupEvent {
         (1..).zip(events).map(copy).collect()
     }
 
-    /// The ID that clients see. `range` is the range that emitted the event, in a watch of a sharded group.
+    /// Returns the ID that clients see. `range` is the range that emitted the event, in a watch of a sharded
+    /// group.
     #[must_use]
     pub fn public_id(&self, range: Option<GroupId>) -> String {
         match (self.id, range) {
@@ -48,13 +49,13 @@ impl GroupEvent {
         }
     }
 
-    /// Whether a watch of this routing key delivers the event.
+    /// Returns whether a watch that filters by the routing key `key` delivers this event.
     #[must_use]
     pub fn may_concern(&self, key: &[u8]) -> bool {
         self.key.as_ref().is_none_or(|own| own == key)
     }
 
-    /// The size of its variable-length fields, in bytes.
+    /// Returns the size of the event's variable-length fields, in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.key.as_ref().map_or(0, Bytes::len) + self.topic.len() + self.payload.len()
@@ -75,7 +76,7 @@ pub struct EventId {
 }
 
 impl EventId {
-    /// The ID of the event at `position` that follows `previous` in a stream.
+    /// Returns the ID of the event at `position` that follows `previous` in a stream.
     #[must_use]
     pub fn next(previous: Option<Self>, position: Position) -> Self {
         let Position { index, ordinal, time_ms } = position;
@@ -140,12 +141,13 @@ impl RecentEvents {
         }
     }
 
-    /// Forgets all events, because a gap follows them.
+    /// Drops all events, because a gap follows them.
     pub fn clear(&mut self) {
         *self = Self::default();
     }
 
-    /// The wanted events after `last`; none if that event is not here, so that some may be missing.
+    /// Returns the wanted events after `last`, or `None` if `last` is not in the buffer, so that some may be
+    /// missing.
     pub fn after(&self, last: EventId, is_wanted: impl Fn(&GroupEvent) -> bool) -> Option<Vec<GroupEvent>> {
         let first = self.events.iter().position(|event| last.is_at(event.position))?;
         let mut wanted = self.events.range(first..).filter(|event| is_wanted(event));
@@ -158,7 +160,8 @@ impl RecentEvents {
 mod tests {
     use super::*;
 
-    /// The commands have the indexes 1, 2 and so on, the time 50, and these numbers of events.
+    /// Creates a buffer with one command per element of `counts`, which gives its number of events. Indexes
+    /// start at 1, and all times are 50.
     fn recent(counts: &[usize]) -> RecentEvents {
         let mut recent = RecentEvents::default();
         for (index, count) in (1..).zip(counts) {

@@ -10,9 +10,9 @@ use std::{fmt, str::FromStr};
 /// A position from which a watch can resume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WatchCursor {
-    /// From a watch of retained events.
+    /// A cursor from a watch of retained events.
     Retained(Cursor),
-    /// From a watch without retention, or from a client of an earlier release.
+    /// An event ID from a watch without retention, or from a client of an earlier release.
     Live(EventId),
 }
 
@@ -53,14 +53,14 @@ pub enum WatchStart {
     AfterRanges(ShardedCursor),
     /// After all events up to this log index.
     AfterIndex(u64),
-    /// With the oldest retained event.
+    /// At the oldest retained event.
     Oldest,
     /// After the last event that this consumer acknowledged.
     Consumer(ConsumerName),
 }
 
 impl WatchStart {
-    /// The starting point after any cursor that a watch returned.
+    /// Parses any cursor that a watch returned, as the starting point after it.
     ///
     /// # Errors
     /// If the text is not a complete cursor.
@@ -68,7 +68,7 @@ impl WatchStart {
         cursor.parse().map(Self::After).or_else(|_| cursor.parse().map(Self::AfterRanges))
     }
 
-    /// Whether only a group with retention can serve it.
+    /// Returns whether only a group with event retention can serve this starting point.
     #[must_use]
     pub fn needs_retention(&self) -> bool {
         !matches!(self, Self::Now | Self::After(WatchCursor::Live(_)))
@@ -168,7 +168,7 @@ impl WatchSpec {
         Ok(Opening::Retained { reader: RetainedReader::new(self, cursor, stream, applied), first })
     }
 
-    /// The cursor of the event with this ID, if all events of its log entry are retained.
+    /// Returns the cursor of the event with this ID, if all events of its log entry are retained.
     fn find(&self, stream: &EventStream, id: EventId) -> Option<Cursor> {
         let before = stream.at_index(id.index.checked_sub(1)?).ok()?;
         let of_entry = stream.after(before).ok()?.take_while(|event| event.position.index == id.index);

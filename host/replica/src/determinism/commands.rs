@@ -1,9 +1,11 @@
+//! Generates the default commands for the determinism check.
+
 use crate::random::Random;
 use bytes::Bytes;
 
-/// How many commands are derived.
+/// The number of generated commands.
 const COUNT: u64 = 48;
-/// Words that mean something to many plugins.
+/// Commands that many plugins understand.
 const WORDS: [&str; 12] = [
     "get a",
     "set a 1",
@@ -19,8 +21,8 @@ const WORDS: [&str; 12] = [
     "a",
 ];
 
-/// Commands for a plugin of which nothing is known: words, texts and bytes of many lengths, some of them
-/// twice. The same ones everywhere.
+/// Returns commands for a plugin whose protocol is unknown: common words and random bytes of various lengths,
+/// with some duplicates. The result is the same on every node.
 #[must_use]
 pub fn derived_commands() -> Vec<Bytes> {
     let random = &mut Random::new(1);

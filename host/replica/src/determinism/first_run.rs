@@ -1,4 +1,4 @@
-//! The run that nothing disturbs, and the others compared with it.
+//! The undisturbed reference run of the determinism check, and the comparison of the other runs with it.
 
 use super::{
     CHECK_FUEL_MAX, Conditions, DeterminismFailure, Difference, Subject,
@@ -16,18 +16,19 @@ use bytes::Bytes;
 use quorate_types::{PluginDigest, ReplicaId};
 use std::sync::Arc;
 
-/// A run that nothing disturbed: what all others must be like.
+/// The undisturbed reference run, which all other runs must match.
 pub(super) struct FirstRun<'a> {
     subject: &'a Subject,
     commands: &'a [Bytes],
     log: Vec<Entry>,
     records: Vec<Record>,
     end: CheckedReplica,
-    /// The snapshots as of the middle of the log.
+    /// The snapshots at the midpoint of the log.
     half_way: MemorySnapshots,
 }
 
-/// What a replica's plugin may be told at this place: all of it in turns.
+/// Returns the lifecycle events to send before the entry at `entry_offset`. Successive calls cycle through
+/// all kinds.
 fn events(place: usize) -> Vec<LifecycleEvent> {
     let (term, leader) = (1, ReplicaId(2));
     let index = u64::try_from(place).unwrap_or(u64::MAX);
@@ -45,7 +46,8 @@ fn events(place: usize) -> Vec<LifecycleEvent> {
     }
 }
 
-/// Does something to a replica that must not show.
+/// Disturbs a replica in ways that must not affect its results: queries, callbacks, snapshots, restarts and
+/// dropped instances.
 fn disturb(replica: &mut CheckedReplica, place: usize, command: &Bytes) -> Result<(), ReplicaFault> {
     replica.shift(place % 4)?;
     let memory = &mut replica.memory;
@@ -71,9 +73,11 @@ fn disturb(replica: &mut CheckedReplica, place: usize, command: &Bytes) -> Resul
 }
 
 impl<'a> FirstRun<'a> {
-    /// Applies the log of these commands, until it or the fuel of the check ends. `next`: the plugin to go
-    /// over to half way. `tell` is given what the plugin logs: all of it when there is no next plugin, else
-    /// only that of going over, since the same commands are run without.
+    /// Applies the commands until they or the check's fuel run out. `next` is a plugin to upgrade to halfway
+    /// through.
+    ///
+    /// `on_logs` receives the plugin's log lines. With a `next` plugin, it receives only those of the
+    /// upgrade, because another run has already reported the lines of the same commands.
     pub(super) fn new(
         subject: &'a Subject,
         commands: &'a [Bytes],
@@ -93,7 +97,8 @@ impl<'a> FirstRun<'a> {
                 EntryBody::Order { .. } => tell(&saved_and_loaded),
                 _ if next.is_some() => {}
                 EntryBody::Checkpoint { .. } => tell(&saved_and_loaded),
-                // An instance that is made again after a trap only repeats what it logged as it loaded.
+                // An instance that is rebuilt after a trap only repeats the lines that it logged while
+                // loading, so those are dropped.
                 _ => record.result.commands.iter().for_each(|call| tell(&call.logs)),
             }
             fuel = record.result.commands.iter().fold(fuel, |fuel, call| fuel.saturating_add(call.fuel));
@@ -111,18 +116,19 @@ impl<'a> FirstRun<'a> {
         Ok(Self { subject, commands: &commands[..count], log, records, end: replica, half_way })
     }
 
-    /// How many commands were tried.
+    /// Returns the number of commands that were run.
     pub(super) fn commands(&self) -> usize {
         self.commands.len()
     }
 
-    /// What came of going over to the next plugin, if that was reached.
+    /// Returns the result of the upgrade to the next plugin, or `None` if the run did not reach it.
     pub(super) fn migration(&self) -> Option<Result<(), String>> {
         let record = self.records.iter().find_map(|record| record.result.activation.as_ref())?;
         Some(record.failure.clone().map_or(Ok(()), Err))
     }
 
-    /// Whether a checkpoint was taken, or why none was; nothing of a store machine, which has none.
+    /// Returns `Ok` if any checkpoint was taken, or else why the last one failed. Returns `None` if none was
+    /// attempted, as for a store machine.
     pub(super) fn snapshot(&self) -> Option<Result<(), String>> {
         let checkpoints = self.records.iter().filter_map(|record| record.result.checkpoint.as_ref());
         let ended = checkpoints.filter_map(|checkpoint| match checkpoint {
@@ -133,13 +139,13 @@ impl<'a> FirstRun<'a> {
         ended.reduce(Result::or)
     }
 
-    /// What came of each command.
+    /// Returns the result of each command.
     pub(super) fn calls(&self) -> impl Iterator<Item = &Call> {
         let entries = self.log.iter().zip(&self.records);
         entries.filter(|(entry, _)| log::count(entry) > 0).flat_map(|(_, record)| &record.result.commands)
     }
 
-    /// Compares with the same log on a replica that is disturbed before every entry, in one way or another.
+    /// Runs the same log on a replica that is disturbed before every entry, and compares the results.
     pub(super) fn compare_with_disturbed(&self) -> Result<(), DeterminismFailure> {
         let conditions = Conditions::Disturbed;
         let mut replica = CheckedReplica::open(self.subject)?;
@@ -147,7 +153,7 @@ impl<'a> FirstRun<'a> {
             let command = self.commands.get(self.log[place].command).cloned().unwrap_or_default();
             let disturbed = disturb(&mut replica, place, &command);
             disturbed.map_err(|fault| self.explain(fault, place, conditions))?;
-            // After a restart, what was lost comes first.
+            // After a restart, first reapply the entries that were lost.
             while replica.memory.index() + 1 < self.log[place].index {
                 self.compare_next(&mut replica, conditions)?;
             }
@@ -156,7 +162,8 @@ impl<'a> FirstRun<'a> {
         self.compare_ends(&replica, conditions)
     }
 
-    /// Compares with the second half of the log on a replica that begins from a snapshot of the first half.
+    /// Runs the second half of the log on a replica that starts from the midpoint snapshot, and compares the
+    /// results.
     pub(super) fn compare_with_newcomer(&self) -> Result<(), DeterminismFailure> {
         let conditions = Conditions::FromSnapshot;
         let mut replica = CheckedReplica::open(self.subject)?;
@@ -169,7 +176,7 @@ impl<'a> FirstRun<'a> {
         self.compare_ends(&replica, conditions)
     }
 
-    /// Applies the next entry and compares what comes of it with the first run.
+    /// Applies the next entry, and compares its result with that of the first run.
     fn compare_next(
         &self,
         replica: &mut CheckedReplica,
@@ -209,8 +216,8 @@ impl<'a> FirstRun<'a> {
         Ok(())
     }
 
-    /// Compares with the same commands in entries of another size, at the positions that they had in the
-    /// first run.
+    /// Runs the same commands in entries of `size` commands each, and compares the results. The plugin sees
+    /// the positions of the first run.
     pub(super) fn compare_with_repacked(&self, size: usize) -> Result<(), DeterminismFailure> {
         let conditions = Conditions::Repacked;
         let log = log::log(self.commands, Packing::Equal(size), None);
@@ -274,7 +281,8 @@ impl<'a> FirstRun<'a> {
         DeterminismFailure::NotDeterministic(Box::new(difference))
     }
 
-    /// Turns a fault into a difference where it is one: a replica may find out by itself.
+    /// Converts a fault into a failure of the check. A divergence that the replica detected itself counts as
+    /// a difference.
     fn explain(&self, fault: ReplicaFault, place: usize, conditions: Conditions) -> DeterminismFailure {
         match fault {
             ReplicaFault::Diverged { index, .. } => {

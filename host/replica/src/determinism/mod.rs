@@ -1,10 +1,9 @@
-//! Whether a plugin does the same whatever happens around it, found out before a group runs it.
+//! Checks that a plugin is deterministic, before any group runs it.
 //!
-//! The same commands are run through whole replicas: one that nothing disturbs, one that is restarted, asked
-//! and told things in between, one that begins from a snapshot, and some whose log packs the commands into
-//! entries in other ways. A plugin that migrates goes through it once more, from an earlier version of the
-//! state on. All of it is a function of the plugin and the commands, so it comes to the same wherever it is
-//! run.
+//! The same commands run on several in-memory replicas: an undisturbed one, one that is restarted, queried
+//! and sent lifecycle events between entries, one that starts from a snapshot, and some whose logs batch the
+//! commands differently. A plugin that migrates is checked a second time, starting from an earlier state
+//! version. The result depends only on the plugin and the commands, so it is the same on every node.
 
 mod checked_replica;
 mod commands;
@@ -30,49 +29,51 @@ use previous_version::PreviousVersion;
 use quorate_types::PluginDigest;
 use std::sync::Arc;
 
-/// The most commands that are tried; further ones are left out.
+/// The maximum number of commands that the check runs. Further commands are ignored.
 pub const CHECK_COMMANDS_MAX: usize = 256;
-/// The most fuel that the commands of one run may burn: when it is gone, the check is over for all runs.
+/// The total fuel for the commands of one run. All runs end at the entry that exhausts it.
 pub const CHECK_FUEL_MAX: u64 = 2_000_000_000;
-/// Fuel for a command. A trap is charged all of it, so that it is less than groups allow lets more commands
-/// be tried.
+/// The fuel limit per command. A trap is charged all of it, so a limit below the groups' default lets more
+/// commands run.
 const FUEL_PER_COMMAND: u64 = 50_000_000;
-/// Fuel for a save or a load, of which there are many.
+/// The fuel limit for one save or load. The check performs many of them.
 const FUEL_PER_SNAPSHOT: u64 = 1_000_000_000;
-/// Fuel for a query or callback: what it comes to does not matter.
+/// The fuel limit for a query or callback, whose result the check ignores.
 const FUEL_PER_DISTURBANCE: u64 = 10_000_000;
 
-/// What an entry of a check may give back: the most a group may allow.
+/// The output limit per entry: the highest value that a group may configure.
 const ENTRY_OUTPUT_BYTES_MAX: u64 = 1 << 30;
 
-/// What a check that found no difference came to.
+/// The summary of a check that found no difference.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DeterminismReport {
-    /// How many commands were tried.
+    /// The number of commands that were run.
     pub commands: usize,
-    /// How many of them replied.
+    /// The number of commands that returned a reply.
     pub replied: usize,
-    /// How many of them rejected.
+    /// The number of commands that the plugin rejected.
     pub rejected: usize,
-    /// How many of them trapped.
+    /// The number of commands that trapped.
     pub trapped: usize,
-    /// What the first trap said.
+    /// The message of the first trap.
     pub first_trap: Option<String>,
-    /// Whether a memory machine once saved its state and went on from what it saved, or why it never did.
+    /// For a memory machine, `Ok` if it saved and reloaded its state at least once, or else the reason why it
+    /// failed.
     pub snapshot: Option<Result<(), String>>,
-    /// What the commands burnt in one run.
+    /// The fuel that the commands consumed in one run.
     pub fuel: u64,
-    /// Whether a plugin that migrates took on the state of an earlier version, or why it refused.
+    /// For a plugin that migrates, `Ok` if it migrated a state of an earlier version, or else the reason why
+    /// it failed.
     pub migration: Option<Result<(), String>>,
 }
 
-/// Why a check did not come to its end.
+/// Why a determinism check did not pass.
 #[derive(Debug, thiserror::Error)]
 pub enum DeterminismFailure {
-    /// The plugin did something else under other conditions.
+    /// The plugin behaved differently under different conditions.
     #[error("the plugin is not deterministic: {0}")]
     NotDeterministic(Box<Difference>),
-    /// The host failed, so nothing is known of the plugin.
+    /// The host failed, so the check is inconclusive.
     #[error("the trial run failed: {0}")]
     Host(ReplicaFault),
 }
@@ -82,15 +83,15 @@ struct Subject {
     plugin: Arc<dyn Plugin>,
     digest: PluginDigest,
     limits: GroupLimits,
-    /// The plugins that the group may go over to.
+    /// The plugins that the group can be upgraded to.
     plugins: CompiledPlugins,
 }
 
-/// Checks whether a plugin does the same under all conditions. Takes as long as the fuel of
-/// [`CHECK_FUEL_MAX`], a handful of times.
+/// Checks that a plugin behaves the same under all conditions. Consumes at most a few times
+/// [`CHECK_FUEL_MAX`] of fuel.
 ///
 /// # Errors
-/// With the first difference that was found, or the fault of the host that ended the check.
+/// Returns the first difference that was found, or the host fault that ended the check.
 pub fn check_determinism(
     plugin: Arc<dyn Plugin>,
     digest: PluginDigest,
@@ -99,11 +100,11 @@ pub fn check_determinism(
     check_determinism_and_log(plugin, digest, commands, &mut |_| {})
 }
 
-/// Checks a plugin as [`check_determinism`] does, and tells what it printed and logged: on the replica that
-/// nothing disturbs, so each line once, and last that of a migration.
+/// Like [`check_determinism`], but passes the plugin's output and log lines to `on_logs`. They come from the
+/// undisturbed replica, so each line appears once. The lines of a migration come last.
 ///
 /// # Errors
-/// As [`check_determinism`]; the lines up to there were told.
+/// As for [`check_determinism`]. The lines logged before the failure have been passed on.
 pub fn check_determinism_and_log(
     plugin: Arc<dyn Plugin>,
     digest: PluginDigest,
@@ -115,7 +116,7 @@ pub fn check_determinism_and_log(
         fuel_per_snapshot: FUEL_PER_SNAPSHOT,
         fuel_per_query: FUEL_PER_DISTURBANCE,
         fuel_per_callback: FUEL_PER_DISTURBANCE,
-        // More than the commands of one entry can give back here: how they are packed must not show.
+        // More than the commands of one entry can output here, so that batching cannot affect the results.
         entry_output_bytes_max: ENTRY_OUTPUT_BYTES_MAX,
         ..GroupLimits::default()
     };
@@ -135,7 +136,7 @@ pub fn check_determinism_and_log(
     Ok(DeterminismReport { migration: first.migration(), ..report })
 }
 
-/// Runs the commands under all conditions, on groups that run one version of the plugin.
+/// Runs the commands under all conditions, without a plugin upgrade.
 fn try_commands(
     subject: &Subject,
     commands: &[Bytes],
@@ -159,7 +160,7 @@ fn try_commands(
                 report.trapped += 1;
                 report.first_trap.get_or_insert_with(|| trap.to_string());
             }
-            // The group of a check is never frozen or full, and has no sessions.
+            // The check's group is never frozen or full, and has no sessions.
             Outcome::Frozen
             | Outcome::Full
             | Outcome::Session(_)

@@ -1,3 +1,5 @@
+//! Tests of the determinism check, with well-behaved and deliberately nondeterministic plugins.
+
 use super::{
     Conditions, DeterminismFailure, DeterminismReport, check_determinism, check_determinism_and_log,
     derived_commands, log::CHUNK_COMMANDS,
@@ -20,7 +22,7 @@ use std::{
     },
 };
 
-/// Commands that the native plugin understands.
+/// Returns commands that the native test plugin understands.
 fn known() -> Vec<Bytes> {
     let texts: Vec<String> = (0..60)
         .map(|number| match number % 6 {
@@ -34,10 +36,11 @@ fn known() -> Vec<Bytes> {
     texts.into_iter().map(Bytes::from).collect()
 }
 
-/// What an instance of the odd plugin does.
+/// Computes a probe plugin's reply from a counter that all instances share, the instance's own state, and the
+/// position.
 type Odd = fn(&AtomicU64, &mut u64, Position) -> u64;
 
-/// A plugin whose reply is a number that comes from somewhere.
+/// A plugin that replies with a number computed by `reply_fn`, which may be nondeterministic.
 struct OddPlugin {
     kind: MachineKind,
     shared: Arc<AtomicU64>,
@@ -137,10 +140,10 @@ fn a_plugin_that_does_as_it_should_passes() {
     }
 }
 
-/// What a migration finds out that it should not.
+/// Computes a migration's result from a counter that all instances share, and the old state version.
 type OddMigration = fn(&AtomicU64, u32) -> Result<(), CallFailure>;
 
-/// A well-behaved plugin but for its migration.
+/// A plugin that is deterministic except possibly in its migration.
 struct OddlyMigrating {
     kind: MachineKind,
     shared: Arc<AtomicU64>,
@@ -260,7 +263,7 @@ fn a_migration_that_does_not_do_the_same_everywhere_is_found() {
     }
 }
 
-/// What the check of a memory machine in native code tells of its lines.
+/// Returns the log lines that checking a native memory machine reports.
 fn logged(state_version: u32, commands: &[&'static str]) -> Vec<String> {
     let plugin = Arc::new(NativePlugin::with_state_version(MachineKind::Memory, state_version));
     let commands: Vec<Bytes> = commands.iter().copied().map(Bytes::from).collect();
@@ -275,7 +278,7 @@ fn logged(state_version: u32, commands: &[&'static str]) -> Vec<String> {
 #[test]
 fn what_a_plugin_logs_is_told_once_though_many_replicas_run_it() {
     assert_eq!(logged(0, &["log one", "log two"]), ["info one", "info two", "info saving", "info loading"]);
-    // The trap has the state loaded again, of which nothing is told a second time.
+    // The trap reloads the state, but the lines of that load are not reported again.
     let mut commands = vec!["add a 1"; CHUNK_COMMANDS];
     commands.extend(["trap", "log two"]);
     assert_eq!(

@@ -1,4 +1,4 @@
-//! The instance that applies the log of a replica.
+//! The plugin instance that applies a replica's log, wrapped so that it cannot be used for anything else.
 
 use crate::{
     Overlay, ReplicaFault, ReplicaStart,
@@ -11,9 +11,9 @@ use std::{
     sync::Arc,
 };
 
-/// The calls by which entries of the log reach an instance.
+/// The plugin calls that log entries can cause.
 pub(crate) trait LogCalls {
-    /// As [`Instance::apply`].
+    /// Applies a command on behalf of `caller`. See [`Instance::apply`].
     fn apply(
         &mut self,
         position: Position,
@@ -22,16 +22,16 @@ pub(crate) trait LogCalls {
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault>;
 
-    /// As [`Instance::fired`].
+    /// Fires a timer. See [`Instance::fired`].
     fn fired(&mut self, position: Position, id: u64, store: Overlay) -> Result<(Call, Overlay), HostFault>;
 
-    /// As [`Instance::set_route`].
+    /// See [`Instance::set_route`].
     fn set_route(&mut self, route: &Route);
 
-    /// As [`Instance::set_range`].
+    /// See [`Instance::set_range`].
     fn set_range(&mut self, range: &Arc<RangeState>);
 
-    /// As [`Instance::release`].
+    /// Releases a slice. See [`Instance::release`].
     fn release(
         &mut self,
         position: Position,
@@ -41,7 +41,7 @@ pub(crate) trait LogCalls {
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault>;
 
-    /// As [`Instance::adopt`].
+    /// Adopts a slice. See [`Instance::adopt`].
     fn adopt(
         &mut self,
         position: Position,
@@ -50,7 +50,7 @@ pub(crate) trait LogCalls {
     ) -> Result<(Call, Overlay), HostFault>;
 }
 
-/// The instance of an observer, which follows the log as well.
+/// An observer's instance also replays the log.
 impl LogCalls for Box<dyn Instance> {
     fn apply(
         &mut self,
@@ -96,34 +96,35 @@ impl LogCalls for Box<dyn Instance> {
     }
 }
 
-/// An instance that sees the log and checkpoints, nothing else: it has no way to be queried or called back.
-/// It sees each place of the log once, in order; a host that would do otherwise meets a fault.
+/// An instance that runs only log entries and checkpoints. It offers no way to run a query or a callback.
+///
+/// Each log position must be passed to it at most once, and in order. Anything else is a host fault.
 pub(crate) struct ApplyInstance {
     instance: Box<dyn Instance>,
-    /// Takes what it logs in calls that give no lines back.
+    /// Receives the log lines of saves, loads and migrations, whose results do not carry them.
     log_sink: Arc<dyn LogSink>,
-    /// The last call of the log, or the point that was loaded.
+    /// The position of the last call, or of the state that was loaded.
     last: Position,
 }
 
 impl ApplyInstance {
-    /// Starts a fresh one.
+    /// Starts a fresh instance.
     pub(crate) fn start(start: &ReplicaStart, range: Option<&Arc<RangeState>>) -> Result<Self, ReplicaFault> {
         let (instance, log_sink) = (start.instance(range)?, start.log_sink.clone());
         Ok(Self { instance, log_sink, last: Position::default() })
     }
 
-    /// As [`Instance::set_limits`].
+    /// See [`Instance::set_limits`].
     pub(crate) fn set_limits(&mut self, limits: &GroupLimits) {
         self.instance.set_limits(limits);
     }
 
-    /// As [`Instance::memory_bytes`].
+    /// See [`Instance::memory_bytes`].
     pub(crate) fn memory_bytes(&self) -> u64 {
         self.instance.memory_bytes()
     }
 
-    /// As [`Instance::load`].
+    /// Loads a saved state. See [`Instance::load`].
     pub(crate) fn load(
         &mut self,
         at: Position,
@@ -135,7 +136,7 @@ impl ApplyInstance {
         loaded
     }
 
-    /// As [`Instance::migrate_memory`].
+    /// Loads a state that another state version saved. See [`Instance::migrate_memory`].
     pub(crate) fn migrate_memory(
         &mut self,
         at: Position,
@@ -148,7 +149,8 @@ impl ApplyInstance {
         migrated
     }
 
-    /// As [`Instance::migrate_store`]. The instance is gone by then: every entry has its own.
+    /// See [`Instance::migrate_store`]. Consumes the instance, because a store machine uses a new one for
+    /// every entry.
     pub(crate) fn migrate_store(
         mut self,
         at: Position,
@@ -160,8 +162,8 @@ impl ApplyInstance {
         migrated
     }
 
-    /// As [`Instance::save`]. The instance is gone by then: another one loads what it saved, and the two do
-    /// not have to fit into memory together.
+    /// See [`Instance::save`]. Consumes the instance, so that it need not fit in memory together with the
+    /// instance that loads the saved state.
     pub(crate) fn save(
         mut self,
         at: Position,
@@ -172,7 +174,7 @@ impl ApplyInstance {
         saved
     }
 
-    /// Hands on what the call that has just ended logged.
+    /// Forwards the log lines of the call that has just finished to the sink.
     fn write_logs(&mut self, at: Position) {
         let lines = self.instance.take_logs();
         if !lines.is_empty() {
@@ -180,7 +182,7 @@ impl ApplyInstance {
         }
     }
 
-    /// Gives the instance to an observer. There is no way back.
+    /// Converts this into an observer's instance. There is no conversion back.
     pub(crate) fn into_observer(self) -> Box<dyn Instance> {
         self.instance
     }

@@ -1,8 +1,8 @@
-//! How an entry is executed: one walk over its tasks, the first time on either kind of machine, and whenever
-//! a memory machine is made again.
+//! Executes the tasks of a log entry. One loop serves both the first execution, on either kind of machine,
+//! and the replay that rebuilds a memory machine.
 //!
-//! The ordinal of a task follows from the order in which [`execute`] looks at it. It is in digests, sessions
-//! and snapshots, so it must come out the same on every replica, in every release.
+//! A task's ordinal follows from the order in which [`execute`] visits it. Ordinals are stored in digests,
+//! sessions and snapshots, so they must be the same on every replica and in every release.
 
 mod apply_instance;
 mod executor;
@@ -24,24 +24,24 @@ pub(crate) use task::{EntryTasks, Task, check_call};
 use crate::{ReplicaFault, ports::PendingTimers};
 use quorate_types::Position;
 
-/// What is known of a task before the machine is asked.
+/// The decision on a task, made before the plugin is called.
 enum Admission {
-    /// The machine is to be asked.
+    /// Call the plugin.
     Call,
-    /// The task has an ordinal, and its answer without the machine.
+    /// The host has answered the task without the plugin. The task consumes an ordinal.
     Answered,
-    /// The task is refused, and has no ordinal.
+    /// The task is refused, and consumes no ordinal.
     Refused,
-    /// Neither this task nor any behind it is done.
+    /// Skip this task and all later tasks of the entry.
     End,
 }
 
-/// An execution of one entry: the first one, or one that repeats it.
+/// One execution of an entry: either the first or a replay.
 trait Execution {
-    /// Looks at a task, which has this position if it has an ordinal at all.
+    /// Decides how to handle a task. `position` is the position that the task gets if it consumes an ordinal.
     fn admit(&mut self, task: &Task, position: Position) -> Admission;
 
-    /// Asks the machine.
+    /// Calls the plugin for an admitted task.
     fn call(
         &mut self,
         task: &Task,
@@ -50,7 +50,7 @@ trait Execution {
     ) -> Result<(), ReplicaFault>;
 }
 
-/// Executes the tasks of an entry, one after the other.
+/// Executes the tasks of an entry in order, and assigns their ordinals.
 fn execute(
     entry: &EntryTasks,
     timers: &mut PendingTimers,
@@ -62,7 +62,8 @@ fn execute(
         let position = Position { index: *index, ordinal, time_ms: *time_ms };
         match execution.admit(task, position) {
             Admission::Call => {
-                // A timer that a call before it has cancelled or set anew does not fire, and has no ordinal.
+                // A timer that an earlier call has canceled or rescheduled does not fire, and consumes no
+                // ordinal.
                 if !task.begin(timers, *time_ms) {
                     continue;
                 }

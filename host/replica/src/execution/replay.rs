@@ -1,4 +1,4 @@
-//! Making an instance of a memory machine again: its base loaded, and the entries behind it applied.
+//! Rebuilds an instance of a memory machine by loading its base and replaying the entries after it.
 
 use super::{
     Admission, ApplyInstance, EntryTasks, Execution, Skipped, Task, apply_instance::LogCalls, execute,
@@ -14,23 +14,23 @@ use crate::{
 use quorate_types::{Position, RangeState};
 use std::sync::Arc;
 
-/// The most bytes of entries read from the log at once.
+/// The maximum size of one batch of entries read from the log, in bytes.
 pub(crate) const PAGE_BYTES_MAX: u64 = 4 << 20;
 
-/// Where an instance of a memory machine begins.
+/// The state from which a memory machine's instance starts: a snapshot, or the group's empty initial state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Base {
-    /// Everything up to here is in it.
+    /// The last log index that the base includes.
     pub(crate) index: u64,
-    /// Whether it is loaded from the snapshot there; else the group began there, with nothing.
+    /// Whether the base is the snapshot at `index`. Otherwise it is the group's empty initial state.
     pub(crate) has_snapshot: bool,
-    /// The timers that are set as of there.
+    /// The timers that are pending at `index`.
     pub(crate) timers: PendingTimers,
     pub(crate) range: Option<Arc<RangeState>>,
 }
 
 impl Base {
-    /// The snapshot at this point.
+    /// Returns the base for the snapshot at `point`.
     pub(crate) fn of_snapshot(point: &AppliedPoint) -> Self {
         Self {
             index: point.index,
@@ -41,7 +41,7 @@ impl Base {
     }
 }
 
-/// Makes a fresh instance that has loaded its base and done nothing else.
+/// Starts a fresh instance and loads the base into it.
 pub(crate) fn load_base(
     start: &ReplicaStart,
     base: &Base,
@@ -59,22 +59,22 @@ pub(crate) fn load_base(
     Ok(loaded.map(|()| instance))
 }
 
-/// A command trapped that had not trapped the first time.
+/// The error for a command that trapped during a replay, although it had not trapped originally.
 #[derive(Debug)]
 pub(crate) struct UnexpectedTrap;
 
-/// Applies entries once more, but for what is skipped.
+/// Replays entries on an instance, leaving out the calls in `skipped`.
 pub(crate) struct Replay<'a> {
     pub(crate) start: &'a ReplicaStart,
     pub(crate) instance: &'a mut dyn LogCalls,
-    /// The timers that are set where the instance stands.
+    /// The timers that are pending at the instance's current position.
     pub(crate) timers: &'a mut PendingTimers,
     pub(crate) skipped: &'a Skipped,
     pub(crate) observe: &'a mut dyn FnMut(Position, &Call),
 }
 
 impl Replay<'_> {
-    /// Applies the entries from `first` to `last`, as the log has them.
+    /// Reads the entries from `first` to `last`, inclusive, from the log and replays them.
     pub(crate) fn entries(
         &mut self,
         first: u64,
@@ -100,7 +100,7 @@ impl Replay<'_> {
         Ok(Ok(()))
     }
 
-    /// Makes the calls of one entry, those before the one at `end` if it is given.
+    /// Replays the calls of one entry. If `end` is given, stops before the call with that ordinal.
     pub(crate) fn entry(
         &mut self,
         entry: &CommittedEntry,
@@ -122,7 +122,7 @@ impl Replay<'_> {
         Ok(if repeated.has_trapped { Err(UnexpectedTrap) } else { Ok(()) })
     }
 
-    /// Repeats a range order. A call that fails, or that cuts at another border, counts as a trap.
+    /// Replays a `RangeOrder`. A call that fails, or that cuts at another border, counts as a trap.
     fn range_change(
         &mut self,
         entry: &CommittedEntry,
@@ -135,7 +135,7 @@ impl Replay<'_> {
                 self.instance.set_range(&change.range);
             }
             let position = Position { index: entry.index, ordinal: 0, time_ms: change.time_ms };
-            // The call has passed the limit on timers before.
+            // The limit on timers is disabled, because the call satisfied it when it first ran.
             let performed =
                 call.perform(self.start, u64::MAX, self.instance, position, Overlay::empty(), self.timers);
             let (output, _) =
@@ -151,7 +151,7 @@ impl Replay<'_> {
     }
 }
 
-/// An entry that is applied once more.
+/// The replay of a single entry.
 struct RepeatedEntry<'a> {
     start: &'a ReplicaStart,
     instance: &'a mut dyn LogCalls,
@@ -191,8 +191,8 @@ impl Execution for RepeatedEntry<'_> {
     }
 }
 
-/// Makes an instance with everything from its base up to `last`, but for what is skipped. What it does must
-/// be what was `done` before.
+/// Builds an instance by loading the base and replaying the log up to `last`, leaving out the calls in
+/// `skipped`. The replay must reproduce the digest `expected`, or else the replica has diverged.
 pub(crate) fn rebuild(
     start: &ReplicaStart,
     base: &Base,
@@ -201,7 +201,7 @@ pub(crate) fn rebuild(
     last: u64,
 ) -> Result<ApplyInstance, ReplicaFault> {
     let diverged = || ReplicaFault::Diverged { base: base.index, index: last };
-    // The base loaded before, so that it does not now is a divergence.
+    // This base has been loaded successfully before, so a failure now is a divergence.
     let mut instance = load_base(start, base)?.map_err(|_| diverged())?;
     let mut again = ReplayDigest::default();
     let mut replay = Replay {

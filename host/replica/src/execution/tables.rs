@@ -10,7 +10,8 @@ use bytes::Bytes;
 use quorate_proto::entry::{Command, ConsumerChange, ConsumerCommand, Routing};
 use quorate_types::{GroupId, Position};
 
-/// Applies one entry to the tables of its point, and collects the changed rows.
+/// Applies one entry to the host's tables (sessions, events and idempotency keys), and collects the changed
+/// rows.
 pub(crate) struct EntryTables {
     entry: EntryId,
     gate: RangeGate,
@@ -47,12 +48,13 @@ impl EntryTables {
         Self { entry, gate: RangeGate::at(point), rows, page: OpenPage::default(), free_bytes }
     }
 
-    /// Whether the next call may emit events. Its events may exceed the limit, so that any command fits eventually.
+    /// Returns whether the next call may emit events. Its events may exceed the limit, so that any command
+    /// fits eventually.
     pub(super) fn may_emit(&self) -> bool {
         self.page.bytes() < self.free_bytes
     }
 
-    /// Whether due timers stay pending.
+    /// Returns whether due timers must stay pending instead of firing.
     pub(super) fn holds_timers(&self) -> bool {
         !self.may_emit() || self.gate.is_fenced()
     }
@@ -61,7 +63,7 @@ impl EntryTables {
         &mut self.rows
     }
 
-    /// The result of a task that does not reach the plugin; none if the plugin is to run it.
+    /// Returns the result of a task that the host answers itself, or `None` if the plugin must run it.
     pub(super) fn answer(
         &mut self,
         tables: &mut Tables,
@@ -79,8 +81,8 @@ impl EntryTables {
             Task::Timer(_) => None,
             Task::Command(.., routing) => out_of_range(routing),
             Task::Host(command) => self.manage(tables, limits, command).map(Call::of),
-            // The session comes before the bounds: a command that was applied before its key left must not be
-            // sent on to the next owner.
+            // The session is checked before the bounds: a command that was applied before its key left must
+            // not be forwarded to the next owner.
             Task::Once(ticket, command, caller, routing) => {
                 match tables.sessions.begin(ticket, fingerprint(command), time_ms, limits, &mut self.rows) {
                     Turn::Apply => out_of_range(routing).inspect(|refused| {
@@ -93,7 +95,7 @@ impl EntryTables {
                     Turn::Refused(refusal) => Some(refuse(refusal)),
                 }
             }
-            // The bounds come first here, because a record moves with its routing key.
+            // The bounds are checked first here, because an idempotency record moves with its routing key.
             Task::Keyed(command) => out_of_range(&command.routing).or_else(|| {
                 match tables.keys.begin(command, gate.partitioning(), time_ms, limits, &mut self.rows) {
                     Ok(kept) => kept.map(repeat),

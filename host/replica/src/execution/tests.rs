@@ -1,4 +1,4 @@
-//! What the running code checks of itself.
+//! Tests of the runtime invariant checks in entry execution.
 
 use super::{ApplyInstance, Task, apply_instance::LogCalls};
 use crate::{
@@ -37,7 +37,7 @@ fn an_instance_is_handed_each_place_of_the_log_once_and_in_order() {
     assert_eq!(apply(at(4, 1)), Ok(Outcome::Reply("4".into())));
 }
 
-/// An instance that takes too long, whatever it is asked.
+/// An instance whose every call is interrupted by the watchdog.
 struct Endless;
 
 impl LogCalls for Endless {

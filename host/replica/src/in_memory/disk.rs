@@ -1,3 +1,5 @@
+//! The in-memory stand-ins for a replica's disk and for a node's compiled plugins.
+
 use super::{MemoryHistory, MemorySnapshots, MemoryStore, group};
 use crate::{
     CheckpointPolicy, Configuration, ReplicaStart,
@@ -9,12 +11,12 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-/// Plugins that are compiled and at hand, by their digests. Clones share them.
+/// A set of compiled plugins, keyed by digest and execution version. Clones share the set.
 #[derive(Clone, Default)]
 pub struct CompiledPlugins(Arc<Mutex<BTreeMap<CodeId, Arc<dyn Plugin>>>>);
 
 impl CompiledPlugins {
-    /// Adds one.
+    /// Registers a compiled plugin under its digest.
     pub fn add(&self, digest: PluginDigest, plugin: Arc<dyn Plugin>) {
         let code = CodeId { plugin: digest, execution: plugin.execution() };
         self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(code, plugin);
@@ -27,20 +29,20 @@ impl Plugins for CompiledPlugins {
     }
 }
 
-/// What a replica has on its disk, and the plugins of its node. Clones share it.
+/// A replica's simulated disk, and the plugins of its node. Clones share the contents.
 #[derive(Clone, Default)]
 pub struct MemoryDisk {
     /// The state of a store machine.
     pub state: MemoryStore,
     pub snapshots: MemorySnapshots,
     pub history: Arc<MemoryHistory>,
-    /// The plugins that the group may go over to.
+    /// The plugins that the group can be upgraded to.
     pub plugins: CompiledPlugins,
 }
 
 impl MemoryDisk {
-    /// What a replica is opened with that has this disk and is alone in [its group](group()), which begins
-    /// with this plugin.
+    /// Returns the parameters for opening a replica on this disk, as the only member of [the default
+    /// group](group()) with `plugin` as its initial plugin.
     #[must_use]
     pub fn start(&self, plugin: Arc<dyn Plugin>, digest: PluginDigest, limits: GroupLimits) -> ReplicaStart {
         let member = Member { replica: ReplicaId(1), node: NodeId(1), role: MemberRole::Voter };

@@ -1,5 +1,5 @@
-//! A whole replica in memory, for whoever wants to know what a plugin does without a node around it: tests,
-//! scripts, checks of a plugin before it is published, and copies of groups. What it holds ends with it.
+//! A complete replica in memory, for running a plugin without a node: in tests, scripts, checks before
+//! publishing, and copies of groups. Nothing is persisted.
 
 mod disk;
 mod history;
@@ -24,7 +24,7 @@ use std::sync::Arc;
 const GROUP: u64 = 7;
 const TERM: u64 = 1;
 
-/// The group of a replica in memory, unless its start names another: number 7, called `acme/seven`.
+/// Returns the default group of an in-memory replica, with the ID 7 and the name `acme/seven`.
 #[must_use]
 pub fn group() -> GroupInfo {
     GroupInfo { id: GroupId(GROUP), name: name() }
@@ -35,14 +35,13 @@ fn name() -> GroupName {
     "acme/seven".parse().expect("a name")
 }
 
-/// A replica with its log, its state and its snapshots in memory, and an observer of it.
+/// A replica whose log, state and snapshots are in memory, together with an observer.
 pub struct InMemoryReplica {
-    /// What it is opened with.
+    /// The parameters that the replica is opened with.
     pub start: ReplicaStart,
-    /// The disk of the replica.
     pub disk: MemoryDisk,
     pub replica: Replica,
-    /// The observer that is asked and told things.
+    /// The observer that runs queries and lifecycle callbacks.
     pub observer: Observer,
 }
 
@@ -50,7 +49,7 @@ impl InMemoryReplica {
     /// Opens the only replica of a new group.
     ///
     /// # Errors
-    /// When the host cannot start the plugin.
+    /// If the host cannot start the plugin.
     pub fn open(
         plugin: Arc<dyn Plugin>,
         digest: PluginDigest,
@@ -60,35 +59,35 @@ impl InMemoryReplica {
         Self::open_on(disk.start(plugin, digest, limits), disk)
     }
 
-    /// Opens a replica on this disk, with a start that was made [of it](MemoryDisk::start).
+    /// Opens a replica on `disk`. `start` must have been [created from that disk](MemoryDisk::start).
     ///
     /// # Errors
-    /// When the host fails, or the disk does not hold what it should.
+    /// If the host fails, or the disk's contents are invalid.
     pub fn open_on(start: ReplicaStart, disk: MemoryDisk) -> Result<Self, ReplicaFault> {
         let replica = Replica::open(start.clone())?;
         let observer = replica.observer();
         Ok(Self { start, disk, replica, observer })
     }
 
-    /// The last entry that is applied.
+    /// Returns the index of the last applied entry.
     #[must_use]
     pub fn index(&self) -> u64 {
         self.replica.applied().index
     }
 
-    /// Adds an entry to the log, and applies it.
+    /// Appends an entry to the log, and applies it.
     ///
     /// # Errors
-    /// When the replica meets a fault.
+    /// If the replica faults.
     pub fn append(&mut self, body: EntryBody) -> Result<EntryResult, ReplicaFault> {
         let entry = self.disk.history.push(TERM, body);
         self.replica.apply(&entry)
     }
 
-    /// Applies an entry that was made elsewhere, which the log holds from then on.
+    /// Applies an entry that already has an index, and adds it to the log if it is missing there.
     ///
     /// # Errors
-    /// When the replica meets a fault.
+    /// If the replica faults.
     pub fn apply(&mut self, entry: &CommittedEntry) -> Result<EntryResult, ReplicaFault> {
         if self.disk.history.entry(entry.index).is_none() {
             self.disk.history.insert(entry.clone());
@@ -96,20 +95,20 @@ impl InMemoryReplica {
         self.replica.apply(entry)
     }
 
-    /// Opens the replica again from its disk, and applies nothing yet.
+    /// Reopens the replica from its disk, without applying any entries.
     ///
     /// # Errors
-    /// As [`InMemoryReplica::open_on`].
+    /// As for [`InMemoryReplica::open_on`].
     pub fn reopen(&mut self) -> Result<(), ReplicaFault> {
         self.replica = Replica::open(self.start.clone())?;
         self.observer = self.replica.observer();
         Ok(())
     }
 
-    /// Applies what the log holds behind the last entry that is applied.
+    /// Applies all entries in the log after the last applied entry.
     ///
     /// # Errors
-    /// When the replica meets a fault.
+    /// If the replica faults.
     pub fn catch_up(&mut self) -> Result<Vec<EntryResult>, ReplicaFault> {
         let mut results = Vec::new();
         while let Some(entry) = self.disk.history.entry(self.index() + 1) {
@@ -118,16 +117,16 @@ impl InMemoryReplica {
         Ok(results)
     }
 
-    /// Lets go of every instance that can be made again, as a group that sleeps.
+    /// Drops every instance that can be rebuilt, as a hibernating group does.
     pub fn rest(&mut self) {
         self.replica.rest();
         self.observer.rest();
     }
 
-    /// Answers a query as of now.
+    /// Answers a query from the current state.
     ///
     /// # Errors
-    /// When the host fails.
+    /// If the host fails.
     pub fn query(&mut self, request: &Bytes) -> Result<Call, ReplicaFault> {
         self.query_as(request, None)
     }
@@ -155,29 +154,29 @@ impl InMemoryReplica {
         answered
     }
 
-    /// Tells the plugin of its replica's life.
+    /// Runs the plugin's lifecycle callback for `event`.
     ///
     /// # Errors
-    /// When the host fails.
+    /// If the host fails.
     pub fn tell(&mut self, event: &LifecycleEvent) -> Result<Callback, ReplicaFault> {
         let point = self.replica.read_point()?;
         self.observer.lifecycle(&point, event)
     }
 
-    /// Writes a snapshot of a store machine, if anything is new; never of a memory machine, whose log says
-    /// when.
+    /// Writes a snapshot of a store machine, if its state has changed. Does nothing for a memory machine,
+    /// whose snapshots are triggered by log entries.
     ///
     /// # Errors
-    /// When the host fails.
+    /// If the host fails.
     pub fn write_snapshot(&mut self) -> Result<Option<SnapshotInfo>, ReplicaFault> {
         self.replica.snapshot()?.map(StoreSnapshot::write).transpose()
     }
 
-    /// Installs the newest snapshot of another replica if it is ahead, and gives the index at which this one
-    /// then stands.
+    /// Installs another replica's newest snapshot and returns its index, or returns `None` if it is not ahead
+    /// of this replica.
     ///
     /// # Errors
-    /// When the host fails, or the snapshot does not load.
+    /// If the host fails, or the snapshot cannot be loaded.
     pub fn install_newest(&mut self, theirs: &MemorySnapshots) -> Result<Option<u64>, ReplicaFault> {
         let newest = theirs.newest().map_err(ReplicaFault::while_doing("listing the snapshots"))?;
         let newest = newest.map_or(0, |newest| newest.header.point.index);

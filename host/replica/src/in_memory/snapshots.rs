@@ -1,3 +1,5 @@
+//! In-memory snapshot storage.
+
 use crate::ports::{HostFault, SnapshotHeader, SnapshotInfo, SnapshotWriter, Snapshots};
 use bytes::Bytes;
 use std::{
@@ -8,7 +10,7 @@ use std::{
 
 type Stored = BTreeMap<u64, (SnapshotInfo, Bytes)>;
 
-/// The snapshots of one replica.
+/// The snapshots of one replica, held in memory. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct MemorySnapshots {
     stored: Arc<Mutex<Stored>>,
@@ -19,26 +21,26 @@ impl MemorySnapshots {
         self.stored.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The indexes at which there is one.
+    /// Returns the indexes of the stored snapshots, in ascending order.
     #[must_use]
     pub fn indexes(&self) -> Vec<u64> {
         self.stored().keys().copied().collect()
     }
 
-    /// The content of one.
+    /// Returns the content of the snapshot at `index`.
     #[must_use]
     pub fn content(&self, index: u64) -> Option<Bytes> {
         self.stored().get(&index).map(|(_, content)| content.clone())
     }
 
-    /// Replaces the content of one, to damage it.
+    /// Replaces the content of the snapshot at `index`, to simulate corruption.
     pub fn replace_content(&self, index: u64, content: Bytes) {
         if let Some((_, stored)) = self.stored().get_mut(&index) {
             *stored = content;
         }
     }
 
-    /// Copies the newest one of another replica, as if it had been sent, and gives its index.
+    /// Copies another replica's newest snapshot, as if it had been transferred, and returns its index.
     pub fn receive_newest(&self, from: &Self) -> Option<u64> {
         let (index, snapshot) = {
             let theirs = from.stored();

@@ -1,11 +1,12 @@
-//! What the command that runs makes of the store, told where it matters: it costs a look at all that is
-//! changed.
+//! Computes how much the current command grows the store. This reads every changed key, so it is done only
+//! when needed.
 
 use super::{EmptyRangeCache, Layer, Overlay, length, scan};
 use crate::ports::{HostFault, SCAN_BYTES_MAX, ScanRange, StoreGrowth};
 use bytes::Bytes;
 
-/// Pairs that are counted of each range that a command removes: the rest is freed as well, and only not known.
+/// The maximum number of pairs counted for each range that a command deletes. Further pairs are deleted too,
+/// but not credited.
 const REMOVED_PAIRS_MAX: usize = 1_000;
 
 fn signed(bytes: u64) -> i64 {
@@ -17,7 +18,8 @@ fn size(key: &Bytes, value: &Bytes) -> i64 {
 }
 
 impl Overlay {
-    /// What it makes of what the commands before it have left.
+    /// Returns the current command's net effect on the store, relative to the state that earlier commands
+    /// left.
     pub(crate) fn command_growth(&self) -> Result<StoreGrowth, HostFault> {
         let mut growth = StoreGrowth::default();
         for (key, value) in &self.0.command.keys {
@@ -40,7 +42,7 @@ impl Overlay {
                 ScanRange { keys, limit: REMOVED_PAIRS_MAX, bytes_max: SCAN_BYTES_MAX, reverse: false };
             let (nothing, mut known) = (Layer::default(), EmptyRangeCache::default());
             let removed = scan::scan(self.0.view.as_ref(), &self.0.entry, &nothing, &mut known, &range)?;
-            // Those that were set anew are counted above.
+            // Keys that the command wrote again were counted above.
             let removed = removed.iter().filter(|(key, _)| !self.0.command.keys.contains_key(key));
             for (key, value) in removed {
                 growth.pairs -= 1;

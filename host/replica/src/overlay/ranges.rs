@@ -1,15 +1,17 @@
+//! A set of disjoint key ranges.
+
 use crate::ports::KeyRange;
 use bytes::Bytes;
 use std::{collections::BTreeMap, ops::Bound};
 
-/// Ranges of keys that neither overlap nor touch: start to end.
+/// Key ranges that neither overlap nor touch, as a map from start to end. An end of `None` is unbounded.
 #[derive(Default)]
 pub(super) struct RangeSet(BTreeMap<Bytes, Option<Bytes>>);
 
 impl RangeSet {
-    /// The range that holds the key.
+    /// Returns the range that contains `key`.
     pub(super) fn find(&self, key: &[u8]) -> Option<(&Bytes, Option<&Bytes>)> {
-        // Most sets are empty, and every get and put asks several.
+        // A fast path: most sets are empty, and every get and put checks several.
         if self.is_empty() {
             return None;
         }
@@ -18,7 +20,8 @@ impl RangeSet {
         holds.then_some((start, end.as_ref()))
     }
 
-    /// The range that reaches up to the key, or over it: the one that hides what lies just before `key`.
+    /// Returns the range that covers the keys directly before `key`. A `key` of `None` means the end of the
+    /// key space.
     pub(super) fn find_before(&self, key: Option<&[u8]>) -> Option<(&Bytes, Option<&Bytes>)> {
         let (start, end) = match key {
             Some(key) => self.0.range::<[u8], _>((Bound::Unbounded, Bound::Excluded(key))).next_back()?,
@@ -32,13 +35,13 @@ impl RangeSet {
         reaches.then_some((start, end.as_ref()))
     }
 
-    /// The range in which a scan over `keys` would begin.
+    /// Returns the range in which a scan over `keys` would start.
     pub(super) fn at(&self, keys: &KeyRange, reverse: bool) -> Option<KeyRange> {
         let found = if reverse { self.find_before(keys.end.as_deref()) } else { self.find(&keys.start) };
         found.map(|(start, end)| KeyRange { start: start.clone(), end: end.cloned() })
     }
 
-    /// Adds a range, joined with those it meets.
+    /// Adds a range, merging it with any ranges that it overlaps or touches.
     pub(super) fn insert(&mut self, range: KeyRange) {
         if range.is_empty() {
             return;
@@ -69,7 +72,7 @@ impl RangeSet {
         self.0.is_empty()
     }
 
-    /// Takes a key out of the range that holds it.
+    /// Removes `key` from the set, by splitting the range that contains it.
     pub(super) fn split(&mut self, key: &Bytes) {
         let Some((start, end)) = self.find(key) else { return };
         let (start, end) = (start.clone(), end.cloned());
@@ -82,12 +85,12 @@ impl RangeSet {
         }
     }
 
-    /// The ranges, in order, to be looked at.
+    /// Iterates over the ranges in order.
     pub(super) fn ranges(&self) -> impl Iterator<Item = KeyRange> {
         self.0.iter().map(|(start, end)| KeyRange { start: start.clone(), end: end.clone() })
     }
 
-    /// The ranges, in order.
+    /// Consumes the set, and iterates over the ranges in order.
     pub(super) fn into_ranges(self) -> impl Iterator<Item = KeyRange> {
         self.0.into_iter().map(|(start, end)| KeyRange { start, end })
     }

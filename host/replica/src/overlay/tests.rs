@@ -1,3 +1,5 @@
+//! Tests of the overlay's reads, scans and limits, including a comparison with a simple model.
+
 use super::{Overlay, StoreError};
 use crate::{
     in_memory::MemoryStore,
@@ -126,10 +128,10 @@ fn a_scan_ends_at_its_limits_but_gives_one_pair_at_least() {
     assert_eq!(scan(&overlay, 9, 5), 2);
     assert_eq!(scan(&overlay, 9, 4), 1);
     assert_eq!(scan(&overlay, 9, 0), 1);
-    // A pair that is removed counts for nothing.
+    // A deleted pair does not count toward the limits.
     overlay.delete(key("a")).expect("within limits");
     assert_eq!(scan(&overlay, 9, 5), 2);
-    // However much is asked for, a scan gives a mebibyte.
+    // A scan returns at most 1 MiB, whatever the requested limit.
     let large = Bytes::from(vec![0; 400 << 10]);
     for name in ["l1", "l2", "l3"] {
         overlay.put(key(name), large.clone()).expect("within limits");
@@ -160,12 +162,12 @@ fn what_passes_a_limit_is_refused() {
     assert!(overlay.get(b"12345").is_err());
     let scan = ScanRange { keys: range("12345", None), ..ScanRange::everything() };
     assert!(overlay.scan(&scan).is_err());
-    // 4 + 8 + 4 + 4 is as much as one command may change.
+    // 4 + 8 + 4 + 4 bytes is exactly the limit for one command.
     assert_eq!(limit_of(&overlay.put(key("1234"), key("12345678"))), None);
     assert_eq!(limit_of(&overlay.delete_range(range("1234", Some("5678")))), None);
     let full = Some(("the command's write set", 21, 20));
     assert_eq!(limit_of(&overlay.delete(key("1"))), full);
-    // The next command has all of it again, after a reply and after a rejection.
+    // The next command gets the full limit again, after both a commit and a rollback.
     overlay.keep_command();
     assert_eq!(limit_of(&overlay.put(key("1234"), key("12345678"))), None);
     assert_eq!(limit_of(&overlay.put(key("1234"), key("1234"))), None);
@@ -196,12 +198,13 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     proptest::collection::vec(step, 0..60)
 }
 
-/// Keys of one and two bytes, so that one may be the beginning of another.
+/// Returns a key of one or two bytes.
 fn name(number: u8) -> Bytes {
     if number.is_multiple_of(3) { vec![number] } else { vec![number, 0] }.into()
 }
 
-/// The same as the overlay, done plainly: three whole maps.
+/// A simple model of the overlay: complete copies of the store without and with the current command's
+/// changes.
 #[derive(Clone, Default)]
 struct Model {
     entry: Pairs,
@@ -270,7 +273,7 @@ proptest! {
                     model.command = model.entry.clone();
                 }
                 Step::Commit => {
-                    // The command that runs is not part of what is written.
+                    // The current command's changes are not written.
                     let (changes, known) = overlay.into_changes_and_empty_ranges();
                     commit(&store, changes);
                     prop_assert_eq!(store.pairs(), model.entry.clone());

@@ -1,42 +1,43 @@
-//! Which plugin a group runs, and what came of the last order to run another.
+//! Records which plugin a group runs, and the outcome of its last upgrade or reconfiguration.
 
 use super::Plugin;
 use quorate_types::{CodeId, PluginDigest, SettingsEdit};
 use std::sync::Arc;
 
-/// The plugin whose state a group has, since it no longer runs the one it began with.
+/// The plugin that a group runs after it has been upgraded from its initial plugin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ActivePlugin {
     pub plugin: PluginDigest,
-    /// The version of the state that it keeps.
+    /// The version of the plugin's state format.
     pub state_version: u32,
 }
 
-/// The outcome of an order to run another plugin or to change the settings. It is the same on every replica.
+/// The outcome of a control entry that upgrades the plugin or changes the settings. It is the same on every
+/// replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ActivationRecord {
-    /// Number of the upgrade in the group.
+    /// The sequence number of the upgrade within the group.
     pub number: u64,
-    /// The plugin that was to run. For a reconfiguration, the plugin that the group keeps.
+    /// The plugin that was to be activated. For a reconfiguration, the plugin that the group keeps.
     pub plugin: PluginDigest,
-    /// The requested change, if the order was a reconfiguration.
+    /// The requested change, if the entry was a reconfiguration.
     pub edit: Option<SettingsEdit>,
-    /// Where the order stands in the log.
+    /// The log index of the control entry.
     pub index: u64,
-    /// When, by the leader's stamp.
+    /// The log time of the control entry, in milliseconds since the Unix epoch.
     pub time_ms: u64,
-    /// Why the group runs what it ran before; none: it runs the plugin from there on. The text is stored
+    /// Why the activation failed and left the group unchanged, or `None` if it succeeded. The text is stored
     /// in the applied point, so rewording it changes replicated bytes.
     pub failure: Option<String>,
 }
 
-/// The plugins that are compiled on this node and at hand.
+/// Looks up the plugins that have been compiled on this node.
 pub trait Plugins: Send + Sync {
-    /// The plugin with this code; none as long as it is not compiled.
+    /// Returns the plugin with this code ID, or `None` if it has not been compiled yet.
     fn compiled(&self, code: CodeId) -> Option<Arc<dyn Plugin>>;
 }
 
-/// No plugin but the one a replica was opened with: for groups that are never given another.
+/// An empty set of plugins, for groups that are never upgraded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NoOtherPlugins;
 

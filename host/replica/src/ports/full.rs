@@ -1,53 +1,57 @@
-//! What a group takes whose tenant has stored all that it may.
+//! Decides which commands a group still accepts once its tenant has reached its storage or memory quota.
 
-/// For each pair that it writes a command may leave the store so much larger: enough for a time, a number or a
-/// name beside what was there.
+/// The bytes by which a command may grow the store for each pair that it writes: enough to add a timestamp, a
+/// number or a name to an existing value.
 const GROWTH_PER_PAIR_MAX: i64 = 64;
-/// All of that together is bounded: by this part of the state, and for small ones by this.
+/// The reserve for all such growth is `1 / RESERVE_DIVISOR` of the state's size, but at least
+/// `RESERVE_BYTES_MIN`.
 const RESERVE_PART: i64 = 4;
 const RESERVE_BYTES_MIN: i64 = 1 << 20;
 
-/// A group that takes only what leaves it no fuller. Replicated state, as all of [`AppliedPoint`] is.
+/// The state of a full group, which accepts only commands that do not grow it. Like all of [`AppliedPoint`],
+/// it is replicated.
 ///
-/// A queue is emptied by commands that first write who has a message: so what changes pairs without adding any
-/// is taken as well, for as long as there is a reserve.
+/// Draining a queue takes commands that first record who has claimed a message. Small updates that add no
+/// pairs are therefore accepted too, until a reserve is used up.
 ///
 /// [`AppliedPoint`]: super::AppliedPoint
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Full {
-    /// The bytes of the state when it began, as the leader had measured them.
-    /// For a memory machine: its linear memory before the first call since then, and 0 until that call.
+    /// The size of the state when the group became full, as the leader measured it. For a memory machine, the
+    /// size of its linear memory before the first call since then, and 0 until that call.
     pub bytes: u64,
-    /// How many more they are at most by now.
+    /// An upper bound on the state's growth since the group became full, in bytes. Negative if it has shrunk.
     pub grown: i64,
 }
 
-/// What a command makes of a store.
+/// A command's net effect on the size of a store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StoreGrowth {
-    /// How many more pairs there are.
+    /// The change in the number of pairs.
     pub pairs: i64,
-    /// How many more bytes they have.
+    /// The change in the total size of the pairs, in bytes.
     pub bytes: i64,
-    /// How many pairs were written.
+    /// The number of pairs that were written.
     pub written: i64,
 }
 
 impl Full {
-    /// A group that is full from now on.
+    /// Creates the state of a group that has just become full, at a size of `bytes`.
     #[must_use]
     pub fn of(bytes: u64) -> Self {
         Self { bytes, grown: 0 }
     }
 
-    /// Whether the reserve is used up: then nothing grows any more, and timers wait.
+    /// Returns whether the reserve is used up. Commands then cannot grow the state at all, and timers stay
+    /// pending.
     #[must_use]
     pub fn is_exhausted(&self) -> bool {
         let part = i64::try_from(self.bytes).unwrap_or(i64::MAX) / RESERVE_PART;
         self.grown >= part.max(RESERVE_BYTES_MIN)
     }
 
-    /// Whether what a call has changed is kept. What timers change always is.
+    /// Returns whether a call's changes may be kept, and if so accounts for them. A timer's changes are
+    /// always kept.
     pub(crate) fn takes(&mut self, growth: &StoreGrowth, is_timer: bool) -> bool {
         let has_no_more_pairs = growth.pairs <= 0;
         let is_little =
@@ -59,10 +63,11 @@ impl Full {
         is_taken
     }
 
-    /// Whether to keep a call that took a memory machine's linear memory from `before` to `after` bytes.
+    /// Returns whether to keep a call that changed a memory machine's linear memory from `before` to `after`
+    /// bytes.
     ///
-    /// The host cannot see inside the heap, so a command may use any memory that the machine has, or had when the
-    /// group became full. Timers may also use the reserve.
+    /// The host cannot see inside the heap, so a command may use any memory that the machine has, or had when
+    /// the group became full. Timers may also use the reserve.
     pub(crate) fn takes_memory(&mut self, before: u64, after: u64, is_timer: bool) -> bool {
         if self.bytes == 0 {
             self.bytes = before;
@@ -73,7 +78,7 @@ impl Full {
         is_taken
     }
 
-    /// The size of the state after the latest call, in bytes.
+    /// Returns the size of the state after the latest call, in bytes.
     #[must_use]
     pub fn current_bytes(&self) -> u64 {
         self.bytes.saturating_add_signed(self.grown)

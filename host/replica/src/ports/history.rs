@@ -1,18 +1,18 @@
+//! The interface through which a replica reads committed entries back from its log.
+
 use super::HostFault;
 use crate::CommittedEntry;
 
-/// The committed entries of the group's log, read back.
+/// Read access to the committed entries of a group's log.
 ///
-/// A memory machine needs every entry behind the checkpoint its replica stands on, because an instance is
-/// rebuilt from them after a trap and an observer follows by them: the log may be cut only behind the newest
-/// checkpoint.
+/// A memory machine needs every entry after its replica's checkpoint, to rebuild an instance after a trap and
+/// to let observers catch up. The log may therefore be compacted only up to the newest checkpoint.
 pub trait History: Send + Sync {
-    /// The entries from `first` to `last` (both included), in order and without gaps; fewer when their bytes
-    /// would pass `bytes_max`, but at least one. An entry that is not there, or not known to be committed, is
-    /// a fault.
+    /// Returns the entries from `first` to `last`, inclusive, in order and without gaps. Returns fewer if
+    /// they would exceed `bytes_max`, but at least one. An entry that is missing or not known to be committed
+    /// is a fault.
     fn entries(&self, first: u64, last: u64, bytes_max: u64) -> Result<Vec<CommittedEntry>, HostFault>;
 
-    /// Every entry up to this index has left the log: a state that is older cannot be brought up to date by
-    /// it.
+    /// Returns the index up to which the log has been compacted. An older state cannot catch up from the log.
     fn begins_behind(&self) -> Result<u64, HostFault>;
 }

@@ -1,13 +1,15 @@
+//! The destination of the lines that a plugin logs outside of commands, queries and callbacks.
+
 use super::LogLine;
 
-/// Takes what a plugin logs while a replica saves, loads or migrates its state. The lines of other calls are
-/// part of what they give.
+/// Receives the lines that a plugin logs while a replica saves, loads or migrates its state. Other calls
+/// return their lines in their result.
 pub trait LogSink: Send + Sync {
-    /// Takes the lines of one call, made as of the entry at `index`.
+    /// Receives the lines of one call, which ran at the log index `index`.
     fn write(&self, index: u64, lines: &[LogLine]);
 }
 
-/// Drops all lines: for replicas that only try something, and for what is done a second time.
+/// Discards all lines. Used for trial replicas, and for work that is repeated and was logged the first time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NoLogSink;
 

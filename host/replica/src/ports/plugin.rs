@@ -1,3 +1,5 @@
+//! The interfaces of a plugin and of its running instances.
+
 use super::{
     Call, CallFailure, Callback, GroupInfo, GroupLimits, HostFault, LifecycleEvent, LogLine, StoreView, Trap,
 };
@@ -9,69 +11,71 @@ use std::{
     sync::Arc,
 };
 
-/// A state machine somebody wrote, ready to run: compiled code, or native code.
+/// The code of a state machine, ready to run: a compiled WebAssembly component or native code.
 pub trait Plugin: Send + Sync {
-    /// Where it keeps its state.
+    /// Returns whether the plugin keeps its state in the store or in its own memory.
     fn kind(&self) -> MachineKind;
 
-    /// The execution version that this code implements.
+    /// Returns the execution version that this code implements.
     fn execution(&self) -> ExecutionVersion {
         ExecutionVersion::V1
     }
 
-    /// Whether it wants to be told of its replica's life.
+    /// Returns whether the plugin exports lifecycle callbacks.
     fn has_lifecycle(&self) -> bool;
 
-    /// Whether it is to be called when its timers fire. One that is not cannot set any.
+    /// Returns whether the plugin exports a timer handler. Without one, it cannot set timers.
     fn has_timers(&self) -> bool {
         false
     }
 
-    /// Whether the plugin can see its caller. Its cached outcomes are then returned only to the same caller.
+    /// Returns whether the plugin can see its caller. Its cached outcomes are then returned only to the same
+    /// caller.
     fn imports_caller(&self) -> bool {
         false
     }
 
-    /// The version of the state that it keeps; 0 when it does not say.
+    /// Returns the version of the plugin's state format, or 0 if it declares none.
     fn state_version(&self) -> u32 {
         0
     }
 
-    /// Whether the plugin can migrate a state of another version.
+    /// Returns whether the plugin can migrate a state of another version.
     fn migrates(&self) -> bool {
         false
     }
 
-    /// Whether the plugin can release and adopt slices.
+    /// Returns whether the plugin can release and adopt slices.
     fn reshards(&self) -> bool {
         false
     }
 
-    /// Whether there is room for one more instance that stays. [`Plugin::start`] gives one past that too, for
-    /// those that go soon or take the place of another; whoever can wait, or has no need of it yet, asks
-    /// first.
+    /// Returns whether the node has capacity for one more long-lived instance. [`Plugin::start`] may exceed
+    /// that limit, for short-lived instances and replacements. Callers that can wait, or do not need the
+    /// instance yet, should check this first.
     fn has_room(&self) -> bool {
         true
     }
 
-    /// A fresh instance. Two fresh instances of one plugin under the same limits must behave the same to the
-    /// last unit of fuel, on every node.
+    /// Starts a fresh instance. Two fresh instances of a plugin with the same limits must behave identically
+    /// on every node, down to the last unit of fuel.
     fn start(&self, group: &GroupInfo, limits: &GroupLimits) -> Result<Box<dyn Instance>, HostFault>;
 }
 
-/// An instance of a plugin: a wasmtime store with its linear memory.
+/// A running instance of a plugin, such as a wasmtime store with its linear memory.
 ///
-/// What a call does may depend on every call before it on the same instance, which is why the replica decides
-/// with care who may call an instance. After a trap (in any call) it is dropped and never called again.
+/// A call's result may depend on all earlier calls on the same instance, so the replica strictly controls
+/// which calls an instance receives. After a trap in any call, the instance is dropped and never called
+/// again.
 ///
-/// An `Err` is always the host's own failure; how the plugin ended stands in the value.
+/// An outer `Err` is always a failure of the host. The plugin's own outcome is inside the `Ok` value.
 pub trait Instance: Send {
-    /// The trap that the instance met while it started, if any. Every call then returns this trap.
+    /// Returns the trap that occurred while the instance started, if any. Every call then returns this trap.
     fn start_trap(&self) -> Option<&Trap> {
         None
     }
 
-    /// The size of the instance's linear memory. Like fuel, it must be the same on every replica.
+    /// Returns the size of the instance's linear memory. Like fuel, it must be the same on every replica.
     fn memory_bytes(&self) -> u64 {
         0
     }
@@ -89,9 +93,9 @@ pub trait Instance: Send {
     /// instance is ordered and owns all positions.
     fn set_range(&mut self, _range: &Arc<RangeState>) {}
 
-    /// Applies one committed command. `store` holds what the commands before it in the entry changed and
-    /// takes what this one changes; it comes back whatever the outcome, and the replica keeps or drops the
-    /// command's changes. A memory machine is handed an overlay of nothing, and hands it back.
+    /// Applies one committed command. `store` holds the changes of the entry's earlier commands, and receives
+    /// this command's. It is returned whatever the outcome, and the replica commits or rolls back the
+    /// command's changes. A memory machine receives an empty overlay, and returns it unchanged.
     fn apply(
         &mut self,
         position: Position,
@@ -99,7 +103,7 @@ pub trait Instance: Send {
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault>;
 
-    /// Tells the machine that one of its timers fires: as [`Instance::apply`] in all else. Never called of a
+    /// Fires one of the plugin's timers, under the same rules as [`Instance::apply`]. Never called for a
     /// plugin without timers.
     fn fired(&mut self, position: Position, id: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {
         let _ = (position, store);
@@ -137,25 +141,24 @@ pub trait Instance: Send {
     /// `store`.
     fn query(&mut self, at: Position, request: &Bytes, store: Arc<dyn StoreView>) -> Result<Call, HostFault>;
 
-    /// Writes the whole state of a memory machine. An error of the sink is a [`HostFault`]. The sink is
-    /// dropped before this returns.
+    /// Writes a memory machine's whole state to `sink`, which is dropped before this returns. An error of the
+    /// sink is a [`HostFault`].
     fn save(
         &mut self,
         at: Position,
         sink: Box<dyn Write + Send>,
     ) -> Result<Result<(), CallFailure>, HostFault>;
 
-    /// Reads the whole state of a memory machine; called once at most, before anything else. An error of the
-    /// source is a [`HostFault`].
+    /// Reads a memory machine's whole state from `source`. Called at most once, before any other call. An
+    /// error of the source is a [`HostFault`].
     fn load(
         &mut self,
         at: Position,
         source: Box<dyn Read + Send>,
     ) -> Result<Result<(), CallFailure>, HostFault>;
 
-    /// Brings the store of a store machine from another version of the state to that of this plugin; called
-    /// once, before anything else. The overlay comes back whatever the outcome. Never called of a plugin that
-    /// does not migrate.
+    /// Migrates a store machine's data from the state version `from` to this plugin's. Called once, before
+    /// any other call, and only if the plugin migrates. The overlay is returned whatever the outcome.
     fn migrate_store(
         &mut self,
         at: Position,
@@ -166,8 +169,8 @@ pub trait Instance: Send {
         Ok((Err(does_not_migrate()), store))
     }
 
-    /// Reads what a memory machine of another version of the state saved, in the place of [`Instance::load`].
-    /// Never called of a plugin that does not migrate.
+    /// Reads a state that a memory machine with the state version `from` saved, instead of
+    /// [`Instance::load`]. Called only if the plugin migrates.
     fn migrate_memory(
         &mut self,
         at: Position,
@@ -178,9 +181,9 @@ pub trait Instance: Send {
         Ok(Err(does_not_migrate()))
     }
 
-    /// Tells the plugin of its replica's life. `propose` is allowed in [`LifecycleEvent::LeaderStart`] only
-    /// while this replica leads, that is in callbacks from `LeaderStart` until `LeaderStop`; the caller drops
-    /// proposals that came too late.
+    /// Runs the plugin's lifecycle callback for `event`. The plugin may call `propose` only while this
+    /// replica leads, that is, in the callbacks from [`LifecycleEvent::LeaderStart`] until `LeaderStop`. The
+    /// caller drops proposals that arrive too late.
     fn lifecycle(
         &mut self,
         at: Position,
@@ -188,8 +191,8 @@ pub trait Instance: Send {
         store: Arc<dyn StoreView>,
     ) -> Result<Callback, HostFault>;
 
-    /// Takes what the plugin logged in the last call, if that saved, loaded or migrated a state, whatever came
-    /// of it. The lines of other calls are part of what they give.
+    /// Removes and returns the lines that the plugin logged in the last save, load or migration, whether or
+    /// not it succeeded. Other calls return their lines in their result.
     fn take_logs(&mut self) -> Vec<LogLine> {
         Vec::new()
     }

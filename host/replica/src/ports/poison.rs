@@ -1,35 +1,37 @@
-//! What repeated traps do to a group.
+//! Freezes a group after too many consecutive traps.
 
 use super::Outcome;
 
-/// A group's policy on commands that trap, and how it stands by it. Replicated state, as all of
-/// [`AppliedPoint`] is.
+/// A group's policy for poison commands, which trap repeatedly, and the policy's current state. Like all of
+/// [`AppliedPoint`], it is replicated.
 ///
 /// [`AppliedPoint`]: super::AppliedPoint
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Poison {
-    /// The group freezes once so many calls have trapped in a row; 0: never.
+    /// The number of consecutive traps that freezes the group. 0 disables freezing.
     pub freeze_after: u32,
-    /// How many have. A reply or a rejection ends the row, and so does an order to go on, or another plugin.
+    /// The current number of consecutive traps. A reply, a rejection, an unfreeze entry or a plugin upgrade
+    /// resets it.
     pub traps_in_a_row: u32,
-    /// The entry whose trap froze the group; none: it takes commands.
+    /// The index of the entry that froze the group, or `None` if it is not frozen.
     pub frozen_at: Option<u64>,
 }
 
 impl Poison {
-    /// A policy that nothing has happened under.
+    /// Creates a policy that freezes the group after `traps` consecutive traps, with none counted yet.
     #[must_use]
     pub fn freezing_after(traps: u32) -> Self {
         Self { freeze_after: traps, ..Self::default() }
     }
 
-    /// Whether commands are refused.
+    /// Returns whether the group is frozen, and so refuses commands.
     #[must_use]
     pub fn is_frozen(&self) -> bool {
         self.frozen_at.is_some()
     }
 
-    /// A command or a timer of this entry came to this.
+    /// Records the outcome of a command or timer in the entry at `index`, and freezes the group if the
+    /// threshold is reached.
     pub(crate) fn note(&mut self, index: u64, outcome: &Outcome) {
         match outcome {
             Outcome::Reply(_) | Outcome::Rejection(_) => self.traps_in_a_row = 0,
@@ -45,7 +47,8 @@ impl Poison {
         }
     }
 
-    /// The policy is another from this entry on.
+    /// Changes the threshold at the entry `index`. The group freezes immediately if it has already reached
+    /// the new threshold.
     pub(crate) fn set(&mut self, index: u64, freeze_after: u32) {
         self.freeze_after = freeze_after;
         self.freeze_if_due(index);
@@ -57,7 +60,7 @@ impl Poison {
         }
     }
 
-    /// Commands are taken again.
+    /// Unfreezes the group, and resets the trap count.
     pub(crate) fn unfreeze(&mut self) {
         *self = Self::freezing_after(self.freeze_after);
     }

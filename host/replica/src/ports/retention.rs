@@ -14,36 +14,36 @@ pub enum RetentionAnswer {
 /// The reason for refusing a command or a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RetentionRefusal {
-    /// `EVENTS_NOT_RETAINED`.
+    /// Reported to clients as `EVENTS_NOT_RETAINED`.
     #[error("the group does not retain events")]
     NotRetained,
-    /// `EVENTS_GONE`.
+    /// Reported to clients as `EVENTS_GONE`.
     #[error("events after this position are no longer retained")]
     EventsGone,
-    /// `CURSOR_UNKNOWN`.
+    /// Reported to clients as `CURSOR_UNKNOWN`.
     #[error("this position is not in the group's history")]
     CursorUnknown,
-    /// `CONSUMER_NOT_FOUND`.
+    /// Reported to clients as `CONSUMER_NOT_FOUND`.
     #[error("the group has no such consumer")]
     ConsumerNotFound,
-    /// `CONSUMERS_FULL`.
+    /// Reported to clients as `CONSUMERS_FULL`.
     #[error("the group has reached its limit of {} consumers", super::CONSUMERS_MAX)]
     ConsumersFull,
-    /// `STREAM_FULL`.
+    /// Reported to clients as `STREAM_FULL`.
     #[error(
         "the command emits events, and unacknowledged events have reached the limit of {bytes_max} bytes"
     )]
     StreamFull { bytes_max: u64 },
-    /// `IDEMPOTENCY_KEY_REUSED`.
+    /// Reported to clients as `IDEMPOTENCY_KEY_REUSED`.
     #[error("this idempotency key was already used for a different command or by another caller")]
     KeyReused,
-    /// `IDEMPOTENCY_KEYS_FULL`.
+    /// Reported to clients as `IDEMPOTENCY_KEYS_FULL`.
     #[error("the group cannot retain more than its {keys} idempotency keys, which use {bytes} bytes")]
     KeysFull { keys: u64, bytes: u64 },
 }
 
 impl RetentionAnswer {
-    /// The stable code that digests contain.
+    /// Returns the stable code that represents this answer in digests.
     pub(crate) fn code(self) -> u8 {
         match self {
             Self::Changed => 1,

@@ -1,8 +1,10 @@
+//! Tests of leader balancing by the placement driver.
+
 use super::cluster::Cluster;
 use quorate_types::{GroupId, NodeId, PlacementRule};
 use std::time::Duration;
 
-/// Three nodes, of which the first leads all groups.
+/// Creates a cluster of three nodes in which the first node leads all groups.
 fn lopsided(groups: usize) -> Cluster {
     Cluster::new(3, &vec![[1, 2, 3]; groups])
 }

@@ -1,4 +1,4 @@
-//! The driver against a real catalog, real reporters and the real planner.
+//! Tests of the placement driver against a real catalog, real reporters and the real planner.
 
 pub(crate) mod cluster;
 mod leaders;

@@ -1,4 +1,4 @@
-//! Automatic splits and merges.
+//! Tests of automatic range splits and merges.
 
 use super::cluster::{Cluster, GIB, sample};
 use quorate_catalog::{
@@ -30,7 +30,7 @@ impl Cluster {
         self.catalog.sharded(FIRST).unwrap()
     }
 
-    /// Reports this size for every range.
+    /// Reports `bytes` as the size of every range.
     fn measure(&mut self, bytes: u64) {
         for range in self.sharded().ranges.clone() {
             let (_, sample) = self.groups.entry(range.group).or_insert((NodeId(1), sample(range.group)));

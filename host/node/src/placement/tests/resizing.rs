@@ -1,4 +1,4 @@
-//! Changes of the number of replicas.
+//! Tests of changing a group's replica count.
 
 use super::cluster::Cluster;
 use quorate_catalog::{Change, MembersEdit, PlacementChange};

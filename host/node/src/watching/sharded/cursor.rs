@@ -9,7 +9,8 @@ use std::{
 };
 
 const PREFIX: &str = "s1-";
-/// Ends the text. A truncated cursor would otherwise restart the ranges that it lost.
+/// Terminates a cursor's text form. Without it, a truncated cursor would parse, and restart the ranges that
+/// it lost.
 const SUFFIX: &str = "_z";
 
 /// A position in the merged events of a sharded group. Clients treat its text form as opaque.
@@ -17,7 +18,8 @@ const SUFFIX: &str = "_z";
 pub struct ShardedCursor {
     /// The ID of the sharded group.
     pub group: GroupId,
-    /// The number of ranges that the group had deleted. It exposes a range that came and went unobserved.
+    /// The number of ranges that the group had deleted. It reveals a range that was created and deleted
+    /// without the watcher seeing it.
     pub removed: u64,
     /// A range that is absent is read from its first event.
     pub ranges: BTreeMap<GroupId, RangeCursor>,
@@ -31,7 +33,8 @@ pub struct RangeCursor {
     pub is_finished: bool,
 }
 
-/// The text of a cursor. Each part is a range, whether it is finished, and the text of its cursor.
+/// Returns the text form of a cursor. Each part is a range, whether it is finished, and the text of its
+/// cursor.
 pub(super) fn encode(
     group: GroupId,
     removed: u64,

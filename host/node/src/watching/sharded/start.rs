@@ -43,23 +43,24 @@ pub enum MergeRefusal {
 /// The starting point in one range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FeedStart {
-    /// As for an unsharded group.
+    /// Start as a watch of an unsharded group would.
     At(WatchStart),
-    /// With the first event that the range ever emitted.
+    /// Start with the first event that the range ever emitted.
     Beginning,
 }
 
-/// Whether this is the target of a split that has adopted nothing yet. It has no events, and may lack the consumers.
+/// Returns whether the range is the target of a split and has adopted nothing yet. Such a range has no
+/// events, and may lack the consumers.
 #[must_use]
 pub fn is_unused(point: &AppliedPoint) -> bool {
     point.range.as_ref().is_some_and(|range| range.generation == 0)
 }
 
 impl FeedStart {
-    /// The equivalent start of an ordinary watch in this state, which reports any gap.
+    /// Returns the equivalent start of an ordinary watch in this state, which reports any gap.
     ///
-    /// If the range retains events, `point` must be current. Otherwise, a result of [`WatchStart::Now`] holds only if the
-    /// range [is still unused](is_unused) after subscribing.
+    /// If the range retains events, `point` must be current. Otherwise, a result of [`WatchStart::Now`] holds
+    /// only if the range [is still unused](is_unused) after subscribing.
     #[must_use]
     pub fn resolve(&self, point: &AppliedPoint) -> WatchStart {
         match (self, &point.tables.events) {

@@ -23,7 +23,7 @@ pub struct ConsumerStatus {
 }
 
 impl EventStream {
-    /// The status of one consumer; none if it does not exist.
+    /// Returns the status of a consumer, or `None` if it does not exist.
     #[must_use]
     pub fn consumer(&self, name: &ConsumerName) -> Option<ConsumerStatus> {
         let number = *self.consumers.get(name)?;
@@ -47,13 +47,14 @@ impl EventStream {
         self.consumers.size() as u64
     }
 
-    /// The backlog of the slowest consumer, in bytes; 0 without consumers.
+    /// Returns the backlog of the slowest consumer in bytes, or 0 without consumers.
     #[must_use]
     pub fn pending_bytes(&self) -> u64 {
         self.slowest_consumer().map_or(0, |number| self.bytes_after(number))
     }
 
-    /// The bytes that can be added before the stream is full. Without consumers, it is never full.
+    /// Returns the number of bytes that can be added before the stream is full. Without consumers, it is
+    /// never full.
     pub(crate) fn free_bytes(&self, limits: &GroupLimits) -> u64 {
         let free = |number| limits.event_retention_bytes_max.saturating_sub(self.bytes_after(number));
         self.slowest_consumer().map_or(u64::MAX, free)

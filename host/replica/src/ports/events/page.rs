@@ -13,11 +13,12 @@ use std::iter;
 const PAGE_OVERHEAD_BYTES: u64 = 160;
 /// The size at which a page is closed. A reader skips at most this much to find its cursor.
 const PAGE_BYTES: u64 = 16 << 10;
-/// Under a small size limit, pages are smaller, so that removing one leaves most events in place.
+/// The minimum number of pages that fit in the size limit. Under a small limit, pages are smaller, so that
+/// removing one leaves most events in place.
 const PAGES_MIN: u64 = 4;
-/// The ordinal and the two lengths.
+/// The framing bytes of one event: its command's ordinal, and the lengths of its topic and payload.
 const EVENT_FRAME_BYTES: usize = 12;
-/// The key that closes a page can exceed its size.
+/// The maximum size of a page's routing keys. The key that closes a page can exceed `PAGE_BYTES`.
 const KEYS_BYTES_MAX: u64 = PAGE_BYTES + ROUTING_KEY_BYTES_MAX as u64;
 
 /// A page, in memory and as the value of its row.
@@ -50,7 +51,7 @@ impl Page {
         self.offset + PAGE_OVERHEAD_BYTES + (self.events.len() + self.keys.len()) as u64
     }
 
-    /// Whether it has `count` events, and was closed in time.
+    /// Returns whether the page holds exactly `count` events, and was closed when it reached its size limit.
     pub(super) fn is_valid(&self) -> bool {
         (1..).zip(self.events()).last().is_some_and(|(count, last): (u64, _)| {
             let before_last = self.events.len() - (EVENT_FRAME_BYTES + last.topic.len() + last.payload.len());
@@ -107,7 +108,7 @@ impl OpenPage {
         self.bytes() >= PAGE_BYTES.min(limits.event_retention_bytes_max / PAGES_MIN)
     }
 
-    /// The size that the page will have; 0 without events.
+    /// Returns the size that the page will have, or 0 without events.
     pub(crate) fn bytes(&self) -> u64 {
         if self.count == 0 { 0 } else { PAGE_OVERHEAD_BYTES + (self.events.len() + self.keys.len()) as u64 }
     }

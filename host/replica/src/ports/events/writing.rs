@@ -19,7 +19,8 @@ pub(crate) struct EntryId {
 }
 
 impl EntryId {
-    /// A hash that exposes a cursor from another history. It guards against mistakes, not against forgery.
+    /// Returns a hash that reveals a cursor from another history. It guards against mistakes, not against
+    /// forgery.
     fn stamp(self) -> u64 {
         [self.group.0, self.term, self.index, self.time_ms].into_iter().fold(0, |hash: u64, part| {
             let mixed = (hash ^ part).wrapping_mul(0x9E37_79B9_7F4A_7C15);
@@ -49,7 +50,8 @@ impl EventStream {
         self.pages.keys().for_each(|last| rows.remove(rows::page_key(*last)));
     }
 
-    /// The time after which the oldest page expires; none if there is no page, or a consumer needs it.
+    /// Returns the time after which the oldest page expires, or `None` if there is no page or a consumer
+    /// needs it.
     pub(crate) fn next_expiry_ms(&self, limits: &GroupLimits) -> Option<u64> {
         let (last, page) = self.pages.first()?;
         let is_acknowledged = self.slowest_consumer().is_none_or(|number| *last <= number);

@@ -1,4 +1,4 @@
-//! The sessions of a group: what makes a command that is sent again be applied once.
+//! A group's client sessions, which ensure that a retried command is applied only once.
 
 mod answer;
 mod rows;
@@ -15,22 +15,22 @@ use quorate_types::SessionId;
 use session::Session;
 use std::{collections::BTreeMap, sync::Arc};
 
-/// The shortest time-out of a session.
+/// The shortest allowed session timeout.
 pub const SESSION_TIMEOUT_MS_MIN: u64 = 1_000;
-/// The table is in so many parts: an entry copies those that it changes.
+/// The number of copy-on-write partitions of the table. An entry copies only the partitions that it changes.
 const PARTS: u64 = 64;
 
 type Part = BTreeMap<SessionId, Arc<Session>>;
 
-/// The sessions of a group, with the answers that their clients may still ask for.
+/// A group's sessions, with the cached replies that their clients may still request.
 ///
-/// Replicated state: it stands in every snapshot, and beside a store machine's keys on disk, in rows of its
-/// own. Cheap to clone.
+/// This is replicated state. It is included in every snapshot, and stored in separate rows next to a store
+/// machine's keys. Cloning it is cheap.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sessions {
-    /// How many were ever opened.
+    /// The number of sessions that were ever opened, from which session IDs are assigned.
     opened: u64,
-    /// The open sessions; none when there is no session.
+    /// The open sessions, or `None` if there are none.
     table: Option<Arc<Table>>,
 }
 
@@ -38,9 +38,10 @@ pub struct Sessions {
 struct Table {
     parts: Vec<Arc<Part>>,
     sessions: u64,
-    /// Bytes of the answers that all of them keep.
+    /// The total size of the cached replies of all sessions.
     reply_bytes: u64,
-    /// A time before which no session ends; how much later one does hangs on when this was last looked up.
+    /// A lower bound on the earliest expiry time of any session. It is recomputed only during expiry, so
+    /// replicas may differ in it.
     none_ends_before_ms: u64,
 }
 
@@ -59,14 +60,14 @@ impl Default for Table {
     }
 }
 
-/// What is to be done with a command of a session.
+/// How to handle a command in a session.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Turn {
-    /// The machine is to be asked, and what it answers to be kept.
+    /// The command is new: call the plugin, and cache the outcome.
     Apply,
-    /// The machine was asked before, and answered this.
+    /// The command is a duplicate: return this cached outcome.
     Repeat(Kept),
-    /// Nothing.
+    /// The command is refused, and has no effect.
     Refused(SessionRefusal),
 }
 
@@ -103,7 +104,7 @@ impl Table {
         Some(session)
     }
 
-    /// Changes a session, and keeps count of what all of them keep.
+    /// Modifies a session, and keeps the total size of the cached replies up to date.
     fn change<T>(&mut self, id: SessionId, change: impl FnOnce(&mut Session) -> T) -> Option<T> {
         let session = Arc::make_mut(self.part(id)?.get_mut(&id)?);
         let before = session.reply_bytes;
@@ -115,43 +116,44 @@ impl Table {
 }
 
 impl Sessions {
-    /// How many there are.
+    /// Returns the number of open sessions.
     #[must_use]
     pub fn len(&self) -> u64 {
         self.table.as_ref().map_or(0, |table| table.sessions)
     }
 
-    /// Whether there is none.
+    /// Returns whether no session is open.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Bytes of the answers that are kept.
+    /// Returns the total size of the cached replies, in bytes.
     #[must_use]
     pub fn reply_bytes(&self) -> u64 {
         self.table.as_ref().map_or(0, |table| table.reply_bytes)
     }
 
-    /// How many were ever opened.
+    /// Returns the number of sessions that were ever opened.
     #[must_use]
     pub fn opened(&self) -> u64 {
         self.opened
     }
 
-    /// The number of sessions that have not expired at this time. An idle group keeps its expired sessions.
+    /// Returns the number of sessions that have not expired at `time_ms`. An idle group keeps its expired
+    /// sessions.
     #[must_use]
     pub fn unexpired(&self, time_ms: u64) -> u64 {
         let all = self.table.iter().flat_map(|table| table.all());
         all.filter(|(_, session)| time_ms < session.ends_ms()).count() as u64
     }
 
-    /// Makes the empty table of a group that has opened so many.
+    /// Creates an empty table for a group that has opened `opened` sessions so far.
     pub(crate) fn none_of(opened: u64) -> Self {
         Self { opened, table: None }
     }
 
-    /// What stands in the encoding of a point: all but the rows.
+    /// Returns only the part that an encoded applied point contains: the counter, without the sessions.
     #[must_use]
     pub fn without_rows(&self) -> Self {
         Self::none_of(self.opened)
@@ -165,7 +167,7 @@ impl Sessions {
         Arc::make_mut(self.table.get_or_insert_default())
     }
 
-    /// Ends the sessions whose time is over.
+    /// Removes the sessions that have expired at `time_ms`.
     pub(crate) fn expire(&mut self, time_ms: u64, rows: &mut TableRows) {
         if self.table.as_ref().is_none_or(|table| time_ms < table.none_ends_before_ms) {
             return;
@@ -194,7 +196,7 @@ impl Sessions {
         }
     }
 
-    /// Opens a session, by an entry of this term and time.
+    /// Opens a session for an entry with the given term and log time.
     pub(crate) fn open(
         &mut self,
         (term, time_ms): (u64, u64),
@@ -221,7 +223,7 @@ impl Sessions {
         })
     }
 
-    /// Notes that a session is used, without a command.
+    /// Handles a keep-alive: renews the session, and drops the replies that the client has acknowledged.
     pub(crate) fn keep(
         &mut self,
         session: SessionId,
@@ -236,13 +238,13 @@ impl Sessions {
         }
     }
 
-    /// Closes a session.
+    /// Closes a session. Closing an unknown session succeeds too.
     pub(crate) fn close(&mut self, session: SessionId, rows: &mut TableRows) -> SessionAnswer {
         self.end(session, rows);
         SessionAnswer::Closed
     }
 
-    /// Notes that a session is used. Whether it is there.
+    /// Renews a session, and drops its acknowledged replies. Returns whether the session exists.
     fn touch(&mut self, id: SessionId, answered_below: u64, time_ms: u64, rows: &mut TableRows) -> bool {
         if self.get(id).is_none() {
             return false;
@@ -257,8 +259,8 @@ impl Sessions {
         touched.is_some()
     }
 
-    /// Says what is to be done with a command of a session, by an entry of this time. `fingerprint` is a
-    /// number for its bytes.
+    /// Decides how to handle a session's command at the log time `time_ms`, and renews the session.
+    /// `fingerprint` is a checksum of the command's bytes.
     pub(crate) fn begin(
         &mut self,
         ticket: &Ticket,
@@ -268,7 +270,8 @@ impl Sessions {
         rows: &mut TableRows,
     ) -> Turn {
         let Ticket { session: id, sequence, answered_below } = *ticket;
-        // Nobody has the answer of a command that is yet to come.
+        // A client cannot have received the reply to the command that it is sending, so cap its
+        // acknowledgment.
         if !self.touch(id, answered_below.min(sequence), time_ms, rows) {
             return Turn::Refused(SessionRefusal::Unknown { session: id });
         }
@@ -301,7 +304,7 @@ impl Sessions {
         }
     }
 
-    /// The machine has answered a command of a session.
+    /// Caches the outcome of a session's command after the plugin has run it.
     pub(crate) fn answered(&mut self, ticket: &Ticket, kept: Kept, rows: &mut TableRows) {
         let Ticket { session: id, sequence, .. } = *ticket;
         rows.kept(id, sequence, &kept);

@@ -1,3 +1,5 @@
+//! A single client session, and its cached replies.
+
 use crate::{
     ports::{Outcome, Trap, TrapKind},
     range::RangeGate,
@@ -6,35 +8,35 @@ use bytes::Bytes;
 use quorate_types::{Caller, Position, RangeRefusal};
 use std::collections::BTreeMap;
 
-/// What an answer that is kept costs beside its bytes.
+/// The bytes that a cached reply is charged in addition to its content.
 const KEPT_FRAME_BYTES: u64 = 64;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Session {
     pub(super) timeout_ms: u64,
-    /// When it was last used, by the log.
+    /// The log time of the session's last use.
     pub(super) used_ms: u64,
-    /// The client has the answers of the commands before this one. At least 1, which is the first.
+    /// The client has acknowledged the replies of all commands below this sequence number. It is at least 1,
+    /// the first sequence number.
     pub(super) answered_below: u64,
-    /// The answers that are kept, by sequence.
+    /// The cached replies, keyed by sequence number.
     pub(super) replies: BTreeMap<u64, Kept>,
     pub(super) reply_bytes: u64,
 }
 
-/// An answer that is kept.
+/// A command's outcome, cached so that a retry gets the same result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Kept {
-    /// Where the command was applied.
+    /// The position at which the command was applied.
     pub(crate) position: Position,
-    /// A number for the command's bytes.
+    /// A checksum of the command's bytes, which detects a reused sequence number.
     pub(crate) fingerprint: u32,
     pub(crate) outcome: KeptOutcome,
     /// The tenant and name of the only caller that may receive the outcome again.
     pub(crate) owner: Option<String>,
 }
 
-/// What the machine made of a command. The words of a trap are not kept: they need not be the same on every
-/// replica.
+/// The cached form of an outcome. A trap's message is omitted, because it may differ between replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum KeptOutcome {
     Reply(Bytes),
@@ -49,7 +51,7 @@ impl Session {
         Self { timeout_ms, used_ms, answered_below: 1, replies: BTreeMap::new(), reply_bytes: 0 }
     }
 
-    /// When the session is over, unless it is used before.
+    /// Returns the log time at which the session expires, unless it is used before then.
     pub(super) fn ends_ms(&self) -> u64 {
         self.used_ms.saturating_add(self.timeout_ms).saturating_add(1)
     }
@@ -58,7 +60,8 @@ impl Session {
         self.used_ms = self.used_ms.max(time_ms);
     }
 
-    /// The client has these answers. Gives the sequences of those that were kept until now.
+    /// Records that the client has received all replies with a sequence number less than `below`, and drops
+    /// them. Returns the dropped sequence numbers.
     pub(super) fn answered(&mut self, below: u64) -> Vec<u64> {
         self.answered_below = self.answered_below.max(below);
         let rest = self.replies.split_off(&self.answered_below);
@@ -68,7 +71,7 @@ impl Session {
         forgotten.into_keys().collect()
     }
 
-    /// Keeps an answer. Whether it is the first one of its command.
+    /// Caches a reply. Returns false if the sequence number already had one.
     pub(super) fn keep(&mut self, sequence: u64, kept: Kept) -> bool {
         self.reply_bytes = self.reply_bytes.saturating_add(kept.bytes());
         self.replies.insert(sequence, kept).is_none()
@@ -76,10 +79,11 @@ impl Session {
 }
 
 impl Kept {
-    /// What is to be kept of an outcome; none when the machine was not asked, or in vain.
+    /// Returns the cached form of an outcome, or `None` if it is not cached because the command had no effect
+    /// and may be retried.
     pub(crate) fn of(position: Position, fingerprint: u32, outcome: &Outcome) -> Option<Self> {
         let outcome = match outcome {
-            // A copy: what the machine gave may be a part of something larger.
+            // Copy the bytes, because the plugin's reply may be a slice of a larger buffer.
             Outcome::Reply(bytes) => KeptOutcome::Reply(Bytes::copy_from_slice(bytes)),
             Outcome::Rejection(bytes) => KeptOutcome::Rejection(Bytes::copy_from_slice(bytes)),
             Outcome::Range(RangeRefusal::WrongRange(_)) => KeptOutcome::WrongRange,
