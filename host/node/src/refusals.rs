@@ -94,6 +94,6 @@ mod tests {
         let taken =
             (0..WAITING_MAX + 9).filter(|number| refusals.note(at(1), from(&number.to_string()))).count();
         assert_eq!(taken, WAITING_MAX);
-        assert!(refusals.note(at(2), from("0")), "that one is known");
+        assert!(refusals.note(at(2), from("0")), "a duplicate is still merged when the buffer is full");
     }
 }

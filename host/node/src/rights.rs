@@ -93,7 +93,7 @@ mod tests {
     fn the_catalog_is_asked_again_while_there_are_tokens_whoever_comes_with_them() {
         let mut age = RightsAge::new(Duration::ZERO, hours(24));
         age.confirm(Duration::ZERO);
-        assert!(!age.is_due(hours(9), false), "a node of an open cluster asks nobody");
+        assert!(!age.is_due(hours(9), false), "a cluster without tokens needs no reconfirmation");
         assert!(!age.is_due(Duration::from_secs(59), true) && age.is_due(Duration::from_secs(60), true));
         let mut short = RightsAge::new(Duration::ZERO, Duration::from_secs(8));
         short.confirm(Duration::ZERO);
@@ -104,7 +104,7 @@ mod tests {
     fn what_nobody_has_confirmed_for_too_long_is_asked_for_and_refused_only_without_an_answer() {
         let mut age = RightsAge::new(Duration::ZERO, hours(24));
         age.confirm(Duration::ZERO);
-        assert!(!age.needs_word(hours(23)) && age.needs_word(hours(25)), "nobody had a token until now");
+        assert!(!age.needs_word(hours(23)) && age.needs_word(hours(25)), "expired permissions are confirmed on demand");
         age.note_silence();
         assert!(!age.needs_word(hours(25)) && !age.holds(hours(25)) && age.is_due(hours(25), true));
         let mut alone = RightsAge::new(Duration::ZERO, hours(24));

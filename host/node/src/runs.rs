@@ -127,7 +127,7 @@ mod tests {
             [Welcome, OtherRun, OtherRun, Welcome]
         );
         runs.leave(&greeting(1));
-        assert_eq!(heard(&mut runs, &[(3, 1_200)]), [OtherRun], "that one was over before");
+        assert_eq!(heard(&mut runs, &[(3, 1_200)]), [OtherRun], "the disconnect of a former incarnation is ignored");
         runs.leave(&greeting(2));
         assert_eq!(heard(&mut runs, &[(3, 1_300), (0, 1_300)]), [Welcome, Welcome]);
         assert!(!runs.has_copy(NodeId(3), Duration::ZERO));
@@ -146,7 +146,7 @@ mod tests {
         assert!(runs.has_copy(NodeId(3), ms(1_200)) && !runs.has_copy(NodeId(3), ms(1_201)));
         assert!(!runs.has_copy(NodeId(2), Duration::ZERO));
         runs.leave(&greeting(1));
-        assert_eq!(heard(&mut runs, &[(2, 9_000), (4, 9_000)]), [RunsTwice, Welcome], "it stays a copy");
+        assert_eq!(heard(&mut runs, &[(2, 9_000), (4, 9_000)]), [RunsTwice, Welcome], "a known copy stays refused");
     }
 
     #[test]

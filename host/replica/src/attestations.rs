@@ -151,7 +151,7 @@ mod tests {
         let verdict = Finding::Verdict { attested: attested(5, 7), agreed: 0 };
         assert_eq!(found, [Finding::Nothing, Finding::Nothing, verdict]);
         let found = take(&mut attestations, &[(4, 6, 8), (5, 6, 8), (1, 6, 7)]);
-        assert_eq!(found, [Finding::Nothing; 3], "learners are no majority");
+        assert_eq!(found, [Finding::Nothing; 3], "learners do not count toward a majority");
     }
 
     #[test]
@@ -160,7 +160,7 @@ mod tests {
         take(&mut attestations, &[(1, 5, 7), (2, 5, 7), (3, 5, 7)]);
         let found = take(&mut attestations, &[(1, 9, 6), (2, 9, 6), (3, 9, 6), (4, 9, 8)]);
         let verdict = |index, digest| Finding::Verdict { attested: attested(index, digest), agreed: 5 };
-        assert_eq!(found[2..], [Finding::Agreed, verdict(9, 6)], "5 is the last at which nobody differed");
+        assert_eq!(found[2..], [Finding::Agreed, verdict(9, 6)], "5 is the last index at which all replicas agreed");
         let found = take(&mut attestations, &[(1, 12, 6), (2, 12, 6), (4, 12, 8)]);
         assert_eq!(found[2], verdict(12, 6));
     }

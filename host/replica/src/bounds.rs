@@ -108,7 +108,7 @@ fn exceeded(message: String) -> Outcome {
 }
 
 fn length(length: usize) -> u64 {
-    u64::try_from(length).expect("no platform has lengths over 64 bits")
+    u64::try_from(length).expect("a length fits in 64 bits")
 }
 
 #[cfg(test)]
@@ -197,7 +197,7 @@ mod tests {
     #[test]
     fn a_command_that_is_too_large_is_not_handed_over() {
         assert_eq!(oversized(&Bytes::from_static(b"four"), &limits(), BUDGET), None);
-        let call = oversized(&Bytes::from_static(b"large"), &limits(), BUDGET).expect("five bytes");
+        let call = oversized(&Bytes::from_static(b"large"), &limits(), BUDGET).expect("five bytes exceed the limit");
         assert_eq!((kind(&call), call.fuel), (Some(TrapKind::LimitExceeded), BUDGET));
     }
 
@@ -212,7 +212,7 @@ mod tests {
         for callback in [proposing(vec![b"", b"", b""]), proposing(vec![b"large"])] {
             let callback = enforce_callback(callback, &limits());
             assert!(callback.proposals.is_empty());
-            assert_eq!(callback.failure.expect("a limit was passed").kind, TrapKind::LimitExceeded);
+            assert_eq!(callback.failure.expect("a limit was exceeded").kind, TrapKind::LimitExceeded);
         }
     }
 

@@ -251,7 +251,7 @@ mod tests {
             of(&[], &removed(Some(text(b"l")))),
         ];
         for (place, one) in all.iter().enumerate() {
-            assert!(!all[..place].contains(one), "the digest of case {place} is that of an earlier one");
+            assert!(!all[..place].contains(one), "the digest of case {place} collides with an earlier case");
         }
     }
 

@@ -61,7 +61,7 @@ mod tests {
     const INTERVAL: Duration = Duration::from_secs(600);
 
     fn schedule(node: u64) -> GroupSchedule {
-        GroupSchedule::new(INTERVAL, NodeId(node)).expect("an interval")
+        GroupSchedule::new(INTERVAL, NodeId(node)).expect("the interval is not zero")
     }
 
     /// Returns the seconds in `0..seconds` in which the group is due.

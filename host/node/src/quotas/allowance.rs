@@ -149,7 +149,7 @@ mod tests {
             let allowance = limited(rate);
             assert_eq!(let_through(&allowance, 0, 1), rate);
             let later = let_through(&allowance, 1, 10_001);
-            assert!(later.abs_diff(10 * rate) <= 1, "{later} of {rate} a second in ten seconds");
+            assert!(later.abs_diff(10 * rate) <= 1, "admitted {later} in ten seconds at {rate} per second");
         }
     }
 
@@ -168,7 +168,7 @@ mod tests {
         assert_eq!(allowance.check(at(0)), Ok(()));
         allowance.charge(1_000_000);
         let_through(&allowance, 1, 2);
-        let wait = allowance.check(at(2)).expect_err("it owes a minute's worth");
+        let wait = allowance.check(at(2)).expect_err("the bucket is still in debt");
         assert!(wait <= Duration::from_secs(60), "{wait:?}");
     }
 
@@ -177,9 +177,9 @@ mod tests {
         let allowance = Allowance::default();
         allowance.note(9);
         allowance.charge(u64::MAX);
-        assert_eq!(allowance.check(|| panic!("no clock is read")), Ok(()));
+        assert_eq!(allowance.check(|| panic!("the clock must not be read")), Ok(()));
         assert_eq!(allowance.take_use(Duration::from_secs(3)), RateUse { used: 3, is_short: false });
         allowance.limit(Some(5));
-        assert_eq!(allowance.check(at(0)), Ok(()), "what was before does not count");
+        assert_eq!(allowance.check(at(0)), Ok(()), "charges from before the limit do not count");
     }
 }

@@ -126,7 +126,7 @@ mod tests {
     use quorate_types::TenantUse;
 
     fn acme() -> TenantName {
-        "acme".parse().expect("a name")
+        "acme".parse().expect("a valid name")
     }
 
     fn parts(max: u64, uses: &[(u64, bool)]) -> Vec<u64> {
@@ -137,11 +137,11 @@ mod tests {
 
     #[test]
     fn each_node_gets_what_it_needs_and_those_that_are_short_share_the_rest() {
-        assert_eq!(parts(900, &[(500, true)]), [900], "one alone has all");
+        assert_eq!(parts(900, &[(500, true)]), [900], "a single node gets the whole quota");
         assert_eq!(parts(900, &[(0, false), (0, false), (900, true)]), [30, 30, 900]);
         assert_eq!(parts(900, &[(80, false), (900, true), (10, true)]), [100, 400, 400]);
-        assert_eq!(parts(900, &[(80, false), (400, false)]), [400, 800], "what is left each may use");
-        assert_eq!(parts(1, &[(9, true), (9, true), (9, true)]), [1, 1, 1], "none has nothing at all");
+        assert_eq!(parts(900, &[(80, false), (400, false)]), [400, 800], "every node may use the spare capacity");
+        assert_eq!(parts(1, &[(9, true), (9, true), (9, true)]), [1, 1, 1], "no share is zero");
     }
 
     #[test]
@@ -157,7 +157,7 @@ mod tests {
         let shares = |now, node| division.shares(now, NodeId(node), &acme(), max);
         assert_eq!(shares(second * 3, 1).used.commands, 14);
         assert_eq!(shares(second * 3, 1).stored, StoredBytes { measured: 200, since: 2 });
-        assert_eq!(shares(second * 3, 1).held, held, "on each of them");
+        assert_eq!(shares(second * 3, 1).held, held, "per-node resources report the maximum, not the sum");
         assert_eq!(shares(second * 3, 1).parts, Rates { commands: Some(5), fuel: None });
         assert_eq!(shares(second * 5, 2).used.commands, 7);
         assert_eq!(shares(second * 5, 2).parts.commands, Some(10));

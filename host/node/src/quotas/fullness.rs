@@ -84,9 +84,9 @@ mod tests {
             assert_eq!(look(101, 0), StoredStep { is_full: None, measures: true });
         }
         assert_eq!(look(101, 0).is_full, Some(true));
-        assert_eq!(look(96, 0), StoredStep { is_full: None, measures: true }, "they stay as they are");
+        assert_eq!(look(96, 0), StoredStep { is_full: None, measures: true }, "no change between the low watermark and the quota");
         assert_eq!(look(95, 0).is_full, Some(false));
-        assert_eq!(look(101, 0).is_full, None, "it is looked at anew");
+        assert_eq!(look(101, 0).is_full, None, "the count of checks starts over");
     }
 
     #[test]

@@ -128,7 +128,7 @@ mod tests {
     #[test]
     fn a_busy_tenant_gives_way_to_one_that_is_asked_and_uses_much_less() {
         assert_eq!(gives_way([(100, ASKED, 100), (2, ASKED, 100)]), [true, false]);
-        assert_eq!(gives_way([(100, !ASKED, 100), (0, ASKED, 100)]), [true, false], "timers need no client");
+        assert_eq!(gives_way([(100, !ASKED, 100), (0, ASKED, 100)]), [true, false], "load from timers counts without any client request");
     }
 
     #[test]
@@ -156,7 +156,7 @@ mod tests {
         let loads = [Load::default(), Load::default()];
         assert_eq!(after(&loads, [(100, ASKED, 100), (4, ASKED, 100)]), [true, false]);
         assert_eq!(after(&loads, [(12, ASKED, 100), (4, ASKED, 100)]), [true, false]);
-        assert_eq!(after(&loads, [(6, ASKED, 100), (4, ASKED, 100)]), [false; 2], "it is not to starve");
+        assert_eq!(after(&loads, [(6, ASKED, 100), (4, ASKED, 100)]), [false; 2], "the throttled tenant must not starve");
         assert_eq!(after(&loads, [(100, ASKED, 100), (4, ASKED, 100)]), [true, false]);
         assert_eq!(after(&loads, [(100, ASKED, 100), (0, !ASKED, 100)]), [false; 2]);
     }

@@ -162,7 +162,7 @@ mod tests {
         let mut queue = Queue::default();
         push(&mut queue, "busy", 100, 5_000);
         assert_eq!(run(&mut queue, "busy", 1).len(), 5_000);
-        assert_eq!(run(&mut flooded(5_000), "busy", 20).len(), 5_000, "pacing ends");
+        assert_eq!(run(&mut flooded(5_000), "busy", 20).len(), 5_000, "rate limiting ends");
     }
 
     #[test]

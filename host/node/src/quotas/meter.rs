@@ -163,12 +163,12 @@ mod tests {
             Rates { commands: Some(10), fuel: Some(300) },
         );
         assert!((0..10).all(|_| meter.take_command(|| SECOND).is_ok()));
-        let refused = meter.take_command(|| SECOND).expect_err("none are left");
+        let refused = meter.take_command(|| SECOND).expect_err("the command rate is exhausted");
         assert_eq!((refused.quota, refused.max), ("commands_per_second", 30));
         assert!(!refused.retry_after.is_zero());
 
         meter.note(10, 600);
-        let refused = meter.check_fuel(|| SECOND).expect_err("it has burnt too much");
+        let refused = meter.check_fuel(|| SECOND).expect_err("the fuel rate is exhausted");
         let owed = RateExceeded { quota: "fuel_per_second", max: 900, retry_after: SECOND };
         assert_eq!(refused, owed);
         let RateUse { used, is_short } = meter.take_use(SECOND).fuel;
@@ -185,7 +185,7 @@ mod tests {
         };
         assert_eq!([None, Some(10), Some(9), Some(0)].map(exceeds), [false, false, true, true]);
         bytes.store(0, Relaxed);
-        assert!(!meter.exceeds_memory(), "it has none");
+        assert!(!meter.exceeds_memory(), "zero usage does not exceed a quota of zero");
     }
 
     #[test]
@@ -195,6 +195,6 @@ mod tests {
         assert_eq!(meter.check_fuel(|| SECOND), Ok(()));
         assert_eq!(meter.take_command(|| SECOND), Ok(()));
         meter.charge_commands(500);
-        assert!(meter.take_command(|| SECOND).is_err(), "they have used what clients may");
+        assert!(meter.take_command(|| SECOND).is_err(), "the charges used up the clients' rate");
     }
 }

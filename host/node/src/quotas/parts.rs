@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn parts_are_asked_for_while_anything_is_used_and_kept_for_a_time_without_an_answer() {
-        let acme: TenantName = "acme".parse().expect("a name");
+        let acme: TenantName = "acme".parse().expect("a valid name");
         let (at, max) = (Duration::from_secs, Rates { commands: Some(90), fuel: None });
         let idle = TenantUses::from([(acme.clone(), TenantUse::default())]);
         let rates = Rates { commands: RateUse { used: 1, is_short: false }, ..Rates::default() };
@@ -83,15 +83,15 @@ mod tests {
         let mut parts = Parts::default();
         let of = |parts: &Parts, now| parts.of(now, &acme, max, 3).commands;
         assert!(!parts.are_due(at(1), &idle));
-        assert_eq!(of(&parts, at(1)), Some(90), "nobody needs it, as far as is known");
+        assert_eq!(of(&parts, at(1)), Some(90), "no other node is known to need the quota");
         assert!(parts.are_due(at(2), &busy));
         assert_eq!((of(&parts, at(2)), of(&parts, at(13))), (Some(90), Some(30)));
         let shares =
             TenantShare { parts: Rates { commands: Some(40), fuel: None }, ..TenantShare::default() };
         parts.tell(at(3), [(acme.clone(), shares)].into());
-        assert!(parts.are_due(at(9), &busy), "nobody answers any more");
+        assert!(parts.are_due(at(9), &busy), "reports continue without a response");
         assert_eq!((of(&parts, at(13)), of(&parts, at(14))), (Some(40), Some(30)));
-        assert!(parts.are_due(at(15), &idle), "the others are to hear that nothing is used");
+        assert!(parts.are_due(at(15), &idle), "a final report announces zero usage");
         assert!(!parts.are_due(at(16), &idle));
         assert_eq!(of(&parts, at(16)), Some(90));
     }

@@ -61,7 +61,7 @@ mod tests {
         let found: Vec<_> = (2..=10).map(|number| batches.get(RequestId(number)).copied()).collect();
         let (a, b) = (Some("a"), Some("b"));
         assert_eq!(found, [None, a, a, None, None, None, None, b, None]);
-        assert_eq!(batches.take(RequestId(4)), None, "only all of them are taken");
+        assert_eq!(batches.take(RequestId(4)), None, "a batch is removed only by its first ID");
         assert_eq!(batches.take(RequestId(3)), Some("a"));
         assert_eq!(batches.get(RequestId(4)), None);
     }

@@ -73,13 +73,13 @@ mod tests {
     #[test]
     fn a_state_is_as_new_as_the_last_confirmed_read_that_it_holds() {
         let mut freshness = Freshness::default();
-        assert!(!freshness.is_within(ms(1_000), ms(0), 9), "nothing is confirmed");
+        assert!(!freshness.is_within(ms(1_000), ms(0), 9), "no read has been confirmed");
         freshness.confirm(ms(100), 7);
         assert!(freshness.is_within(ms(50), ms(150), 7));
-        assert!(!freshness.is_within(ms(49), ms(150), 7), "too much may have been answered since");
-        assert!(!freshness.is_within(ms(50), ms(150), 6), "what is confirmed is not applied");
+        assert!(!freshness.is_within(ms(49), ms(150), 7), "the confirmed read is too old");
+        assert!(!freshness.is_within(ms(50), ms(150), 6), "the read index has not been applied");
         freshness.confirm(ms(90), 5);
-        assert!(!freshness.is_within(ms(50), ms(150), 6), "an older read says nothing new");
+        assert!(!freshness.is_within(ms(50), ms(150), 6), "an older read is ignored");
     }
 
     #[test]

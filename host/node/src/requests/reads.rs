@@ -100,7 +100,7 @@ mod tests {
         assert_eq!(next(26, ReadCame::Unanswered(Refusal::Lost.into())), ReadStep::AskAgain(ATTEMPTS.pause));
         let is_full = Refusal::TooManyReads { waiting_reads_max: 1 };
         let came = ReadCame::Unanswered(is_full.clone().into());
-        assert_eq!(next(26, came), ReadStep::GiveUp(Unread::Refused(is_full)), "more of them do not help");
+        assert_eq!(next(26, came), ReadStep::GiveUp(Unread::Refused(is_full)), "retries would only add to the overload");
     }
 
     #[test]

@@ -114,7 +114,7 @@ fn try_odd(kind: MachineKind, odd: Odd) -> Result<DeterminismReport, Determinism
 }
 
 fn difference(kind: MachineKind, odd: Odd) -> super::Difference {
-    match try_odd(kind, odd).expect_err("it is odd") {
+    match try_odd(kind, odd).expect_err("the plugin is nondeterministic") {
         DeterminismFailure::NotDeterministic(difference) => *difference,
         DeterminismFailure::Host(fault) => panic!("{fault}"),
     }
@@ -250,9 +250,9 @@ fn a_migration_that_does_not_do_the_same_everywhere_is_found() {
         _ => Err(CallFailure::Refused("once is enough".into())),
     };
     for kind in [MachineKind::Memory, MachineKind::Store] {
-        let DeterminismFailure::NotDeterministic(found) = try_migration(kind, odd).expect_err("it is odd")
+        let DeterminismFailure::NotDeterministic(found) = try_migration(kind, odd).expect_err("the migration is nondeterministic")
         else {
-            panic!("the host did nothing wrong");
+            panic!("expected a difference, not a host fault");
         };
         assert_eq!(found.conditions, Conditions::Disturbed);
         let message = found.to_string();

@@ -117,7 +117,7 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
         assert_eq!(
             u32::try_from(self.calls.len()),
             Ok(position.ordinal),
-            "a call has another ordinal than its answer"
+            "a call's ordinal must equal the index of its result"
         );
         task.finish(self.start, timers, position.time_ms, matches!(call.outcome, Outcome::Trapped(_)));
         timers.change(&call.timers, position.time_ms, &self.start.limits);

@@ -22,7 +22,7 @@ fn at(index: u64, ordinal: u32) -> Position {
 
 #[test]
 fn an_instance_is_handed_each_place_of_the_log_once_and_in_order() {
-    let mut instance = ApplyInstance::start(&start(), None).expect("it starts");
+    let mut instance = ApplyInstance::start(&start(), None).expect("the instance starts");
     let mut apply = |position| {
         let called = instance.apply(position, &Bytes::from_static(b"add a 1"), None, Overlay::empty());
         called.map(|(call, _)| call.outcome).map_err(|fault| fault.to_string())
@@ -31,7 +31,7 @@ fn an_instance_is_handed_each_place_of_the_log_once_and_in_order() {
         assert_eq!(apply(place), Ok(Outcome::Reply(sum.into())));
     }
     for place in [at(4, 0), at(3, 7)] {
-        let fault = apply(place).expect_err("it has seen that, or what is behind it");
+        let fault = apply(place).expect_err("the position is not after the last applied position");
         assert!(fault.contains("instance that is at"), "{fault}");
     }
     assert_eq!(apply(at(4, 1)), Ok(Outcome::Reply("4".into())));
@@ -86,7 +86,7 @@ fn what_the_watchdog_ended_is_a_fault_of_the_host_and_no_outcome() {
     for task in [Task::Command(&Bytes::new(), None, &crate::Routing::Unrouted), Task::Timer(1)] {
         let timers = PendingTimers::default();
         let performed = task.perform(&start(), &mut Endless, at(2, 0), Overlay::empty(), &timers);
-        let fault = performed.expect_err("another node may be faster");
+        let fault = performed.expect_err("a watchdog interrupt is a host fault");
         assert!(fault.to_string().contains("ten seconds"), "{fault}");
     }
 }

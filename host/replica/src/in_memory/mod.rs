@@ -32,7 +32,7 @@ pub fn group() -> GroupInfo {
 
 #[allow(clippy::expect_used, reason = "the name is a constant, and every test reads it")]
 fn name() -> GroupName {
-    "acme/seven".parse().expect("a name")
+    "acme/seven".parse().expect("a valid name")
 }
 
 /// A replica whose log, state and snapshots are in memory, together with an observer.

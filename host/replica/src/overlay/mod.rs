@@ -254,7 +254,7 @@ impl fmt::Debug for Overlay {
 }
 
 fn length(bytes: &[u8]) -> u64 {
-    u64::try_from(bytes.len()).expect("no platform has lengths over 64 bits")
+    u64::try_from(bytes.len()).expect("a length fits in 64 bits")
 }
 
 /// Returns the smallest key that is greater than `key`.

@@ -98,8 +98,8 @@ mod tests {
         let mut full = Full::of(100);
         assert!(!full.takes(&growth(1, 10, 1), false) && !full.takes(&growth(1, -10, 2), false));
         assert!(full.takes(&growth(0, 8, 1), false) && full.takes(&growth(-1, 60, 1), false));
-        assert!(!full.takes(&growth(0, 129, 2), false), "it is more than a name");
-        assert!(full.takes(&growth(3, 500, 3), true), "timers are never held back");
+        assert!(!full.takes(&growth(0, 129, 2), false), "the growth exceeds the allowance per pair");
+        assert!(full.takes(&growth(3, 500, 3), true), "a timer's changes are always accepted");
         assert_eq!(full.grown, 568);
         assert!(full.takes(&growth(-2, -600, 0), false));
         assert_eq!(full.grown, -32);

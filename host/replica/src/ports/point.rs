@@ -375,7 +375,7 @@ mod tests {
             })),
             activation: Some(Arc::new(ActivationRecord {
                 edit: Some(
-                    SettingsEdit::new(Some(ExecutionVersion::V1), [("timers_max", 0)]).expect("a limit"),
+                    SettingsEdit::new(Some(ExecutionVersion::V1), [("timers_max", 0)]).expect("a valid limit"),
                 ),
                 number: 3,
                 plugin: PluginDigest::of(b"third"),
@@ -402,14 +402,14 @@ mod tests {
     fn damaged_bytes_and_other_formats_are_refused() {
         let bytes = point().encode();
         assert!(AppliedPoint::decode(&bytes[..bytes.len() - 1]).is_err());
-        assert!(AppliedPoint::decode(&[]).is_err(), "format 0 is none");
+        assert!(AppliedPoint::decode(&[]).is_err(), "format 0 is invalid");
         let short = StoredPoint { format: FORMAT, digest: vec![1; 31], ..StoredPoint::default() };
         assert!(AppliedPoint::decode(&short.encode_to_vec()).is_err());
         let active = Some(StoredActive { plugin: vec![1; 31], state_version: 0 });
         let short = StoredPoint { format: FORMAT, digest: vec![1; 32], active, ..StoredPoint::default() };
         assert!(AppliedPoint::decode(&short.encode_to_vec()).is_err());
         let newer = StoredPoint { format: FORMAT + 1, digest: vec![1; 32], ..StoredPoint::default() };
-        let error = AppliedPoint::decode(&newer.encode_to_vec()).expect_err("from the future");
+        let error = AppliedPoint::decode(&newer.encode_to_vec()).expect_err("the format is too new");
         assert!(error.to_string().contains("format 2"), "{error}");
     }
 }

@@ -92,7 +92,7 @@ mod tests {
         poison.note(10, &trap());
         assert_eq!(poison.frozen_at, Some(10));
         poison.note(11, &trap());
-        assert_eq!(poison.frozen_at, Some(10), "where it began");
+        assert_eq!(poison.frozen_at, Some(10), "later traps do not change the index");
         poison.unfreeze();
         assert_eq!(poison, Poison::freezing_after(2));
     }
@@ -107,6 +107,6 @@ mod tests {
         poison.set(200, 100);
         assert_eq!(poison.frozen_at, Some(200));
         poison.set(201, 0);
-        assert_eq!(poison.frozen_at, Some(200), "only an order to go on, or another plugin, ends it");
+        assert_eq!(poison.frozen_at, Some(200), "only an unfreeze or a plugin upgrade ends the freeze");
     }
 }

@@ -43,7 +43,7 @@ impl Kit {
     fn is_whole(&self) {
         let tables = Tables::from(self.sessions.clone());
         let mut read = tables.without_rows();
-        read.load(&self.rows).expect("whole rows");
+        read.load(&self.rows).expect("the rows are valid");
         assert_eq!(read, tables);
         let counts = |sessions: &Sessions| (sessions.len(), sessions.reply_bytes());
         assert_eq!(counts(&read.sessions), counts(&self.sessions));
@@ -71,7 +71,7 @@ impl Kit {
     fn answer(&mut self, session: SessionId, sequence: u64, outcome: &Outcome) {
         let ticket = Ticket { session, sequence, answered_below: 0 };
         let position = Position { index: 9, ordinal: 2, time_ms: 1 };
-        let kept = Kept::of(position, 1, outcome).expect("the machine was asked");
+        let kept = Kept::of(position, 1, outcome).expect("the outcome is cacheable");
         self.run(|sessions, rows| sessions.answered(&ticket, kept, rows));
     }
 
@@ -95,7 +95,7 @@ fn an_answer_is_repeated_until_the_client_says_that_it_has_it() {
         kit.answer(session, sequence, answer);
     }
     for (sequence, answer) in (1..).zip(&answers) {
-        let Turn::Repeat(kept) = kit.begin(session, sequence, 0, 200) else { panic!("not a repeat") };
+        let Turn::Repeat(kept) = kit.begin(session, sequence, 0, 200) else { panic!("not a duplicate") };
         assert_eq!(kept.position.index, 9);
         match (kept.outcome(&crate::range::RangeGate::default()), answer) {
             (Outcome::Trapped(again), Outcome::Trapped(first)) => assert_eq!(again.kind, first.kind),
@@ -145,9 +145,9 @@ fn what_is_kept_is_bounded_for_a_session_and_for_all() {
     }
     let refused = |bytes, max| Turn::Refused(SessionRefusal::RepliesFull { bytes, max });
     assert_eq!(kit.begin(one, 2, 0, 100), refused(264, 200));
-    assert_eq!(kit.begin(three, 1, 0, 100), refused(528, 400), "all of them have too much");
-    assert!(matches!(kit.begin(one, 1, 0, 100), Turn::Repeat(_)), "what is kept is told");
-    assert_eq!(kit.begin(one, 2, 2, 100), Turn::Apply, "what it has need not be kept");
+    assert_eq!(kit.begin(three, 1, 0, 100), refused(528, 400), "the total limit is reached");
+    assert!(matches!(kit.begin(one, 1, 0, 100), Turn::Repeat(_)), "a cached reply is still returned");
+    assert_eq!(kit.begin(one, 2, 2, 100), Turn::Apply, "an acknowledgment frees space");
     assert_eq!(kit.begin(three, 1, 0, 100), Turn::Apply);
 }
 
@@ -167,7 +167,7 @@ fn a_session_ends_when_the_log_is_past_its_time_and_not_before() {
     let mut kit = Kit::default();
     let (one, two) = (kit.opened(100), kit.opened(100));
     kit.expire(5_100);
-    assert_eq!(kit.sessions.len(), 2, "its time-out is not over");
+    assert_eq!(kit.sessions.len(), 2, "the timeout has not passed yet");
     kit.run(|sessions, rows| sessions.keep(one, 0, 3_000, rows));
     kit.expire(5_101);
     assert_eq!(kit.sessions.len(), 1);
@@ -176,9 +176,9 @@ fn a_session_ends_when_the_log_is_past_its_time_and_not_before() {
     assert_eq!(kit.begin(one, 1, 0, 8_000), Turn::Apply);
     kit.answer(one, 1, &reply(1));
     kit.expire(20_000);
-    assert_eq!(kit.sessions, Sessions::none_of(2), "nothing of it is left");
+    assert_eq!(kit.sessions, Sessions::none_of(2), "no session state remains");
     assert!(kit.rows.is_empty());
-    assert_eq!(kit.opened(20_000), SessionId { term: 7, number: 3 }, "no number is used twice");
+    assert_eq!(kit.opened(20_000), SessionId { term: 7, number: 3 }, "session IDs are not reused");
 }
 
 #[test]
@@ -219,10 +219,10 @@ fn damaged_rows_are_refused() {
     }
     let rows: Vec<_> = kit.rows.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
     let load = |rows: &[(Bytes, Bytes)]| Tables::default().load(rows.iter().cloned());
-    assert!(load(&rows[1..]).is_err(), "an answer of no session");
-    assert!(load(&[rows[0].clone(), rows[0].clone()]).is_err(), "twice the same");
-    assert!(load(&[(Bytes::from_static(b"key"), Bytes::new())]).is_err(), "no key");
-    assert!(load(&[rows[0].clone(), (rows[1].0.clone(), Bytes::new())]).is_err(), "no answer");
+    assert!(load(&rows[1..]).is_err(), "a reply without a session");
+    assert!(load(&[rows[0].clone(), rows[0].clone()]).is_err(), "a duplicate row");
+    assert!(load(&[(Bytes::from_static(b"key"), Bytes::new())]).is_err(), "an invalid key");
+    assert!(load(&[rows[0].clone(), (rows[1].0.clone(), Bytes::new())]).is_err(), "a reply without an outcome");
     let garbage = Bytes::from_static(&[255; 9]);
     assert!(load(&[(rows[0].0.clone(), garbage)]).is_err());
 }
