@@ -1,11 +1,12 @@
-//! Entries of tenants that give way: only so many are on their way at a time that no queue forms.
+//! Admission control for throttled tenants: limits their entries in flight, so that no queue builds up.
 //!
-//! An entry passes queues that know no tenants: the cores, the disk and the connections of several nodes. What waits
-//! here instead waits in front of nobody. Whether queues have formed shows in how much longer than the fastest an
-//! entry takes to be committed, as in LEDBAT (RFC 6817): the window grows by one a round, and is halved by a late entry.
-//! Where one entry at a time is too much, they pause in between.
+//! An entry passes through queues that are unaware of tenants: the cores, disks and connections of several
+//! nodes. A command that waits here instead delays no other tenant. As in LEDBAT (RFC 6817), queuing is
+//! detected by comparing an entry's commit latency with the minimum. The window grows by one entry per round,
+//! and a slow commit halves it. If a window of one is still too much, a pause is inserted between entries.
 //!
-//! Each shard has its own window for a tenant. They react to the same queues, as flows on one link do.
+//! Each Raft worker has its own window per tenant. The windows react to the same queues, like flows that
+//! share a link.
 
 use crate::{Partition, replica::saturated};
 use quorate_types::{GroupId, NodeId};
@@ -16,25 +17,27 @@ use std::{
     time::Duration,
 };
 
-/// The window has room for one in so many of the groups that wait, however late entries are: a group waits for about
-/// so many commits at most.
+/// However slow commits are, the window admits at least 1/`ROUNDS_MAX` of the waiting groups. A group
+/// therefore waits for at most about this many commits.
 const ROUNDS_MAX: usize = 16;
-/// The longest pause behind a small entry, which is as long as a commit that is just in time, has so many steps. An
-/// entry in time takes one away, and a late one adds so many: about one in that many is late.
+/// The number of steps in the longest pause after a small entry, which equals the commit latency limit. A
+/// timely commit removes one step and a slow commit adds `PAUSE_STEPS_IF_SLOW`, so about one in that many
+/// commits is slow.
 const PAUSE_STEPS_MAX: u32 = 256;
 const PAUSE_STEPS_IF_LATE: u32 = 32;
-/// An entry is small up to so many bytes. Only those show how fast a commit can be, and the pause behind a larger one is
-/// as many times longer as it is larger: its bytes are written again later, into table files and snapshots.
+/// The size limit of a small entry. Only small entries are sampled for the minimum commit latency. The pause
+/// after a larger entry grows in proportion to its size, because its bytes are later rewritten into table
+/// files and snapshots.
 const SMALL_ENTRY_BYTES: usize = 4 << 10;
-/// No pause is longer.
+/// The upper bound on the pause between two entries.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
-/// The fastest commit is remembered for so long, up to twice as long: networks change.
+/// A minimum commit latency is retained for one to two such periods. It expires because networks change.
 const FASTEST_KEPT: Duration = Duration::from_secs(10);
 
-/// The groups that give way, each with the name of its tenant.
+/// The throttled groups, each with the name of its tenant.
 pub type GivingWay = BTreeMap<GroupId, Arc<str>>;
 
-/// The entries that the groups of tenants that give way may append.
+/// Decides when the groups of throttled tenants may append entries.
 #[derive(Default)]
 pub(crate) struct Admission {
     groups: GivingWay,
@@ -42,22 +45,22 @@ pub(crate) struct Admission {
     fastest: FastestCommits,
 }
 
-/// What a replica may append of commands and timers.
+/// How many entries with commands or timers a replica may append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Admitted {
     Everything,
-    /// One of commands, and before it one for timers.
+    /// One entry with commands, preceded by at most one entry that fires timers.
     OneEntry,
     Nothing,
 }
 
-/// How far the log of a group has come.
+/// The state of a group's log, as far as admission control needs it.
 pub(crate) struct LogProgress {
     pub(crate) last: u64,
-    /// The size of the last entry that it has on its way.
+    /// The size in bytes of the last entry in flight.
     pub(crate) last_bytes: usize,
     pub(crate) committed: u64,
-    /// Whether it has something for an entry.
+    /// Whether the group has enough queued work to append an entry.
     pub(crate) wants_entry: bool,
 }
 
@@ -67,22 +70,22 @@ struct AdmittedEntry {
     bytes: usize,
 }
 
-/// Of one tenant.
+/// The congestion window of one tenant.
 struct Window {
-    /// The entries that may be on their way.
+    /// The number of entries that may be in flight.
     size: usize,
-    /// Those that were in time since it last changed.
+    /// The number of timely commits since `size` last changed.
     in_time: usize,
-    /// When it shrank last: entries from before say nothing about what it is now.
+    /// When the window last shrank. Entries admitted earlier do not shrink it again.
     shrunk: Duration,
     pause_steps: u32,
     pauses_until: Duration,
-    /// The shards that have groups of the tenant. Pauses are that many times longer, so that the tenant's lowest rate
-    /// on the node does not grow with them.
+    /// The number of Raft workers that run groups of this tenant. Pauses are multiplied by it, so that the
+    /// tenant's minimum rate on the node does not depend on the number of workers.
     shards: u32,
-    /// The entries that are on their way, by group and index.
+    /// The entries in flight, by group and index.
     admitted: BTreeMap<(GroupId, u64), AdmittedEntry>,
-    /// The groups that wait, in their order and to be looked up.
+    /// The waiting groups in FIFO order. `waiting` holds the same groups for lookup.
     queue: VecDeque<GroupId>,
     waiting: BTreeSet<GroupId>,
 }
@@ -104,7 +107,8 @@ impl Default for Window {
 }
 
 impl Window {
-    /// An entry is committed, which is late if that has taken longer than `time_max`.
+    /// Adjusts the window and the pause after a commit. The commit is slow if it took longer than
+    /// `latency_max`.
     fn committed(&mut self, entry: AdmittedEntry, now: Duration, time_max: Duration) {
         if now.saturating_sub(entry.at) > time_max {
             if entry.at >= self.shrunk {
@@ -113,7 +117,7 @@ impl Window {
         } else if self.pause_steps > 0 {
             self.pause_steps -= 1;
         } else if !self.queue.is_empty() {
-            // A window that is not used up would grow without having been tried.
+            // Grow only while the window is the limit. Otherwise it would reach sizes that were never tested.
             self.in_time += 1;
             if self.in_time >= self.size {
                 (self.size, self.in_time) = (self.size + 1, 0);
@@ -131,7 +135,7 @@ impl Window {
         (self.size, self.in_time, self.shrunk) = (self.size.div_ceil(2), 0, now);
     }
 
-    /// When the next group has its turn, unless that waits for a commit or there is none.
+    /// Returns when the next group may append, or `None` if the window is full or no group is waiting.
     fn due(&self) -> Option<Duration> {
         let has_room = self.admitted.len() < self.size.max(self.queue.len().div_ceil(ROUNDS_MAX));
         (has_room && !self.queue.is_empty()).then_some(self.pauses_until)
@@ -145,7 +149,8 @@ impl Window {
     }
 }
 
-/// By the nodes of a group: a majority is nearer in some than in others.
+/// The minimum commit latency for each set of nodes, since the distance to a quorum depends on a group's
+/// placement.
 #[derive(Default)]
 struct FastestCommits {
     newer: BTreeMap<BTreeSet<NodeId>, Duration>,
@@ -154,7 +159,7 @@ struct FastestCommits {
 }
 
 impl FastestCommits {
-    /// Notes how long the commit of a small entry has taken, if it was one, and gives the fastest on these nodes.
+    /// Records a latency sample, if there is one, and returns the minimum for these nodes.
     fn note(&mut self, nodes: BTreeSet<NodeId>, took: Option<Duration>, now: Duration) -> Option<Duration> {
         if now.saturating_sub(self.newer_since) >= FASTEST_KEPT {
             (self.older, self.newer_since) = (mem::take(&mut self.newer), now);
@@ -167,7 +172,8 @@ impl FastestCommits {
 }
 
 impl Admission {
-    /// These groups give way from now on, and no others. Gives those that waited: they are to be looked at again.
+    /// Replaces the set of throttled groups. Returns the waiting groups that are no longer throttled, which
+    /// the caller must process again.
     pub(crate) fn set(&mut self, groups: GivingWay, partition: Partition) -> Vec<GroupId> {
         let mut before = mem::take(&mut self.windows);
         let mut waited = Vec::new();
@@ -184,17 +190,18 @@ impl Admission {
             self.windows.insert(tenant.clone(), Window { shards: saturated(shards.len()), ..window });
         }
         self.groups = groups;
-        // Those that still give way keep their places.
+        // Groups that are still throttled keep their order in the queue.
         waited.retain(|group| !self.wait(*group));
         waited
     }
 
-    /// Whether a group appends commands and timers only when it is [next](Self::next).
+    /// Whether the group may append commands and timers only when [`next_group`](Self::next_group) returns
+    /// it.
     pub(crate) fn holds(&self, group: GroupId) -> bool {
         self.groups.contains_key(&group)
     }
 
-    /// Has a group wait, if it gives way.
+    /// Queues the group if it is throttled, and returns whether it is.
     fn wait(&mut self, group: GroupId) -> bool {
         let Some(window) = self.window(group) else { return false };
         if window.waiting.insert(group) {
@@ -207,8 +214,9 @@ impl Admission {
         self.windows.get_mut(self.groups.get(&group)?)
     }
 
-    /// Notes how far a group has come. An entry is late that takes `delay_max` longer than twice the fastest: the
-    /// slower a disk or a network, the more its times differ by themselves.
+    /// Records a group's commits, and queues the group if it wants to append. A commit is slow if its latency
+    /// exceeds twice the minimum plus `delay_max`. The factor allows for the larger jitter of slow disks and
+    /// networks.
     pub(crate) fn note(
         &mut self,
         group: GroupId,
@@ -232,17 +240,17 @@ impl Admission {
         }
     }
 
-    /// A group that may append an entry now.
+    /// Dequeues a group that may append an entry now.
     pub(crate) fn next(&mut self, now: Duration) -> Option<GroupId> {
         self.windows.values_mut().find_map(|window| window.next(now))
     }
 
-    /// When a pause ends behind which a group waits.
+    /// Returns the earliest end of a pause for which a group is waiting.
     pub(crate) fn due(&self) -> Option<Duration> {
         self.windows.values().filter_map(Window::due).min()
     }
 
-    /// It has appended one.
+    /// Records that the group has appended an entry.
     pub(crate) fn appended(&mut self, group: GroupId, progress: &LogProgress, now: Duration) {
         if let Some(window) = self.window(group) {
             window
@@ -251,7 +259,8 @@ impl Admission {
         }
     }
 
-    /// Gives up on entries that were admitted before then: a group without a majority is to hold up no others.
+    /// Stops tracking entries admitted before `time`, so that a group without a quorum does not block the
+    /// others.
     pub(crate) fn forget_before(&mut self, time: Duration) {
         for window in self.windows.values_mut() {
             window.admitted.retain(|_, admitted| admitted.at >= time);

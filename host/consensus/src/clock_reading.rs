@@ -1,8 +1,8 @@
-//! Clocks that are read now and then, and counted on in between.
+//! Extrapolates a clock between occasional readings.
 
 use std::time::Duration;
 
-/// What a clock showed at a moment of this node's monotonic clock, by which it is counted on.
+/// A clock's value at an instant of this node's monotonic clock, from which later values are extrapolated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ClockReading {
     shown: Duration,
@@ -10,35 +10,35 @@ pub struct ClockReading {
 }
 
 impl ClockReading {
-    /// It showed this at that moment.
+    /// Creates a reading of a clock that showed `value` at the monotonic time `read_at`.
     #[must_use]
     pub fn new(shown: Duration, at: Duration) -> Self {
         Self { shown, at }
     }
 
-    /// The time that the clock would show now.
+    /// Returns the clock's extrapolated value at the monotonic time `now`.
     pub(crate) fn at(self, now: Duration) -> Duration {
         self.shown + now.saturating_sub(self.at)
     }
 
-    /// The same, in whole milliseconds.
+    /// Returns the clock's extrapolated value at `now`, in whole milliseconds.
     #[must_use]
     pub fn milliseconds_at(self, now: Duration) -> u64 {
         u64::try_from(self.at(now).as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// The reading of a clock that is so much behind this one.
+    /// Returns the reading of a clock that is `offset` behind this clock.
     #[must_use]
     pub fn behind_by(self, time: Duration) -> Self {
         Self { shown: self.shown.saturating_sub(time), ..self }
     }
 
-    /// What the clock showed when it was read.
+    /// The clock's value when it was read.
     pub(crate) fn shown(self) -> Duration {
         self.shown
     }
 
-    /// The moment at which the clock was read.
+    /// The monotonic time at which the clock was read.
     pub(crate) fn taken(self) -> Duration {
         self.at
     }

@@ -1,4 +1,5 @@
-//! All heartbeats between two nodes, and their answers, as one message (type `Beat` on the wire).
+//! Coalesces all heartbeats and heartbeat responses for one node into a single message, called a beat (`Beat`
+//! on the wire).
 
 use crate::{Effect, Now, RaftMessage, RaftMessageType};
 use quorate_types::NodeId;
@@ -8,8 +9,8 @@ fn is_heartbeat(message: &RaftMessage) -> bool {
     matches!(message.r#type(), RaftMessageType::Heartbeat | RaftMessageType::HeartbeatResponse)
 }
 
-/// Puts the heartbeats among these effects, from `first` on, into one message a node, behind them. The nodes
-/// in `due` get one without heartbeats if there are none for them.
+/// Replaces the heartbeats in `effects[first..]` with one beat per node, appended at the end. Nodes in `due`
+/// receive a beat even if it is empty.
 pub(crate) fn coalesce(
     from: NodeId,
     run: u64,
@@ -35,7 +36,7 @@ pub(crate) fn coalesce(
     }));
 }
 
-/// The heartbeats that such a message carries.
+/// Returns the heartbeats and heartbeat responses in a beat.
 pub(crate) fn split(coalesced: RaftMessage) -> impl Iterator<Item = RaftMessage> {
     coalesced.merged.into_iter().filter(is_heartbeat)
 }

@@ -1,4 +1,4 @@
-//! Configurations as raft has them, and the changes that lead from one to another.
+//! Computes membership changes, and converts configurations to their raft-rs form.
 
 use crate::Configuration;
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
@@ -12,7 +12,8 @@ pub(crate) fn conf_state(configuration: &Configuration) -> ConfState {
         let replica = member.replica.0;
         match member.role {
             MemberRole::Voter | MemberRole::Witness => state.voters.push(replica),
-            // Still a voter of the configuration that is being left, and a learner only afterwards.
+            // The replica remains a voter in the outgoing configuration, and becomes a learner only after the
+            // joint phase.
             MemberRole::Learner | MemberRole::WitnessLearner if outgoing.contains(&replica) => {
                 state.learners_next.push(replica);
             }
@@ -22,7 +23,7 @@ pub(crate) fn conf_state(configuration: &Configuration) -> ConfState {
     state
 }
 
-/// Whether raft is in this configuration.
+/// Whether the raft-rs state `state` represents `configuration`.
 pub(crate) fn is_in(state: &ConfState, configuration: &Configuration) -> bool {
     let sorted = |state: &ConfState| {
         [&state.voters, &state.learners, &state.voters_outgoing, &state.learners_next].map(|replicas| {
@@ -34,11 +35,11 @@ pub(crate) fn is_in(state: &ConfState, configuration: &Configuration) -> bool {
     sorted(state) == sorted(&conf_state(configuration))
 }
 
-/// The next configuration on the way from `current`, which is not joint, to these members. `replacing` is
-/// the node whose priority is reserved if it has no replica among them.
+/// Returns the next configuration on the way from `current`, which must not be joint, to `members`. If the
+/// node `replacing` has no replica among `members`, its priority is reserved.
 ///
 /// # Errors
-/// When no group can have these members, or they are the members already.
+/// Fails if the members are invalid or unchanged.
 pub(crate) fn next(
     current: &Configuration,
     members: &[Member],
@@ -111,7 +112,8 @@ fn keep_node_priorities(current: &Configuration, target: &mut Configuration, rep
     target.reserved_priority = vacant.and_then(|node| Some((node, priority_on(node)?)));
 }
 
-/// When exactly one voter replaces another, as in a drain, it inherits the priority unless it has its own.
+/// When exactly one voter replaces another, as in a drain, the new voter inherits the priority unless it has
+/// its own.
 fn keep_moved_priority(current: &Configuration, target: &mut Configuration) {
     let voters_only_in = |one: &Configuration, other: &Configuration| -> Vec<ReplicaId> {
         let voters = one.members.iter().filter(|member| member.role == MemberRole::Voter);
@@ -127,10 +129,10 @@ fn keep_moved_priority(current: &Configuration, target: &mut Configuration) {
     }
 }
 
-/// The configuration after `current`, which is not joint, in which these members have these priorities.
+/// Returns `current`, which must not be joint, with the given priorities applied.
 ///
 /// # Errors
-/// When no group can have them, or has them already.
+/// Fails if the priorities are invalid or unchanged.
 pub(crate) fn with_priorities(
     current: &Configuration,
     priorities: &BTreeMap<ReplicaId, u32>,
@@ -155,21 +157,22 @@ fn check_priorities(configuration: &Configuration) -> Result<(), String> {
     Ok(())
 }
 
-/// What raft is to do to come from `current` to `next`.
+/// Returns the raft-rs change that transforms `current` into `next`.
 pub(crate) fn change(current: &Configuration, next: &Configuration) -> ConfChangeV2 {
     let mut change = ConfChangeV2::default();
     if current.is_joint() && !next.is_joint() {
-        // A change without content means to leave the joint configuration.
+        // An empty change leaves the joint configuration.
         return change;
     }
     if next.is_joint() {
-        // Leaving is proposed by whoever leads then: raft's own way of leaving is lost with its leader.
+        // Any later leader proposes the exit explicitly. The automatic exit of raft-rs is lost if the leader
+        // changes.
         change.set_transition(ConfChangeTransition::Explicit);
     }
     let mut changes = changes(current, next);
     if changes.is_empty() {
-        // Members are as they were, and raft takes no changes for leaving. That a voter is one changes
-        // nothing.
+        // The members are unchanged, but raft-rs interprets an empty change as leaving a joint configuration.
+        // Adding an existing voter is a no-op.
         changes.extend(next.voters().next().map(|voter| single(voter, ConfChangeType::AddNode)));
     }
     change.set_changes(changes.into());
@@ -272,7 +275,7 @@ mod tests {
         for (replacing, expected) in [(Some(NodeId(3)), 0), (None, Configuration::DEFAULT_PRIORITY)] {
             let mut members = voters(&[1, 2]);
             let mut current = next(&with_priority_of_third(0), &members, replacing).expect("members");
-            // The first replacement breaks before it is promoted.
+            // The first replacement fails before it is promoted.
             for replica in [7, 8] {
                 members.push(replacement(replica));
                 current = next(&current, &members, None).expect("members");

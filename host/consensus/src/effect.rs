@@ -1,3 +1,5 @@
+//! Defines the effects that a Raft worker asks its host to execute.
+
 use crate::{
     ClockReport, CommittedEntry, Configuration, HardState, LogEntry, LogPoint, RaftMessage, Refusal,
     RequestId, Role,
@@ -5,24 +7,24 @@ use crate::{
 use quorate_types::{GroupId, Member, NodeId, ReplicaId};
 use std::time::Duration;
 
-/// A log that a received snapshot replaces.
+/// The new start of a log that a received snapshot replaces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestoredLog {
-    /// The place behind which the log begins now; every entry it had is gone.
+    /// The position after which the log now begins. All previous entries are discarded.
     pub truncated: LogPoint,
     pub configuration: Configuration,
 }
 
-/// What must be on disk, all of it or nothing, before [`GroupInput::Persisted`](crate::GroupInput::Persisted)
-/// says so.
+/// An atomic write to a group's log. The host acknowledges it with
+/// [`GroupInput::Persisted`](crate::GroupInput::Persisted) once it is durable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Persist {
     pub group: GroupId,
-    /// A number that rises within a group since it was opened, with gaps.
+    /// The sequence number of the write. It increases, possibly with gaps, while the replica is open.
     pub number: u64,
-    /// The log to begin first of all, in place of the one that there is.
+    /// If set, the existing log is replaced first.
     pub restored: Option<RestoredLog>,
-    /// Entries to append then; whatever the log has from the first of them on is replaced.
+    /// The entries to append next. They overwrite the log from the first entry's index on.
     pub entries: Vec<LogEntry>,
     pub hard_state: Option<HardState>,
 }
@@ -37,107 +39,112 @@ pub struct SnapshotTransferId {
     pub term: u64,
 }
 
-/// What the host is to do.
+/// An action for the host to execute.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
-    /// Write to the log's disk.
+    /// Writes to the group's log on disk.
     Persist(Persist),
-    /// Send to the node named in the message; see [`lane`](crate::lane). May be lost.
+    /// Sends a message to the node that it names, on its [`lane`](crate::lane). The message may be lost.
     Send(RaftMessage),
-    /// Send the snapshot that the message names, and when the other node has it on disk, the message. A
-    /// snapshot that the host no longer has is answered by
-    /// [`GroupInput::SnapshotSent`](crate::GroupInput::SnapshotSent) as not delivered; the next try will name
-    /// the newest one. Or a later one, with the message changed by [`standing_at`](crate::standing_at).
+    /// Transfers the snapshot that the message refers to, and delivers the message once the receiver has
+    /// stored the snapshot.
+    ///
+    /// If the host no longer has that snapshot, it reports
+    /// [`GroupInput::SnapshotSent`](crate::GroupInput::SnapshotSent) as not delivered, and the next attempt
+    /// uses the newest snapshot. Alternatively, it may send a later snapshot and update the message with
+    /// [`with_snapshot_point`](crate::with_snapshot_point).
     SendSnapshot {
         id: SnapshotTransferId,
         node: NodeId,
-        /// A message to be handed in there as [`Input::Message`](crate::Input::Message).
+        /// The message to deliver on the receiving node as [`Input::Message`](crate::Input::Message).
         message: RaftMessage,
     },
-    /// Abort this transfer if it is still in flight. Its report is ignored.
+    /// Aborts the transfer if it is still in flight. Its outcome is ignored.
     CancelSnapshot(SnapshotTransferId),
-    /// Apply these in order. Entries of a group come without gaps and once.
+    /// Applies committed entries in order. Each entry of a group is delivered once, without gaps.
     Apply {
         group: GroupId,
-        /// The entries, each with the requests that this replica's host waits for: one a command, or one for
-        /// an order or a configuration; none when they came from elsewhere.
+        /// The entries, each with the local requests that it answers: one per command, or one for a control
+        /// entry or configuration. The list is empty for an entry that another replica proposed.
         entries: Vec<(CommittedEntry, Vec<RequestId>)>,
     },
-    /// Load this snapshot, which has been received, in place of the machine's state. Nothing is applied until
+    /// Replaces the state machine's state with a received snapshot. No entries are applied until
     /// [`GroupInput::Restored`](crate::GroupInput::Restored).
     Restore { group: GroupId, point: LogPoint, configuration: Configuration },
-    /// The snapshot that a message brought is of no use: the log has it already, or its sender leads no more.
-    /// Told once for every such message; another one may have brought the same snapshot again meanwhile.
+    /// A received snapshot is not needed, because the log already covers it or its sender is no longer the
+    /// leader. Emitted once per snapshot message. Another message may have delivered the same snapshot again
+    /// in the meantime.
     SnapshotUnused { group: GroupId, point: LogPoint },
-    /// Drop the log up to and including this place: a snapshot covers it.
+    /// Compacts the log up to and including `truncated`, which a snapshot covers.
     CutLog {
         group: GroupId,
-        /// The last entry to drop; where the log begins from then on.
+        /// The last entry to drop. The log then begins after it.
         truncated: LogPoint,
         configuration: Configuration,
     },
-    /// Read these entries from disk: as many as `bytes_max` allows, but at least one.
+    /// Reads the entries `first..=last` from disk: as many as fit into `bytes_max`, but at least one.
     Fetch {
         group: GroupId,
         first: u64,
         last: u64,
-        /// At most so many bytes of data, but for a first entry that is larger.
+        /// The limit on the total size of the entries' data. The first entry may exceed it.
         bytes_max: usize,
     },
-    /// A request that will not be answered.
+    /// Fails a request.
     Refused { group: GroupId, request: RequestId, reason: Refusal },
-    /// This read may be answered from the machine's state once `index` is applied.
+    /// The read may be served from the state machine once `index` is applied.
     ReadReady { group: GroupId, request: RequestId, index: u64 },
-    /// What [`Request::TransferLeader`](crate::Request::TransferLeader) asked for has come about.
+    /// A [`Request::TransferLeader`](crate::Request::TransferLeader) has succeeded.
     LeaderTransferred {
         group: GroupId,
         request: RequestId,
-        /// The successor.
+        /// The new leader.
         leader: Member,
     },
-    /// The replica's role, its term or the leader it follows is another.
+    /// The replica's role, term or known leader has changed.
     RoleChanged {
         group: GroupId,
-        /// What the replica is now.
+        /// The new role.
         role: Role,
         term: u64,
-        /// The leader, if the replica knows one.
+        /// The leader, if known.
         leader: Option<Member>,
     },
-    /// The time of a group that this replica leads, by which its timers fire: told before
-    /// [`LeaderEstablished`](Self::LeaderEstablished), and whenever it is corrected. It advances by what
-    /// elapses.
+    /// Sets the log time of a group that this replica leads, which determines when its timers fire. Emitted
+    /// before [`LeaderEstablished`](Self::LeaderEstablished) and after every correction. In between, the host
+    /// extrapolates it with its monotonic clock.
     TimeSet {
         group: GroupId,
-        /// The time, in milliseconds since the Unix epoch.
+        /// The log time, in milliseconds since the Unix epoch.
         time_ms: u64,
-        /// The moment at which it was that, by [`Now::monotonic`](crate::Now::monotonic).
+        /// The [`Now::monotonic`](crate::Now::monotonic) instant to which `time_ms` refers.
         at: Duration,
     },
-    /// This replica leads, its first entry of the term is committed, and all before it has been handed to
-    /// apply.
+    /// This replica is the leader, and the log up to the first entry of its term is committed and dispatched
+    /// to apply.
     LeaderEstablished { group: GroupId, term: u64 },
-    /// This leader has been idle for half the time after which its group hibernates. What would wake the
-    /// group again before long is better done now.
+    /// This leader has been idle for half of the hibernation delay. The host should now do any work that
+    /// would otherwise soon wake the group again.
     HibernatesSoon { group: GroupId },
-    /// The group hibernates: nothing is asked of its machine until it wakes.
+    /// The group is hibernating. Its state machine receives no work until it wakes.
     Hibernated { group: GroupId },
     /// Replication to this replica has stalled for [`STALL_ELECTION_TIMEOUTS`](crate::STALL_ELECTION_TIMEOUTS), or has
     /// resumed. The rest of the group may be committing entries meanwhile.
     ReplicationStalled { group: GroupId, is_stalled: bool },
-    /// A follower needs a snapshot and there is none that is new enough.
+    /// A follower needs a snapshot, and no existing snapshot is recent enough.
     SnapshotWanted {
         group: GroupId,
-        /// The least index of use.
+        /// The lowest acceptable snapshot index.
         index_min: u64,
     },
-    /// The wall clocks of the cluster agree otherwise than was last told. Nobody leads on a node whose clock
-    /// is wrong, unless nobody else can.
+    /// The report on the cluster's wall clock skew has changed. A replica on a node with a wrong clock leads
+    /// only if no other replica can.
     ClocksJudged(ClockReport),
-    /// Whether the log's disk has stalled: it has finished nothing for
-    /// [`disk_patience`](crate::ShardConfig::disk_patience). Nobody leads here then, where others can.
+    /// The log's disk has stalled (`true`) or resumed (`false`). It is stalled if it has completed no write
+    /// for [`disk_stall_timeout`](crate::RaftWorkerConfig::disk_stall_timeout). Local replicas then lead only
+    /// if no other replica can.
     DiskStalled(bool),
-    /// Raft found something that cannot be, and this replica is driven no longer. Others go on. Everything
-    /// that waited has been refused.
+    /// The replica has stopped because an invariant was violated. All its pending requests have been refused.
+    /// Other replicas are unaffected.
     ReplicaFailed { group: GroupId, cause: String },
 }

@@ -1,35 +1,34 @@
 //! Sans-IO multi-group Raft: inputs in, effects out.
 //!
-//! A [`Shard`] drives the replicas of many groups on one thread. It reads no clock, does no IO and draws no
-//! randomness: the host calls [`Shard::step`] with the time and with what happened, and carries out the
-//! effects. A node may run [several shards](Shard::for_node), and then routes inputs by a [`Partition`].
+//! A [`RaftWorker`] runs the replicas of many groups on one thread. It reads no clock, does no IO and draws
+//! no randomness: the host calls [`RaftWorker::step`] with the current time and the new inputs, and executes
+//! the effects. A node may run [several workers](RaftWorker::for_node), and then routes inputs by a
+//! [`Partition`].
 //!
 //! ```text
-//!  Open, Message, Request ────────►┌───────┐──► Persist ──► disk ──► Persisted ─┐
-//!  Persisted, Applied, Fetched ───►│ Shard │──► Send, SendSnapshot ──► peers    │
-//!            ▲                     │       │──► Apply, Restore ──► machine ──► Applied, Restored
-//!            │                     └───────┘──► Fetch ──► disk ──► Fetched      │
-//!            └──────────────────────────────────────────────────────────────────┘
+//!  Open, Message, Request ────────►┌────────────┐──► Persist ──► disk ──► Persisted ─┐
+//!  Persisted, Applied, Fetched ───►│ RaftWorker │──► Send, SendSnapshot ──► peers    │
+//!            ▲                     │            │──► Apply, Restore ──► machine ──► Applied, Restored
+//!            │                     └────────────┘──► Fetch ──► disk ──► Fetched      │
+//!            └───────────────────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! What the host must guarantee:
-//! - effects of one group are carried out in the order they are given, and `Persist`s of one group reach the
-//!   disk in that order; `Send` may overtake `Persist` (whatever must wait for the disk is held back until
-//!   `Persisted`);
-//! - [`GroupInput::Persisted`] means that it survives a power failure;
-//! - a message of type snapshot is handed in only when that snapshot is on disk;
-//! - every snapshot that was asked for by [`Effect::SendSnapshot`] is answered by
-//!   [`GroupInput::SnapshotSent`];
-//! - a node whose disk was lost comes back under new replica ids;
-//! - [`Now::monotonic`] runs at the same speed on all nodes, but for
-//!   [`lease_margin`](ShardConfig::lease_margin) an election timeout;
-//! - a message of type `Beat`, which is of no group, is handed in like any other.
+//! The host must guarantee that:
+//! - a group's effects are executed in order, and its `Persist`s reach the disk in that order. A `Send` may
+//!   overtake a `Persist`, because the worker holds back messages that depend on a write until `Persisted`;
+//! - [`GroupInput::Persisted`] is reported only for writes that survive a power failure;
+//! - a snapshot message is delivered only once the snapshot is on disk;
+//! - every [`Effect::SendSnapshot`] is answered by [`GroupInput::SnapshotSent`];
+//! - a node that has lost its disk rejoins with new replica IDs;
+//! - [`Now::monotonic`] drifts between nodes by less than [`lease_margin`](RaftWorkerConfig::lease_margin)
+//!   per election timeout;
+//! - `Beat` messages, which belong to no group, are delivered like any other message.
 //!
-//! A shard coalesces the heartbeats of its groups into one message per peer and tick, and many groups [take
-//! turns](ShardConfig::replicas_per_tick) with them. A group in which nothing happens
-//! [hibernates](ShardConfig::hibernate_after) and costs nothing, on any node, until something comes
-//! for it; meanwhile coalesced heartbeats show that its nodes live, and a node that falls silent wakes only
-//! the groups that it led.
+//! A worker coalesces the heartbeats of its groups into one `Beat` per peer and tick, and
+//! [staggers](RaftWorkerConfig::replicas_per_tick) them if many groups are awake. An idle group
+//! [hibernates](RaftWorkerConfig::hibernate_after), and costs nothing on any node until a request or message
+//! wakes it. Meanwhile, beats show that its nodes are alive, and a node that falls silent wakes only the
+//! groups that it led.
 
 mod admission;
 mod awake;

@@ -1,4 +1,5 @@
-//! What raft sees of a replica's log: the newest entries, and of all of them what [`LogIndex`] keeps.
+//! Implements the raft-rs `Storage` trait over a cache of the newest entries and a [`LogIndex`] of the whole
+//! log.
 
 use crate::{Configuration, EntryBody, LogEntry, LogIndex, LogPoint, configuration::conf_state};
 use quorate_types::ReplicaId;
@@ -12,12 +13,12 @@ use std::{
     mem,
 };
 
-/// What an entry costs in memory beside its data.
+/// The memory overhead of a cached entry, in addition to its data.
 const ENTRY_FRAME_BYTES: usize = 96;
-/// Sends that wait for the same fetch; more than a group has members would only ask twice.
+/// The maximum number of sends that wait for one fetch. Sends beyond the size of a group would be duplicates.
 const WAITING_SENDS_MAX: usize = 16;
 
-/// A send that waits for entries that are only on disk.
+/// A range of entries that must be fetched from disk, and the sends that wait for it.
 struct MissingEntries {
     first: u64,
     last: u64,
@@ -25,31 +26,32 @@ struct MissingEntries {
     sends: Vec<GetEntriesContext>,
 }
 
-/// The log of one replica as raft reads it. Entries are in it from the moment they are handed out to be
-/// persisted.
+/// One replica's log as raft-rs reads it. Entries are added when their write is issued, before they are
+/// durable.
 pub(crate) struct LogWindow {
     hard_state: HardState,
     started: Configuration,
     truncated: LogPoint,
-    /// The configuration at `truncated`.
+    /// The configuration as of the last compacted entry (`truncated`).
     base: Configuration,
     index: LogIndex,
-    /// The newest entries, without gaps up to the last.
+    /// The newest entries, contiguous up to the end of the log.
     cached: VecDeque<Entry>,
     cached_bytes: usize,
-    /// Entries that are stamped later than all before them and may yet be replaced, each with the latest
-    /// stamp before it: the stamp of an entry that never was committed goes with the entry.
+    /// For each undispatched entry that advanced the latest timestamp, its index and the previous timestamp.
+    /// If the entry is overwritten, the timestamp is rolled back.
     stamped: VecDeque<(u64, u64)>,
-    /// The last entry that was handed to apply: up to here the log is committed and its members are in force.
+    /// The last index dispatched to apply. Up to it, the log is committed and its configurations are in
+    /// effect.
     handed: u64,
-    /// The newest snapshot that is on disk.
+    /// The newest snapshot on disk.
     snapshot: Option<LogPoint>,
-    /// The place from which on a snapshot can be made while it is sent.
+    /// The position at or after which the host can stream a snapshot.
     sendable: Option<LogPoint>,
-    /// The least index of a snapshot that raft has asked for and that there was none of.
+    /// The minimum index of a snapshot that raft-rs requested and that was unavailable.
     snapshot_wanted: Cell<Option<u64>>,
     missing: RefCell<Vec<MissingEntries>>,
-    /// Entries read back from disk, while the sends that wait for them are repeated.
+    /// Entries fetched from disk, held while the sends that waited for them are retried.
     fetched: Vec<Entry>,
 }
 
@@ -80,7 +82,7 @@ impl LogWindow {
         }
     }
 
-    /// Adds entries that the index knows already.
+    /// Caches entries that are already in the index.
     pub(crate) fn fill(&mut self, entries: impl IntoIterator<Item = LogEntry>) {
         for entry in entries {
             self.cache(raft_entry(entry));
@@ -103,7 +105,7 @@ impl LogWindow {
         self.index.time_ms()
     }
 
-    /// The state that the log goes on from has this latest stamp.
+    /// Raises the latest timestamp to that of the applied state on which the log builds.
     pub(crate) fn saw_time(&mut self, time_ms: u64) {
         self.index.saw_time(time_ms);
         for (_, before) in &mut self.stamped {
@@ -116,7 +118,8 @@ impl LogWindow {
         while self.stamped.pop_front_if(|(index, _)| *index <= handed).is_some() {}
     }
 
-    /// The entry behind which those up to `last` have about so many bytes at most; 0 if all of them do.
+    /// Returns the index after which the entries up to `last` total at most about `bytes_max`, or 0 if all of
+    /// them fit.
     pub(crate) fn newest_bytes_begin(&self, last: u64, bytes_max: usize) -> u64 {
         self.index.newest_bytes_begin(last, bytes_max)
     }
@@ -126,12 +129,12 @@ impl LogWindow {
         self.index.bytes_between(after.max(self.truncated.index), last)
     }
 
-    /// The configuration that the entry at this place is, if it is one.
+    /// Returns the configuration if the entry at `index` is a configuration entry.
     pub(crate) fn configuration_entry(&self, index: u64) -> Option<&Configuration> {
         self.index.is_configuration(index).then(|| self.configuration_at(index))
     }
 
-    /// The newest configuration that an entry of the log is, and its place.
+    /// Returns the newest configuration entry in the log and its index.
     pub(crate) fn newest_configuration_entry(&self) -> Option<(u64, &Configuration)> {
         self.index.newest_configuration()
     }
@@ -140,7 +143,7 @@ impl LogWindow {
         self.index.first_of_term(term)
     }
 
-    /// The term at this place, if the log still knows it.
+    /// Returns the term at `index`, or `None` if that entry is compacted or does not exist yet.
     pub(crate) fn term_at(&self, index: u64) -> Option<u64> {
         if index == self.truncated.index {
             return Some(self.truncated.term);
@@ -148,23 +151,23 @@ impl LogWindow {
         (index > self.truncated.index && index <= self.last().index).then(|| self.index.term(index))?
     }
 
-    /// The place from which on all configurations have this replica.
+    /// Returns the index from which all configurations contain `replica`.
     fn member_from(&self, replica: ReplicaId) -> u64 {
         let joined = self.index.member_from(replica).unwrap_or(0);
         let is_member_before = joined > 0 && self.configuration_at(joined - 1).member(replica).is_some();
         if is_member_before { self.truncated.index } else { joined }
     }
 
-    /// The configuration at this place, which must be in the log or where it begins.
+    /// Returns the configuration as of `index`, which must be in the log or its truncation point.
     pub(crate) fn configuration_at(&self, index: u64) -> &Configuration {
         self.index.configuration(index).unwrap_or(&self.base)
     }
 
-    /// Takes in entries to be persisted; what is there from the first of them on is replaced.
+    /// Appends entries that are about to be persisted, overwriting the log from the first entry's index on.
     pub(crate) fn append(&mut self, entries: &[LogEntry]) -> Result<(), crate::EntryError> {
         let Some(first) = entries.first() else { return Ok(()) };
         let (handed, last) = (self.handed, self.last().index);
-        // What is committed is never replaced, and a log has no gaps.
+        // Committed entries are never overwritten, and the log has no gaps.
         assert!(
             first.index > handed && first.index <= last + 1,
             "entry {} is appended to a log that ends at {last} and is applied up to {handed}",
@@ -197,7 +200,7 @@ impl LogWindow {
         self.cached.push_back(entry);
     }
 
-    /// A snapshot replaces the whole log.
+    /// Replaces the whole log with a snapshot.
     pub(crate) fn restore(&mut self, point: LogPoint, configuration: Configuration) {
         let time_ms = self.index.time_ms();
         self.index = LogIndex::default();
@@ -210,9 +213,9 @@ impl LogWindow {
         self.handed = point.index;
     }
 
-    /// Drops the log up to and including `through`, which is behind where it begins.
+    /// Compacts the log up to and including `through`, which must be after the current truncation point.
     pub(crate) fn cut_through(&mut self, through: u64) -> Option<LogPoint> {
-        // What leaves the log can be had from the state alone.
+        // Compacted entries must be reflected in the state machine.
         assert!(
             through <= self.handed,
             "entry {through} leaves the log, which is applied up to {}",
@@ -226,8 +229,8 @@ impl LogWindow {
         Some(self.truncated)
     }
 
-    /// Lets go of the oldest entries beyond `bytes_max`, but of none behind `persisted`, which could not be
-    /// read back. Entries that apply still needs are kept up to `unapplied_bytes_max`.
+    /// Evicts the oldest entries while the cache exceeds `bytes_max`. Entries after `persisted` stay, because
+    /// they cannot be read back. Entries that apply still needs are retained up to `unapplied_bytes_max`.
     pub(crate) fn evict(
         &mut self,
         bytes_max: usize,
@@ -241,7 +244,7 @@ impl LogWindow {
         });
     }
 
-    /// Lets go of the entries up to this one, which are on disk.
+    /// Evicts the entries up to and including `through`, which must be on disk.
     pub(crate) fn evict_through(&mut self, through: u64) {
         self.evict_while(|entry, _| entry.index <= through);
     }
@@ -262,7 +265,7 @@ impl LogWindow {
         self.index.shrink_to_fit();
     }
 
-    /// The first entry that is in memory, or the one behind the last.
+    /// Returns the first cached index, or the last index plus one if the cache is empty.
     pub(crate) fn cached_from(&self) -> u64 {
         self.cached.front().map_or(self.last().index + 1, |entry| entry.index)
     }
@@ -272,7 +275,7 @@ impl LogWindow {
         self.cached.get(usize::try_from(place).ok()?)
     }
 
-    /// Keeps of entries read from disk those that are what the log has there now: a read may have overtaken a
+    /// Returns the prefix of the fetched entries that still matches the log. A read may have overtaken a
     /// write.
     pub(crate) fn still_in_log(&self, first: u64, entries: Vec<LogEntry>) -> Vec<LogEntry> {
         let mut expected = first;
@@ -289,7 +292,8 @@ impl LogWindow {
         entries
     }
 
-    /// A snapshot that is on disk. Whether it is one of this log and newer than the last.
+    /// Registers a snapshot on disk. Returns `false` unless it matches this log and is newer than the current
+    /// snapshot.
     pub(crate) fn offer_snapshot(&mut self, point: LogPoint) -> bool {
         let newer = self.snapshot.is_none_or(|snapshot| snapshot.index < point.index);
         if !newer || self.term_at(point.index) != Some(point.term) {
@@ -299,8 +303,8 @@ impl LogWindow {
         true
     }
 
-    /// A snapshot that can be made while it is sent, of this place or a later one. Nothing is on disk for it.
-    /// Whether it is one of this log and newer than the last.
+    /// Registers that the host can stream a snapshot at or after `point`, without having it on disk. Returns
+    /// `false` unless `point` matches this log and is newer than the previous offer.
     pub(crate) fn offer_to_send(&mut self, point: LogPoint) -> bool {
         let newer = self.sendable.is_none_or(|sendable| sendable.index < point.index);
         if !newer || self.term_at(point.index) != Some(point.term) {
@@ -314,7 +318,8 @@ impl LogWindow {
         self.snapshot_wanted.take()
     }
 
-    /// What sends wait for and has not been asked for: first and last index.
+    /// Returns the first and last index of each range that sends are waiting for and that has not been
+    /// requested yet, and marks it as requested.
     pub(crate) fn missing(&self) -> Vec<(u64, u64)> {
         let mut missing = self.missing.borrow_mut();
         let new = missing.iter_mut().filter(|range| !range.requested);
@@ -325,7 +330,7 @@ impl LogWindow {
         .collect()
     }
 
-    /// Entries read from disk are at hand from now until `fetch_done`; the sends that waited for them.
+    /// Makes fetched entries readable until `finish_fetch`, and returns the sends that waited for them.
     pub(crate) fn fetched(&mut self, first: u64, entries: Vec<LogEntry>) -> Vec<GetEntriesContext> {
         self.fetched = entries.into_iter().map(raft_entry).collect();
         let mut missing = self.missing.borrow_mut();
@@ -339,12 +344,12 @@ impl LogWindow {
         self.fetched.clear();
     }
 
-    /// No send waits any longer: the replica does not lead.
+    /// Drops the sends that wait for a fetch, because the replica is not the leader.
     pub(crate) fn forget_sends(&self) {
         self.missing.borrow_mut().clear();
     }
 
-    /// Entries without their content, for those who only look at indexes and types.
+    /// Returns entries without payloads, for callers that need only indexes and types.
     fn headers(&self, low: u64, high: u64) -> Vec<Entry> {
         let header = |index| {
             let mut entry = Entry { index, term: self.term_at(index).unwrap_or(0), ..Entry::default() };
@@ -376,8 +381,8 @@ impl Storage for LogWindow {
             return Err(StorageError::Unavailable.into());
         }
         if !context.can_async() {
-            // Committed entries, to be applied or looked through for configurations: apply takes their
-            // content from the window or from disk, at its own pace.
+            // raft-rs is reading committed entries, to apply them or to scan for configurations. Apply loads
+            // the payloads separately, from the cache or from disk, at its own pace.
             return Ok(self.headers(low, high));
         }
         let bytes_max = max_size.into().unwrap_or(u64::MAX);
@@ -430,10 +435,10 @@ impl Storage for LogWindow {
     }
 
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
-        // A replica refuses a snapshot from before it was a member.
+        // A replica refuses a snapshot that predates its membership.
         let index_min = request_index.max(self.truncated.index).max(self.member_from(ReplicaId(to)));
         if self.configuration_at(self.last().index).is_witness(ReplicaId(to)) {
-            // Any place will do, and where it stands is all there is to send.
+            // A witness needs only a log position and no state, so any applied position will do.
             let term = self.term_at(self.handed).filter(|_| self.handed >= index_min);
             let point = term.map(|term| LogPoint { index: self.handed, term });
             return match point {
@@ -452,7 +457,7 @@ impl Storage for LogWindow {
     }
 }
 
-/// A snapshot as raft knows it: only where it stands, and as its data the members with their nodes.
+/// Builds a raft-rs snapshot. It holds only the log position, with the encoded configuration as its data.
 pub(crate) fn raft_snapshot(point: LogPoint, configuration: &Configuration) -> Snapshot {
     let mut snapshot =
         Snapshot { data: EntryBody::Configuration(configuration.clone()).encode(), ..Snapshot::default() };
@@ -463,7 +468,7 @@ pub(crate) fn raft_snapshot(point: LogPoint, configuration: &Configuration) -> S
     snapshot
 }
 
-/// The place of a snapshot, and the members there.
+/// Returns the position and the configuration of a raft-rs snapshot.
 pub(crate) fn read_snapshot(snapshot: &Snapshot) -> Option<(LogPoint, Configuration)> {
     let metadata = snapshot.get_metadata();
     match EntryBody::decode(&snapshot.data) {
@@ -474,8 +479,8 @@ pub(crate) fn read_snapshot(snapshot: &Snapshot) -> Option<(LogPoint, Configurat
     }
 }
 
-/// An entry as raft keeps it. Configurations are of a type of their own there, and what we write about them
-/// is their context: their data would be raft's own words.
+/// Converts an entry to its raft-rs form. A configuration has its own entry type there, and its encoding goes
+/// into `context`, because raft-rs interprets `data` as its own `ConfChangeV2`.
 pub(crate) fn raft_entry(entry: LogEntry) -> Entry {
     let mut kept = Entry { index: entry.index, term: entry.term, ..Entry::default() };
     if EntryBody::is_configuration(&entry.data) {
@@ -487,7 +492,7 @@ pub(crate) fn raft_entry(entry: LogEntry) -> Entry {
     kept
 }
 
-/// An entry as it is stored and sent.
+/// Converts a raft-rs entry to the form that is stored and sent, taking its payload.
 pub(crate) fn log_entry(entry: &mut Entry) -> LogEntry {
     let data = match entry.get_entry_type() {
         EntryType::EntryNormal => mem::take(&mut entry.data),

@@ -1,4 +1,4 @@
-//! Messages between replicas: as raft has them, and as they are sent.
+//! Converts Raft messages between their raft-rs form and the wire format.
 
 use crate::{
     Configuration, LogEntry, LogPoint,
@@ -8,16 +8,16 @@ use quorate_proto::peer::v1::{RaftEntry, RaftMessage, RaftMessageType, SnapshotP
 use quorate_types::{GroupId, NodeId};
 use raft::eraftpb::{Entry, Message, MessageType};
 
-/// Which stream between two nodes a message goes on.
+/// The stream between two nodes that carries a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Lane {
-    /// Votes, heartbeats, reads and their answers: small, and never behind anything else.
+    /// Votes, heartbeats, reads and their responses. They are small, and never queue behind entries.
     Control,
-    /// Entries, and that they have arrived.
+    /// Appends, their responses, and snapshot messages.
     Append,
 }
 
-/// The lane of this message.
+/// Returns the lane that carries `message`.
 #[must_use]
 pub fn lane(message: &RaftMessage) -> Lane {
     match message.r#type() {
@@ -26,7 +26,7 @@ pub fn lane(message: &RaftMessage) -> Lane {
     }
 }
 
-/// Why a message from a peer is not listened to.
+/// The reason why a message from a peer is ignored.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum MessageError {
     #[error("unknown message type")]
@@ -43,7 +43,7 @@ pub(crate) enum MessageError {
     Sender,
 }
 
-/// The types of messages that raft and the wire have in common.
+/// Maps raft-rs message types to wire message types.
 const TYPES: [(MessageType, RaftMessageType); 13] = [
     (MessageType::MsgAppend, RaftMessageType::Append),
     (MessageType::MsgAppendResponse, RaftMessageType::AppendResponse),
@@ -64,7 +64,8 @@ fn is_read(kind: RaftMessageType) -> bool {
     matches!(kind, RaftMessageType::ReadIndex | RaftMessageType::ReadIndexResponse)
 }
 
-/// Translates a message of raft's. None for what raft only says to itself, which it never asks to be sent.
+/// Converts a raft-rs message to the wire format. Returns `None` for local message types, which raft-rs never
+/// sends.
 pub(crate) fn to_wire(group: GroupId, from: NodeId, to: NodeId, mut message: Message) -> Option<RaftMessage> {
     let kind = TYPES.iter().find(|(kind, _)| *kind == message.get_msg_type())?.1;
     let mut wire = RaftMessage {
@@ -87,7 +88,7 @@ pub(crate) fn to_wire(group: GroupId, from: NodeId, to: NodeId, mut message: Mes
     };
     wire.set_type(kind);
     if is_read(kind) {
-        // raft hides the mark of a read in an entry.
+        // raft-rs carries the context of a read request in an entry.
         wire.context = message.mut_entries().first_mut().map(|entry| std::mem::take(&mut entry.data))?;
     } else {
         let entry = |entry: &mut Entry| {
@@ -105,9 +106,9 @@ pub(crate) fn to_wire(group: GroupId, from: NodeId, to: NodeId, mut message: Mes
     Some(wire)
 }
 
-/// The message for a snapshot at a later place than the one that raft has asked to be sent: for a host that
-/// sends the state as it is when the sending begins
-/// ([`GroupInput::SnapshotSendable`](crate::GroupInput::SnapshotSendable)). All there must be applied.
+/// Updates a snapshot message to a later position than Raft requested, for a host that streams its current
+/// state ([`GroupInput::SnapshotStreamable`](crate::GroupInput::SnapshotStreamable)). The log must be applied
+/// up to `point`.
 #[must_use]
 pub fn standing_at(message: RaftMessage, point: LogPoint, configuration: &Configuration) -> RaftMessage {
     let configuration = Some(configuration.into());
@@ -115,14 +116,14 @@ pub fn standing_at(message: RaftMessage, point: LogPoint, configuration: &Config
     RaftMessage { snapshot, ..message }
 }
 
-/// Translates a message for raft, and checks everything that can be told from the message alone.
+/// Converts a wire message to its raft-rs form, after all the checks that need no replica state.
 pub(crate) fn from_wire(wire: RaftMessage) -> Result<Message, MessageError> {
     let kind = wire.r#type();
     let (raft_kind, _) = TYPES.iter().find(|(_, known)| *known == kind).ok_or(MessageError::Type)?;
     if wire.from_replica == raft::INVALID_ID {
         return Err(MessageError::Sender);
     }
-    // raft takes a message without a term for one from itself; only a read that is forwarded has none.
+    // raft-rs treats a message without a term as local. Only a forwarded read legitimately has no term.
     if wire.term == 0 && kind != RaftMessageType::ReadIndex {
         return Err(MessageError::Term);
     }

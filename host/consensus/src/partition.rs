@@ -1,42 +1,44 @@
-//! Assigns a node's groups to its shards, and routes inputs accordingly.
+//! Assigns a node's groups to its Raft workers, and routes inputs accordingly.
 
 use crate::{Input, RaftMessage, RaftMessageType, random::GOLDEN};
 use quorate_types::GroupId;
 use std::{collections::BTreeMap, mem};
 
-/// The assignment of groups to the shards of one node. It is neither stored nor sent, so the number of shards may
-/// differ between nodes and between restarts.
+/// The assignment of groups to the Raft workers of one node. It is neither stored nor sent, so the number of
+/// workers may differ between nodes and between restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Partition {
     shards: usize,
 }
 
 impl Partition {
-    /// The shard of the catalog. It also makes the decisions that concern the whole node.
+    /// The index of the Raft worker that runs the catalog. That worker also makes the decisions that concern
+    /// the whole node.
     pub const PRIMARY: usize = 0;
 
-    /// A partition into `shards` shards, but at least one.
+    /// Creates a partition for `raft_workers` workers, but at least one.
     #[must_use]
     pub fn new(shards: usize) -> Self {
         Self { shards: shards.max(1) }
     }
 
-    /// The number of shards.
+    /// The number of Raft workers.
     #[must_use]
     pub fn shards(self) -> usize {
         self.shards
     }
 
-    /// The index of the shard that runs `group`.
+    /// Returns the index of the Raft worker that runs `group`.
     #[must_use]
     pub fn shard_of(self, group: GroupId) -> usize {
-        // Fibonacci hashing. A node often hosts or leads every nth group, and a remainder could put all of those on
-        // one shard.
+        // Fibonacci hashing. A node often hosts or leads every nth group, and a modulo could put all of those
+        // on one worker.
         let scaled = u128::from(group.0.wrapping_mul(GOLDEN)) * self.shards as u128;
         usize::try_from(scaled >> u64::BITS).unwrap_or(Self::PRIMARY)
     }
 
-    /// Calls `deliver` with each shard that `input` concerns, and with that shard's part of it.
+    /// Calls `deliver` with the index of each Raft worker that `input` concerns, and with that worker's part
+    /// of the input.
     pub fn route(self, input: Input, mut deliver: impl FnMut(usize, Input)) {
         let group = match input {
             Input::Tick | Input::Unreachable { .. } | Input::GiveWay(_) => {
@@ -52,7 +54,7 @@ impl Partition {
         deliver(self.shard_of(group), input);
     }
 
-    /// Returns the inputs of each shard, by index, in their original order.
+    /// Splits `inputs` by Raft worker index, preserving their order.
     #[must_use]
     pub fn split(self, inputs: Vec<Input>) -> Vec<Vec<Input>> {
         if self.shards == 1 {
@@ -65,7 +67,8 @@ impl Partition {
         parts
     }
 
-    /// Any shard that receives a beat records it for the others, so a beat wakes only the shards of its heartbeats.
+    /// Splits a beat among only the workers that run its heartbeats' groups. Any worker that receives a beat
+    /// records the contact for the others.
     fn route_beat(self, mut beat: RaftMessage, mut deliver: impl FnMut(usize, Input)) {
         if beat.merged.is_empty() {
             return deliver(Self::PRIMARY, Input::Message(beat));

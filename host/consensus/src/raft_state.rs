@@ -1,53 +1,54 @@
+//! Defines the persistent Raft state from which a replica is opened.
+
 use crate::{Configuration, LogEntry, LogIndex, LogPoint};
 use quorate_types::{GroupId, Member, ReplicaId};
 
-/// The state that raft must not forget beside the log.
+/// The state that Raft persists in addition to the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HardState {
     pub term: u64,
-    /// The replica that got its vote in that term.
+    /// The replica that received this replica's vote in `term`.
     pub vote: Option<ReplicaId>,
-    /// The last entry that it knew to be committed. May be older than the truth.
+    /// The last index known to be committed. It may lag behind the actual commit index.
     pub commit: u64,
 }
 
-/// The raft state of a replica, as the host finds it on disk.
+/// The Raft state of a replica, as the host loads it from disk.
 ///
-/// A new group begins with `truncated` = index 1, term 1 and its first members, so that all its replicas
-/// begin from the same configuration without an entry that says so: see [`RaftState::bootstrap`]. A replica
-/// that joins a group that runs already begins the same way with the configuration left empty: see
-/// [`RaftState::joining`].
+/// A new group starts with `truncated` at index 1, term 1, and with its initial members. All its replicas
+/// thus share a configuration without needing an entry for it: see [`RaftState::bootstrap`]. A replica that
+/// joins an existing group starts with an empty log and configuration: see [`RaftState::joining`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RaftState {
     pub group: GroupId,
-    /// Which of its replicas this is.
+    /// The ID of the local replica.
     pub replica: ReplicaId,
-    /// Whether it is a witness: it is given no entries to apply and no snapshots to load, and cuts its log by
-    /// itself.
+    /// Whether the replica is a witness, which applies no entries, loads no snapshots, and compacts its log
+    /// by itself.
     pub is_witness: bool,
     /// The hard state as last persisted.
     pub hard_state: HardState,
-    /// The last entry that has left the log.
+    /// The last compacted entry.
     pub truncated: LogPoint,
-    /// The configuration at `truncated`.
+    /// The configuration as of the last compacted entry (`truncated`).
     pub configuration: Configuration,
-    /// What all the persisted entries behind `truncated` are, without their content. May be left empty when
-    /// `entries` is all of them.
+    /// The metadata of all persisted entries after `truncated`. It may be left empty if `entries` contains
+    /// all of them.
     pub log: LogIndex,
-    /// The newest of the persisted entries, up to the last; the others are fetched when they are needed.
+    /// A suffix of the persisted entries. Earlier entries are fetched on demand.
     pub entries: Vec<LogEntry>,
-    /// The last entry that the state has applied that the host holds durably. When it is behind `truncated`,
-    /// as after a crash while a received snapshot was loaded, the host is asked to load that snapshot again.
+    /// The applied index of the host's durable state. If it is below `truncated`, such as after a crash while
+    /// loading a received snapshot, the host is asked to load that snapshot again.
     pub applied: u64,
-    /// The latest stamp that this state has seen, so that this replica as leader never stamps an earlier one.
+    /// The latest timestamp in the applied state. As leader, the replica never assigns an earlier timestamp.
     pub applied_time_ms: u64,
 }
 
 impl RaftState {
-    /// The place behind which every new group's log begins.
+    /// The position after which the log of every new group begins.
     pub const BOOTSTRAP: LogPoint = LogPoint { index: 1, term: 1 };
 
-    /// A replica of a group that is created now with these members.
+    /// Returns the initial state of a replica of a new group with these members.
     #[must_use]
     pub fn bootstrap(group: GroupId, replica: ReplicaId, members: Vec<Member>) -> Self {
         let LogPoint { index, term } = Self::BOOTSTRAP;
@@ -66,8 +67,8 @@ impl RaftState {
         }
     }
 
-    /// A replica that is to join a group that runs already: it knows no members and never campaigns until a
-    /// leader has brought it up to date.
+    /// Returns the initial state of a replica that joins an existing group. It knows no members, and does not
+    /// campaign until a leader has brought it up to date.
     #[must_use]
     pub fn joining(group: GroupId, replica: ReplicaId) -> Self {
         Self {

@@ -1,38 +1,40 @@
+//! Defines the reasons for which a Raft worker refuses a request.
+
 use quorate_types::{Member, ReplicaId};
 
-/// Why a request will not be answered.
+/// The reason why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// Nothing was appended: ask the leader.
+    /// The request must be sent to the leader. Nothing was appended.
     #[error("this replica is not the group's leader")]
     NotLeader {
-        /// The replica that does, if it is known.
+        /// The current leader, if known.
         leader: Option<Member>,
     },
-    /// Nothing was appended: more waits already than the group may hold.
+    /// The group's command queue is full. Nothing was appended.
     #[error(
         "the group's command queue is full: {waiting_bytes} bytes are pending, and the limit is \
         {waiting_bytes_max}"
     )]
     Overloaded { waiting_bytes: usize, waiting_bytes_max: usize },
-    /// Nothing was appended: as many reads as may wait do.
+    /// The group's read queue is full.
     #[error("the group's read queue is full: {waiting_reads_max} reads are pending")]
     TooManyReads { waiting_reads_max: usize },
-    /// Nothing was appended: the command will never fit.
+    /// The command exceeds the size limit, so a retry cannot succeed. Nothing was appended.
     #[error("the command is {bytes} bytes, which exceeds the log's limit of {bytes_max}")]
     TooLarge {
         bytes: usize,
-        /// What an entry has room for.
+        /// The maximum size of a command.
         bytes_max: usize,
     },
-    /// Nothing was appended, for a passing cause: try again.
+    /// The group is temporarily unavailable, and the request may be retried. Nothing was appended.
     #[error("the group is temporarily unavailable: {cause}")]
     Unavailable { cause: &'static str },
-    /// Nothing was appended: the members asked for are none that a group can have.
+    /// The requested members or priorities are invalid. Nothing was appended.
     #[error("invalid membership change: {cause}")]
     Configuration { cause: String },
-    /// Nothing was appended, or only that newcomers are learners: a replica that is to vote lacks too much of
-    /// the log.
+    /// A prospective voter lags too far behind. Nothing was appended, except that new replicas may have been
+    /// added as learners.
     #[error(
         "replica {replica} cannot become a voter because it has not caught up: {} (the allowed lag is \
         {lag_entries_max} entries)",
@@ -40,29 +42,30 @@ pub enum Refusal {
     )]
     NotCaughtUp {
         replica: ReplicaId,
-        /// How many entries it lacks; none when it has not answered yet, needs a snapshot, or is still applying.
+        /// The replica's lag in entries. `None` if it has not responded yet, needs a snapshot, or is still
+        /// applying.
         lag_entries: Option<u64>,
         lag_entries_max: u64,
     },
-    /// The group was not recovered, and is as it was.
+    /// The recovery failed, and the group is unchanged.
     #[error("cannot recover the group: {cause}")]
     NotRecovered { cause: String },
-    /// The leadership was not handed over as asked.
+    /// The leadership transfer failed.
     #[error("leadership transfer failed: {cause}")]
     NotTransferred { cause: &'static str },
-    /// The entry was appended, and then the leadership was lost: it may or may not be applied.
+    /// Leadership was lost after the entry was appended. The entry may or may not be applied.
     #[error("leadership was lost before the entry was committed: the outcome is unknown")]
     Lost,
-    /// The replica was closed, or has failed. What was appended may or may not be applied.
+    /// The replica was closed or has failed. An entry that was already appended may or may not be applied.
     #[error("the replica was closed")]
     Closed {
-        /// Whether it was appended before.
+        /// Whether the request's entry had been appended.
         appended: bool,
     },
-    /// No replica of this group is open here.
+    /// No replica of the group is open on this node.
     #[error("no replica of this group is open on this node")]
     NotHere,
-    /// Nothing was appended: this replica holds no state that could be read.
+    /// The replica is a witness, which has no state to read.
     #[error("this replica is a witness, which holds no state")]
     Witness,
 }

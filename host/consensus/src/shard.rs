@@ -1,3 +1,5 @@
+//! Implements the Raft worker, which routes inputs and ticks to its replicas and collects their effects.
+
 mod node_wide;
 
 use crate::{
@@ -21,35 +23,36 @@ use std::{
     time::Duration,
 };
 
-/// Drives the replicas of many groups on one thread. See the crate's page for what the host must guarantee.
+/// Runs the replicas of many groups on one thread. The crate documentation lists what the host must
+/// guarantee.
 pub struct Shard {
     config: Arc<ShardConfig>,
     partition: Partition,
     index: usize,
     slots: BTreeMap<GroupId, Slot>,
-    /// The replicas that run and do not hibernate.
+    /// The running replicas that are not hibernating.
     awake: Awake,
     peers: Peers,
     admission: Admission,
     early: EarlyMessages,
     /// The current [`GroupInput::HoldLog`] of each group, for replicas that are reopened.
     log_holds: BTreeMap<GroupId, u64>,
-    /// The time at which the timers were last advanced; none before the first step.
+    /// The time to which the timers were last advanced, or `None` before the first step.
     ticked: Option<Duration>,
     node: NodeView,
     work: ShardWork,
 }
 
-/// The work of a shard, for whoever asks what a group costs.
+/// Counters that measure the load of a Raft worker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ShardWork {
-    /// Replicas that run and do not hibernate.
+    /// The number of running replicas that are not hibernating.
     pub awake: usize,
-    /// Replicas that hibernate.
+    /// The number of hibernating replicas.
     pub hibernating: usize,
-    /// The times that a replica was given its ticks, since the shard began.
+    /// The total number of tick batches delivered to replicas.
     pub replica_ticks: u64,
-    /// Replicas looked through for something to do, since the shard began.
+    /// The total number of times that a replica was polled for work.
     pub replica_settles: u64,
 }
 
@@ -65,19 +68,20 @@ impl std::iter::Sum for ShardWork {
 }
 
 impl Shard {
-    /// The only shard of a node, without replicas.
+    /// Creates an empty Raft worker for a node that has only one.
     ///
     /// # Errors
-    /// When the configuration does not [fit](ShardConfig::check).
+    /// Fails if the configuration is [invalid](RaftWorkerConfig::check).
     pub fn new(config: ShardConfig) -> Result<Self, ConfigError> {
         Ok(Self::for_node(config, Partition::new(1))?.remove(Partition::PRIMARY))
     }
 
-    /// The shards of a node, by index, without replicas. They may be stepped concurrently, by the same clock, each
-    /// with the inputs that `partition` routes to it. The limits per tick in `config` are divided among them.
+    /// Creates a node's empty Raft workers, ordered by index. They may be stepped concurrently, with the same
+    /// clock, each with the inputs that `partition` routes to it. The per-tick limits in `config` are divided
+    /// among them.
     ///
     /// # Errors
-    /// When the configuration does not [fit](ShardConfig::check).
+    /// Fails if the configuration is [invalid](RaftWorkerConfig::check).
     pub fn for_node(mut config: ShardConfig, partition: Partition) -> Result<Vec<Self>, ConfigError> {
         config.check()?;
         config.wakes_per_tick_max = config.wakes_per_tick_max.div_ceil(partition.shards());
@@ -100,15 +104,16 @@ impl Shard {
         Ok((0..partition.shards()).map(shard).collect())
     }
 
-    /// The work of this shard so far.
+    /// Returns this worker's load counters.
     #[must_use]
     pub fn work(&self) -> ShardWork {
         ShardWork { awake: self.awake.len(), hibernating: self.peers.hibernating(), ..self.work }
     }
 
-    /// Takes in all of `inputs`, in order, and adds what is to be done to `effects`, in order for each group.
-    /// Must be called at least once per heartbeat interval, unless the shard is [idle](Self::idle_until). Timers
-    /// advance to `now` after the inputs, so that a delayed shard hears from leaders before it considers them dead.
+    /// Processes all `inputs` in order, and appends the resulting effects to `effects`, in order for each
+    /// group. Must be called at least once per heartbeat interval, unless the worker is
+    /// [idle](Self::idle_until). Timers advance to `now` after the inputs, so that a delayed worker receives
+    /// its leaders' heartbeats before it considers them dead.
     pub fn step(&mut self, now: Now, inputs: &mut Vec<Input>, effects: &mut Vec<Effect>) {
         let mut touched = Vec::with_capacity(inputs.len());
         let first = effects.len();
@@ -133,19 +138,20 @@ impl Shard {
         while let Some(group) = self.admission.next(now.monotonic) {
             self.settle(now, group, Admitted::OneEntry, effects);
         }
-        // After the replicas have settled: a stalled disk must also wake those that have just hibernated.
+        // This must follow the replicas' work: a stalled disk must also wake those that have just hibernated.
         self.report(now.monotonic, ticks, effects);
         self.send_beats(now, ticks, first, effects);
     }
 
-    /// When to step again before the next tick, by the monotonic clock: a group that [gives way](Input::GiveWay) may
-    /// append then.
+    /// Returns the monotonic time at which a [throttled](Input::Throttle) group may next append. The host
+    /// should step again then, even before the next tick.
     #[must_use]
     pub fn next_admission(&self) -> Option<Duration> {
         self.admission.due()
     }
 
-    /// Changes [`ShardConfig::log_margin_entries`]. It applies to each replica from its next snapshot on.
+    /// Changes [`RaftWorkerConfig::log_margin_entries`]. It applies to each replica from its next snapshot
+    /// on.
     pub fn set_log_margin(&mut self, entries: u64) {
         Arc::make_mut(&mut self.config).log_margin_entries = entries;
         for slot in self.slots.values_mut() {
@@ -155,7 +161,7 @@ impl Shard {
         }
     }
 
-    /// Has a replica do all that it can.
+    /// Runs a replica until it can make no more progress, and updates admission control.
     fn settle(&mut self, now: Now, group: GroupId, admitted: Admitted, effects: &mut Vec<Effect>) {
         self.work.replica_settles += 1;
         if let Some(slot) = self.slots.get_mut(&group) {
@@ -170,7 +176,7 @@ impl Shard {
                 }
                 let progress = replica.log_progress();
                 match last {
-                    // raft takes none now. The next tick tries again.
+                    // Nothing could be appended. The next tick retries.
                     Some(last) if last == progress.last => return Ok(()),
                     Some(_) => admission.appended(group, &progress, now.monotonic),
                     None => {}
@@ -214,7 +220,7 @@ impl Shard {
         self.note_hibernation(group, effects);
     }
 
-    /// Keeps account of which replicas hibernate.
+    /// Updates the sets of awake and hibernating replicas from the replica's current state.
     fn note_hibernation(&mut self, group: GroupId, effects: &mut Vec<Effect>) {
         let running = match self.slots.get(&group) {
             Some(Slot::Running(replica)) => Some(replica),
@@ -241,17 +247,17 @@ impl Shard {
         }
     }
 
-    /// The number of ticks by which the timers advance in this step.
+    /// Consumes the time elapsed up to `now`, and returns the number of ticks to run in this step.
     fn ticks(&mut self, now: Now) -> u32 {
         let interval = self.config.heartbeat_interval;
         let ticked = *self.ticked.get_or_insert(now.monotonic.saturating_sub(self.config.tick_phase));
         let passed = now.monotonic.saturating_sub(ticked).as_nanos() / interval.as_nanos().max(1);
         let passed = u32::try_from(passed).unwrap_or(u32::MAX);
-        // However long this shard was kept from running, that alone must not make a follower campaign or a leader
+        // Cap the ticks, so that a delay of this worker cannot by itself make a follower campaign or a leader
         // step down.
         let at_once_max = u32::try_from(election_ticks(&self.config) / 2).unwrap_or(u32::MAX);
         self.ticked = Some(if passed > at_once_max { now.monotonic } else { ticked + interval * passed });
-        // The ticks that an idle shard has skipped are not owed to a replica that wakes now.
+        // The ticks that an idle worker skipped must not be delivered to a replica that wakes now.
         let ticks = passed.min(if self.idle_until().is_some() { 1 } else { at_once_max });
         if ticks > 1 {
             self.awake.limit_owed(usize::try_from(at_once_max - ticks).unwrap_or(usize::MAX));
@@ -335,7 +341,7 @@ impl Shard {
             Some(Slot::Failed(_)) => Refusal::Unavailable { cause: "its replica on this node has failed" },
             None => Refusal::NotHere,
         };
-        // Late news of a replica that is gone needs no answer.
+        // Only requests are refused. Other events for a closed or failed replica are ignored.
         refuse(group, event.requests(), &reason, effects);
     }
 
@@ -383,7 +389,7 @@ impl Shard {
     }
 
     fn unreachable(&mut self, node: NodeId, touched: &mut Vec<GroupId>, effects: &mut Vec<Effect>) {
-        // A replica that hibernates sends nothing that could be lost.
+        // A hibernating replica has no messages in flight that could be lost.
         for group in self.awake.groups() {
             let Some(slot) = self.slots.get_mut(&group) else { continue };
             touched.push(group);
@@ -394,14 +400,14 @@ impl Shard {
         }
     }
 
-    /// The status of this group's replica, if one is open.
+    /// Returns the status of the group's replica, or `None` if it is not open.
     #[must_use]
     pub fn status(&self, group: GroupId) -> Option<ReplicaStatus> {
         self.slots.get(&group).map(Slot::status)
     }
 
-    /// The replicas that are behind, lead one that is, or lack a leader, in the order of their groups. Those
-    /// that hibernate are not looked at, so that this costs little however many there are.
+    /// Returns the replicas that lag, have a lagging follower, or know no leader, ordered by group ID.
+    /// Hibernating replicas are skipped, so the cost does not grow with their number.
     pub fn lags(&self) -> impl Iterator<Item = ReplicaLag> {
         let awake = self.awake.groups().filter_map(|group| match self.slots.get(&group) {
             Some(Slot::Running(replica)) => Some(replica.lags()),
@@ -421,7 +427,7 @@ impl Shard {
         held.collect()
     }
 
-    /// The status of all open replicas, in the order of their groups.
+    /// Returns the status of all open replicas, ordered by group ID.
     pub fn statuses(&self) -> impl Iterator<Item = ReplicaStatus> {
         self.slots.values().map(Slot::status)
     }

@@ -1,4 +1,4 @@
-//! The place of one replica in a shard: what fails in it stays in it.
+//! Isolates the replicas of a Raft worker, so that a fault or panic stops only the replica that caused it.
 
 use crate::{
     Effect, RaftState, ReplicaStatus, Role,
@@ -10,10 +10,10 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
 };
 
-/// A replica that is open.
+/// An open replica, which is either running or has failed.
 pub(crate) enum Slot {
     Running(Box<Replica>),
-    /// A replica that has failed: what is left is what to say about it.
+    /// A failed replica, of which only its last status remains.
     Failed(Box<ReplicaStatus>),
 }
 
@@ -26,7 +26,8 @@ impl Slot {
     }
 }
 
-/// Lets a replica work. raft panics where it finds what cannot be: that ends this replica, and no other.
+/// Runs `work` on a running replica. An error or a panic, such as a failed raft-rs assertion, stops only this
+/// replica.
 pub(crate) fn run(
     group: GroupId,
     slot: &mut Slot,
@@ -40,8 +41,7 @@ pub(crate) fn run(
     else {
         return;
     };
-    // Nothing may be written or sent that was not thought through to its end. Answers are, and committed
-    // entries.
+    // Discard the writes and messages of the failed operation. Responses and committed entries remain valid.
     let told: Vec<Effect> = effects.drain(before..).filter(is_final).collect();
     effects.extend(told);
     replica.close(effects);

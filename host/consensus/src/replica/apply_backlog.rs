@@ -1,7 +1,8 @@
 //! Tracks the commands that a leader has committed and not yet applied.
 //!
-//! If apply is slower than the log, a queue forms. In front of apply, it would consist of small entries, each with its
-//! own cost on every replica. The leader keeps the queue in front of the log instead, where commands can share an entry.
+//! If apply is slower than the log, a queue forms. A queue in front of apply would consist of small entries,
+//! each with its own cost on every replica. The leader queues in front of the log instead, where commands can
+//! share an entry.
 
 use std::collections::VecDeque;
 
@@ -13,13 +14,13 @@ pub(crate) struct ApplyBacklog {
 }
 
 impl ApplyBacklog {
-    /// Records an entry that was passed to apply.
+    /// Records an entry that was dispatched to apply.
     pub(super) fn push(&mut self, index: u64, commands: usize) {
         self.entries.push_back((index, commands));
         self.commands += commands;
     }
 
-    /// Forgets the entries up to and including `index`.
+    /// Removes the entries up to and including `index`.
     pub(super) fn applied(&mut self, index: u64) {
         while let Some((_, commands)) = self.entries.pop_front_if(|(entry, _)| *entry <= index) {
             self.commands -= commands;

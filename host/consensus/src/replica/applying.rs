@@ -1,27 +1,27 @@
-//! The part of the log that is handed to apply.
+//! Tracks which committed entries have been dispatched to apply, and limits the bytes in flight.
 
 use crate::LogEntry;
 use std::collections::VecDeque;
 
-/// So many committed entries are handed over together by a replica that does not lead. To begin with some costs it as
-/// much as a dozen of them, since other work has had the processor meanwhile.
+/// The number of committed entries that a follower dispatches as one batch. Starting a batch costs as much as
+/// applying a dozen entries, because other work has used the CPU in the meantime.
 const ENTRIES_TOGETHER: u64 = 8;
 
 #[derive(Default)]
 pub(crate) struct Applying {
-    /// The last entry that is handed to apply.
+    /// The last index dispatched to apply.
     pub(crate) handed: u64,
-    /// The last entry that is committed and on disk, and so may be handed to apply.
+    /// The last index that is both committed and durable, and may therefore be dispatched.
     pub(crate) committed: u64,
-    /// The last entry that is applied.
+    /// The last applied index.
     pub(crate) applied: u64,
-    /// The last entry that reads of this replica wait for.
+    /// The highest index that a local read is waiting for.
     awaited: u64,
-    /// Whether a tick has passed since entries were handed over.
+    /// Whether a tick has elapsed since the last dispatch.
     is_due: bool,
     in_flight: VecDeque<(u64, usize)>,
     in_flight_bytes: usize,
-    /// The first entry of what is being read from disk.
+    /// The first index of the disk read in progress, if any.
     pub(crate) fetching: Option<u64>,
     pub(crate) fetched: VecDeque<LogEntry>,
 }
@@ -36,23 +36,23 @@ impl Applying {
         self.fetched.shrink_to_fit();
     }
 
-    /// Whether apply may get more before it has finished some of what it has.
+    /// Whether more entries may be dispatched before earlier ones have been applied.
     pub(crate) fn may_take_more(&self, bytes_max: usize) -> bool {
         self.in_flight_bytes < bytes_max
     }
 
-    /// Time passes.
+    /// Makes the committed entries due for dispatch.
     pub(crate) fn tick(&mut self) {
         self.is_due = true;
     }
 
-    /// Somebody reads this replica as of this entry.
+    /// Records that a local read is waiting for `index` to be applied.
     pub(crate) fn read(&mut self, index: u64) {
         self.awaited = self.awaited.max(index);
     }
 
-    /// Whether it is time to hand over what is committed, for a replica that does not lead and has the log up to
-    /// `last`. Nothing waits longer than a tick, and nothing at all when all is committed.
+    /// Whether a follower whose log ends at `last` should dispatch its committed entries now. Entries wait
+    /// for at most one tick, and not at all if the whole log is committed.
     pub(crate) fn is_worth_handing(&self, last: u64) -> bool {
         self.is_due
             || self.committed == last
@@ -73,7 +73,7 @@ impl Applying {
         }
     }
 
-    /// A snapshot takes the place of everything up to here.
+    /// Skips to `index`, because a snapshot replaces all entries up to it.
     pub(crate) fn restore(&mut self, index: u64) {
         let applied = self.applied;
         *self = Self { applied, ..Self::new(index) };

@@ -1,35 +1,36 @@
-//! Messages by which followers learn how far the log is committed, and nothing else.
+//! Limits commit notices: empty appends whose only purpose is to send the commit index to followers.
 //!
-//! The next entries and heartbeats tell that as well. raft by itself sends such messages at every commit, which
-//! makes half of all messages of a group that is in use. Here they are left out while entries are on their way,
-//! and sent once a tick at most: a command now and then is applied everywhere at once, and many in a row
-//! everywhere with the next heartbeat.
+//! Appends and heartbeats carry the commit index, too. By default, raft-rs sends a notice for every commit,
+//! which accounts for half of an active group's messages. Here, notices are omitted while entries are in
+//! flight, and sent at most once per tick. An occasional command is thus applied everywhere immediately, and
+//! the end of a burst with the next heartbeat.
 
 use super::Replica;
 
-/// What a leader has told its followers.
+/// Tracks the commit index that a leader has sent to its followers.
 #[derive(Default)]
 pub(super) struct CommitNotices {
-    /// The last entry that was committed when they were told so.
+    /// The commit index in the last notice.
     told: u64,
-    /// The same of the last heartbeats, which tell each follower no more than it is known to have.
+    /// The commit index at the last heartbeats. A heartbeat caps it at the follower's matched index.
     told_by_heartbeat: u64,
-    /// Whether they were told since the last tick.
+    /// Whether the followers have been notified since the last tick.
     is_told_in_tick: bool,
-    /// Whether a follower has asked for a read, which waits until it has heard of all that is committed.
+    /// Whether a follower has requested a read index. Its read waits until it learns the current commit
+    /// index.
     is_awaited: bool,
 }
 
 impl CommitNotices {
-    /// A follower asks from where on it may read.
+    /// Records that a follower has requested a read index.
     pub(super) fn follower_reads(&mut self) {
         self.is_awaited = true;
     }
 }
 
 impl Replica {
-    /// Time passes, and heartbeats tell what is committed. A notice beside them would come from all busy groups at
-    /// the same moment.
+    /// Accounts for this tick's heartbeats, which carry the commit index. Additional notices would come from
+    /// all busy groups at the same instant.
     pub(super) fn tick_commit_notices(&mut self) {
         let is_leader = self.is_leader();
         let (committed, notices) = (self.raw.raft.raft_log.committed, &mut self.commit_notices);
@@ -37,7 +38,7 @@ impl Replica {
         notices.told_by_heartbeat = committed;
     }
 
-    /// Tells the followers how far the log is committed, if that is due. Whether there was something to tell.
+    /// Sends the commit index to the followers if a notice is due. Returns whether one was sent.
     pub(super) fn tell_commit(&mut self) -> bool {
         let (is_leader, is_catalog) = (self.is_leader(), self.group.is_catalog());
         let (raft, notices) = (&mut self.raw.raft, &mut self.commit_notices);
@@ -45,14 +46,14 @@ impl Replica {
         if !is_leader || committed <= notices.told {
             return false;
         }
-        // Nodes act on what the catalog says.
+        // Notices of the catalog are not rate limited, because nodes act on its entries.
         let is_untold = !notices.is_told_in_tick && committed > notices.told_by_heartbeat;
         let is_idle = committed == raft.raft_log.last_index() && (is_catalog || is_untold);
         if !is_idle && !notices.is_awaited {
             return false;
         }
         (notices.told, notices.is_told_in_tick, notices.is_awaited) = (committed, true, false);
-        // While members change raft tells it by itself.
+        // During a membership change, raft-rs broadcasts the commit index itself.
         if raft.should_bcast_commit() {
             return false;
         }

@@ -1,28 +1,30 @@
-//! The time at which a replica campaigns.
+//! Decides when a replica campaigns.
 
 use crate::random::mix;
 
-/// How often the first candidate of a new group campaigns before its timeout.
+/// How many times the preferred voter of a new group campaigns before its election timeout.
 const EARLY_ATTEMPTS: u32 = 4;
 
-/// The election timeouts of a replica, drawn from the seed and from where it is.
+/// A replica's election timer. Timeouts are derived from the seed, the replica ID, the term and the number of
+/// attempts.
 pub(crate) struct Election {
     seed: u64,
     replica: u64,
     ticks_min: usize,
-    /// The campaigns in vain since there was a leader: each is followed by another draw, or two replicas
-    /// could fail together forever.
+    /// The failed campaigns since there was last a leader. Each changes the random timeout, or two replicas
+    /// could split the vote forever.
     attempts: u64,
     early: Option<Early>,
-    /// A replica of less priority than this leaves it to others to campaign.
+    /// The minimum priority that a replica needs in order to campaign.
     target: u32,
-    /// The ticks in which it did so, since the target was last lowered.
+    /// The ticks for which this replica has deferred its campaign since `priority_threshold` was last
+    /// lowered.
     deferred_ticks: usize,
 }
 
-/// Campaigns before the timeout.
+/// The schedule of a new group's campaigns before the election timeout.
 struct Early {
-    /// The term in which to do so: later there is a leader, or has been.
+    /// The term in which to campaign early. A later term means that an election has already begun.
     term: u64,
     ticks_left: u32,
     attempts_left: u32,
@@ -33,16 +35,19 @@ impl Election {
         Self { seed, replica, ticks_min, attempts: 0, early: None, target, deferred_ticks: 0 }
     }
 
-    /// There is a leader: when it is lost, a voter of this priority is expected to follow.
+    /// Resets the timer while there is a leader. If that leader is lost, only voters with the `highest`
+    /// priority campaign at first.
     pub(crate) fn expect_priority(&mut self, highest: u32) {
         (self.target, self.deferred_ticks, self.attempts) = (highest, 0, 0);
     }
 
-    /// There has been no leader for a timeout: whether a replica of this priority is to campaign, or leaves
-    /// it to better ones for now. What it takes falls by a fifth, and at least by ten, for every shortest
-    /// timeout that passes without a leader (as SOFAJRaft does), so that nobody waits for the dead. Who
-    /// should never lead comes last, for it may alone have what all others must have before one of them can
-    /// lead; it hands over then.
+    /// Whether a replica of this priority should campaign after its election timeout, or defer to preferred
+    /// voters.
+    ///
+    /// As in SOFAJRaft, the threshold falls by a fifth, and by at least ten, for each minimum timeout without
+    /// a leader, so that the group does not wait for dead voters. A voter with priority 0 campaigns last. It
+    /// may hold the only copy of entries that the others need, and transfers leadership once they have caught
+    /// up.
     pub(crate) fn may_campaign(&mut self, priority: u32) -> bool {
         const DECAY_MIN: u32 = 10;
         if priority >= self.target {
@@ -57,12 +62,12 @@ impl Election {
         priority >= self.target
     }
 
-    /// The ticks without a leader after which to campaign: at least the minimum, less than half as much
-    /// again, and after a campaign in vain less than twice the minimum.
+    /// Returns the randomized election timeout in ticks: 1 to 1.5 times the minimum, or up to twice the
+    /// minimum after a failed campaign.
     ///
-    /// A wide draw keeps voters from campaigning together, and everybody waits for it. A pre-vote round takes
-    /// a small part of a tick, and the ticks of two nodes fall apart by themselves: so at first a narrow one
-    /// is enough, and if it was not, those who failed together draw from a wide one.
+    /// A wide range avoids split votes, but delays failover. A narrow range usually suffices, because a
+    /// pre-vote round takes a fraction of a tick and the ticks of different nodes are not aligned. Only
+    /// voters whose campaign has failed use the wide range.
     pub(crate) fn timeout_ticks(&self, term: u64) -> usize {
         let span = if self.attempts == 0 { self.ticks_min.div_ceil(2) } else { self.ticks_min };
         let span = u64::try_from(span).unwrap_or(u64::MAX).max(1);
@@ -74,23 +79,23 @@ impl Election {
         self.attempts += 1;
     }
 
-    /// Whether to make the first early attempt, which waits for no tick. A replica that has already heard of a
-    /// later term does not make it: it may have promised a lease to that term's leader.
+    /// Whether to make the first early attempt, which does not wait for a tick. A replica that has seen a
+    /// later term skips it, because it may have granted a lease to that term's leader.
     pub(crate) fn is_first_attempt_due(&mut self, term: u64, has_leader: bool) -> bool {
         self.early.as_ref().is_some_and(|early| early.attempts_left == EARLY_ATTEMPTS)
             && self.is_early(term, has_leader)
     }
 
-    /// Campaign without waiting for the timeout.
+    /// Schedules campaigns that do not wait for the election timeout.
     ///
-    /// A group that is new has no leader whose timeout to wait for, so its voter with the lowest replica need
-    /// not be patient. That one only, for if all campaigned together they would split the vote; and it tries
-    /// more than once, for the others may be created a moment later.
+    /// A new group has no previous leader whose timeout must expire. Only its preferred voter campaigns
+    /// early, to avoid a split vote. That voter retries, because the other replicas may be created slightly
+    /// later.
     pub(crate) fn campaign_early(&mut self, term: u64) {
         self.early = Some(Early { term, ticks_left: 1, attempts_left: EARLY_ATTEMPTS });
     }
 
-    /// A tick passes in this term: whether to campaign before the timeout.
+    /// Advances the early campaign schedule by one tick, and returns whether to campaign now.
     pub(crate) fn is_early(&mut self, term: u64, has_leader: bool) -> bool {
         const TICKS_BETWEEN: u32 = 2;
         let Some(early) = &mut self.early else { return false };
@@ -120,7 +125,7 @@ mod tests {
             (0..1_000).find(|_| election.may_campaign(priority)).expect("in the end")
         };
         assert_eq!(ticks_until(100), 0);
-        // 100, 80, 64, 52, 42, 32, 22, 12, 2, 1, 0.
+        // The threshold decays as follows: 100, 80, 64, 52, 42, 32, 22, 12, 2, 1, 0.
         assert_eq!(ticks_until(80), 9);
         assert_eq!(ticks_until(50), 39);
         assert_eq!(ticks_until(1), 89);

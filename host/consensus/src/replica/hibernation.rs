@@ -1,56 +1,57 @@
-//! Hibernation: a group in which nothing happens is ticked by nobody.
+//! Implements hibernation, in which no replica of an idle group is ticked.
 //!
-//! A leader that has been idle for a while, and whose members have all there is, says so on its heartbeats. A
-//! follower that sees it the same way agrees on its answer and hibernates; the leader does once all have
-//! agreed that are on nodes that live, and a majority with itself. Whatever else comes for a group, request
-//! or message, wakes it. That a node lives is shown by the coalesced heartbeats between nodes, for all its
-//! groups at once.
+//! A leader that has been idle for a while, and whose members are fully caught up, proposes hibernation in
+//! its heartbeats. An idle follower agrees in its response and hibernates. The leader hibernates once all
+//! members on live nodes have agreed, provided that they form a majority with it. Any other request or
+//! message wakes the group. Meanwhile, the beats between nodes show that a node is alive, for all of its
+//! groups.
 //!
-//! Nothing here can cost safety: a replica that hibernates says and does nothing, terms and votes are as they
-//! were, and a leader that wakes has no lease. What it must not cost is that a leader is missed: so a
-//! follower that is awake and hears nothing calls its leader before it campaigns.
+//! Hibernation cannot affect safety: a hibernating replica does nothing, terms and votes are unchanged, and a
+//! leader wakes without a lease. To avoid needless elections, an awake follower that receives no heartbeats
+//! sends `Wake` to its leader before it campaigns.
 
 use super::{Replica, by_replica::ByReplica, election_ticks};
 use crate::{Effect, GroupInput, RaftMessage, RaftMessageType, peers::Peers};
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
 use raft::StateRole;
 
-/// Divides the first idle time of a new group on a crowded shard.
+/// Divides the idle time before a new group's first hibernation on a crowded Raft worker.
 const HURRIED_DIVISOR: u32 = 10;
 
 #[derive(Default)]
 pub(super) struct Hibernation {
     is_hibernating: bool,
-    /// Whether the replica has founded its group in this run, and has not hibernated since.
+    /// Whether the replica bootstrapped its group in this process, and has not hibernated since.
     is_new: bool,
-    /// Whether the idle time is divided by [`HURRIED_DIVISOR`].
+    /// Whether the idle time is divided by [`EXPEDITED_DIVISOR`].
     is_hurried: bool,
-    /// As leader: the ticks in which nothing happened.
+    /// On the leader, the number of consecutive idle ticks.
     idle_ticks: usize,
-    /// As leader: whether its heartbeats propose to hibernate.
+    /// On the leader, whether heartbeats propose hibernation.
     is_proposed: bool,
-    /// As leader: the members that have agreed.
+    /// On the leader, the members that have agreed to hibernate.
     agreed: ByReplica<()>,
-    /// As follower: whether it agrees with the last heartbeat.
+    /// On a follower, whether it accepts the proposal in the last heartbeat.
     agrees: bool,
 }
 
-/// What the shard must know of a replica that hibernates.
+/// The information that a Raft worker needs in order to decide when to wake a hibernating replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct HibernatedGroup {
-    /// The node of its leader; this node, if the replica leads itself. None if it knows no leader: then it
-    /// hibernates only until it is its turn to wake.
+    /// The leader's node, which may be this node. `None` if no leader is known, in which case the replica is
+    /// queued to wake.
     pub(crate) leader: Option<NodeId>,
     /// The nodes of the other members.
     pub(crate) others: Vec<NodeId>,
-    /// The nodes among `others` whose members do not vote.
+    /// The nodes among `other_nodes` whose members do not vote.
     pub(crate) learners: Vec<NodeId>,
-    /// As leader: those of them on which a member has not agreed, because its node seemed dead.
+    /// On the leader, the nodes among `other_nodes` whose members have not agreed because the node seemed
+    /// dead.
     pub(crate) absent: Vec<NodeId>,
 }
 
-/// Whether this wakes a group that hibernates: what is asked of the group does, and what becomes of its own
-/// work does not.
+/// Whether `event` wakes a hibernating group. New requests do, but completions of the replica's own work do
+/// not.
 pub(crate) fn wakes(event: &GroupInput) -> bool {
     match event {
         GroupInput::Request { .. }
@@ -70,9 +71,9 @@ pub(crate) fn wakes(event: &GroupInput) -> bool {
 }
 
 impl Hibernation {
-    /// The state of a replica as it is opened. One of an old group hibernates until somebody says something
-    /// to it or its turn has come: a node that begins anew with thousands of them must neither tick all at
-    /// once nor campaign for all at once.
+    /// Returns the state of a newly opened replica. A replica of an existing group hibernates until it
+    /// receives input or is dequeued to wake, so that a node that restarts with thousands of groups does not
+    /// tick them or campaign for them all at once.
     pub(super) fn opened(is_hibernating: bool, is_new: bool) -> Self {
         Self { is_hibernating, is_new, ..Self::default() }
     }
@@ -83,12 +84,12 @@ impl Replica {
         self.hibernation.is_hibernating
     }
 
-    /// Whether this leader hibernates, and that member agreed to it.
+    /// Whether this leader is hibernating with the agreement of `member`.
     pub(super) fn hibernates_with(&self, member: ReplicaId) -> bool {
         self.hibernation.is_hibernating && self.hibernation.agreed.contains(member)
     }
 
-    /// What to know of this replica while it hibernates.
+    /// Returns the replica's wake conditions, or `None` if it is awake.
     pub(crate) fn hibernated(&self) -> Option<HibernatedGroup> {
         if !self.hibernation.is_hibernating {
             return None;
@@ -105,22 +106,22 @@ impl Replica {
         })
     }
 
-    /// Whether this message wakes the group. Those by which its members agree to hibernate do not, nor do
-    /// late ones of them.
+    /// Whether `message` wakes the group. Messages of the hibernation handshake do not, even if they arrive
+    /// late.
     pub(crate) fn is_woken_by(&self, message: &RaftMessage) -> bool {
         match message.r#type() {
             RaftMessageType::Heartbeat | RaftMessageType::HeartbeatResponse => !message.sleep,
-            // A replica that was removed may call for ever.
+            // A removed replica may send `Wake` forever.
             RaftMessageType::Wake => {
                 self.configuration.member(ReplicaId(message.from_replica)).is_some() && self.is_leader()
             }
-            // News of another, which this one may need when it is asked to go on without it.
+            // This is only recorded, for a later request to recover the group without the sender.
             RaftMessageType::Stopped => false,
             _ => true,
         }
     }
 
-    /// Something has come for the group, or its leader's node is gone.
+    /// Wakes the replica, because it has input or its leader's node has failed.
     pub(crate) fn wake(&mut self, peers: &Peers) {
         self.note_activity();
         if !std::mem::take(&mut self.hibernation.is_hibernating) {
@@ -131,20 +132,21 @@ impl Replica {
         let leader = self.leader();
         let raft = &mut self.raw.raft;
         if raft.state == StateRole::Leader {
-            // A full timeout for the others to answer, beginning with a heartbeat that wakes them.
+            // Allow the followers a full election timeout to respond, and wake them with a heartbeat.
             raft.election_elapsed = 0;
             raft.ping();
         } else if leader.is_none_or(|leader| peers.is_alive(leader.node)) {
             raft.election_elapsed = 0;
         } else {
-            // The leader has been gone for a timeout: this replica is free to vote for others, and to
-            // campaign after what is drawn beyond.
+            // The leader has been silent for an election timeout. This replica may vote immediately, and
+            // campaigns after the random part of its timeout.
             raft.election_elapsed = election_ticks(&self.config);
         }
     }
 
-    /// Shortens the first idle time of a new group, because its shard is so crowded that replicas are ticked in turns.
-    /// After a burst of creations, the heartbeats of unused groups would otherwise cost more than creating them.
+    /// Shortens the idle time before a new group's first hibernation, because its Raft worker is so crowded
+    /// that ticks are batched. After a burst of creations, the heartbeats of unused groups would otherwise
+    /// cost more than creating them.
     pub(super) fn hurry_first_hibernation(&mut self) {
         if self.hibernation.is_new && !std::mem::replace(&mut self.hibernation.is_hurried, true) {
             // Restarts the idle time, so that its midpoint is not skipped.
@@ -152,14 +154,15 @@ impl Replica {
         }
     }
 
-    /// Something happens: the group is not idle.
+    /// Restarts the idle time, and withdraws any proposal to hibernate.
     pub(super) fn note_activity(&mut self) {
         self.hibernation.idle_ticks = 0;
         self.hibernation.is_proposed = false;
         self.hibernation.agreed.clear();
     }
 
-    /// Nothing of this replica waits for anything, and all of its log is committed, on disk and with apply.
+    /// Whether the replica has no pending work, and its whole log is committed, durable and dispatched to
+    /// apply.
     fn is_idle(&self) -> bool {
         let log = &self.raw.raft.raft_log;
         let last = log.last_index();
@@ -173,15 +176,15 @@ impl Replica {
             && !self.raw.raft.has_pending_conf()
     }
 
-    /// Whether this member has all there is, and knows it.
+    /// Whether the member has the whole log and knows that it is committed.
     fn has_all(&self, replica: ReplicaId) -> bool {
         let last = self.raw.raft.raft_log.last_index();
         self.follows(replica)
             .is_some_and(|progress| (progress.matched, progress.committed_index) == (last, last))
     }
 
-    /// The members that must agree before this leader hibernates: all on nodes that live. None if they are
-    /// too few.
+    /// Returns the members that must agree before this leader hibernates, which are those on live nodes.
+    /// Returns `None` if they do not form a majority with the leader, or one of them is not caught up.
     fn must_agree(&self, peers: &Peers) -> Option<Vec<ReplicaId>> {
         let others = self.configuration.members.iter().filter(|member| member.replica != self.replica);
         let living = others.filter(|member| peers.is_alive(member.node)).map(|member| member.replica);
@@ -191,8 +194,7 @@ impl Replica {
         (counted > voters.len() / 2 && living.iter().all(|replica| self.has_all(*replica))).then_some(living)
     }
 
-    /// Time passes: a leader finds that it is idle, a follower that it has not heard of its leader for a
-    /// while.
+    /// Advances the idle time of a leader. On a follower, sends `Wake` if the leader has been silent.
     pub(super) fn tick_hibernation(&mut self, peers: &Peers, effects: &mut Vec<Effect>) {
         let Some(mut hibernate_after) = self.config.hibernate_after else { return };
         if self.hibernation.is_hurried {
@@ -219,7 +221,7 @@ impl Replica {
         let ticks = self.hibernation.idle_ticks;
         let (before, idle) = (idle_for(ticks - 1), idle_for(ticks));
         self.hibernation.is_proposed = idle >= hibernate_after;
-        // Told once in every idle time.
+        // Emitted once per idle period.
         if before < hibernate_after / 2 && idle >= hibernate_after / 2 {
             effects.push(Effect::HibernatesSoon { group: self.group });
         }
@@ -232,10 +234,9 @@ impl Replica {
         }
     }
 
-    /// Calls the leader, or whoever could lead. A follower that hears nothing may have woken alone: its
-    /// leader is to wake, too, before it campaigns. One that never campaigns, since it does not vote, asks
-    /// all that could lead when a timeout has passed: the group may have hibernated without it, under a
-    /// leader it does not know.
+    /// Sends `Wake` to a silent leader. A follower may have woken alone, and must wake its leader before it
+    /// campaigns. A non-voter never campaigns, so after an election timeout it sends `Wake` to all voters
+    /// that could lead: the group may have hibernated without it, under a leader that it does not know.
     fn call_leader(&self, effects: &mut Vec<Effect>) {
         let (raft, ticks) = (&self.raw.raft, election_ticks(&self.config));
         let elapsed = raft.election_elapsed;
@@ -263,14 +264,14 @@ impl Replica {
         }
     }
 
-    /// What to put on a heartbeat, or on the answer to one: whether this replica would hibernate, and where
-    /// its log ends.
+    /// Returns the fields for a heartbeat or its response: whether this replica is willing to hibernate, and
+    /// its last index.
     pub(super) fn hibernation_mark(&self) -> (bool, u64) {
         let would = if self.is_leader() { self.hibernation.is_proposed } else { self.hibernation.agrees };
         (would, self.raw.raft.raft_log.last_index())
     }
 
-    /// raft has taken in a message with this mark.
+    /// Records the hibernation fields of a message that raft-rs has just processed.
     pub(super) fn note_hibernation_mark(
         &mut self,
         kind: RaftMessageType,
@@ -297,8 +298,8 @@ impl Replica {
         }
     }
 
-    /// Makes up a follower's mind before it answers: it does not agree to hibernate while it has something to
-    /// do.
+    /// Decides, before a follower responds, whether it hibernates. It does not agree while it has pending
+    /// work.
     pub(super) fn decide_to_hibernate(&mut self) {
         if self.is_leader() {
             return;

@@ -1,15 +1,15 @@
-//! The leader's lease, by which it answers reads without asking anybody (Raft thesis, section 6.4.1).
+//! Implements the leader lease, which lets a leader serve reads without contacting a quorum (Raft thesis,
+//! section 6.4.1).
 //!
-//! A follower that answers a heartbeat promises by it to vote for nobody, itself included, until one election
-//! timeout has passed since the heartbeat came. So a leader knows that there is no other until one election
-//! timeout, less a margin for clocks that do not run alike, after it **sent** the heartbeats that a majority
-//! has answered. Each follower goes by its own election timeout, and says how long that is: while an operator
-//! gives the nodes another one, they differ.
+//! By acknowledging a heartbeat, a follower promises not to vote, even for itself, until one election timeout
+//! after the heartbeat arrived. The lease thus lasts one election timeout, less a margin for clock drift,
+//! from when the leader **sent** the heartbeats that a majority has acknowledged. Each follower reports its
+//! own election timeout, because timeouts differ while an operator reconfigures the nodes.
 //!
-//! Promises are kept by the clock and not by counting ticks, for a shard that was kept from running makes up
-//! for ticks. A replica that is opened anew may have promised something before: it votes for nobody in its
-//! first election timeout. A voter that its leader has told to campaign breaks no promise, so that leader has
-//! no lease in that term any more.
+//! Promises are measured by the clock and not in ticks, because a delayed Raft worker catches up on missed
+//! ticks. A reopened replica may have made a promise before, so it does not vote during its first election
+//! timeout. A leadership transfer overrides the promises, so a leader that starts one has no lease for the
+//! rest of its term.
 
 use super::{Replica, by_replica::ByReplica};
 use quorate_types::ReplicaId;
@@ -19,37 +19,37 @@ use raft::{
 };
 use std::time::Duration;
 
-/// The mark of a campaign that the leader has asked for.
+/// The context with which raft-rs marks a campaign for a leadership transfer.
 const CAMPAIGN_TRANSFER: &[u8] = b"CampaignTransfer";
 
 #[derive(Default)]
 pub(super) struct Lease {
-    /// The time before which this replica votes for nobody.
+    /// The time before which this replica must not vote.
     promised_until: Duration,
-    /// The stamp of the newest heartbeat, and its term.
+    /// The term and the send timestamp of the newest heartbeat received.
     heard: (u64, u64),
-    /// As leader: the newest heartbeat that each member has answered.
+    /// On the leader, the newest heartbeat that each member has acknowledged.
     answered: ByReplica<Answered>,
-    /// The term in which a successor was called to campaign.
+    /// The last term in which this replica started a leadership transfer, and thereby forfeited its lease.
     forfeited_in: u64,
 }
 
-/// The newest heartbeat that a member has answered, by the clock of its leader.
+/// The newest heartbeat that a member has acknowledged. Times are on the leader's clock.
 #[derive(Default)]
 struct Answered {
-    /// When it was sent.
+    /// When the heartbeat was sent.
     sent: Duration,
-    /// Until when the member votes for nobody.
+    /// The time until which the member has promised not to vote.
     until: Duration,
 }
 
 impl Lease {
-    /// The lease of a replica that may have promised not to vote before then.
+    /// Returns the state of a replica that may have promised not to vote before `promised_until`.
     pub(super) fn promised(promised_until: Duration) -> Self {
         Self { promised_until, ..Self::default() }
     }
 
-    /// The term is another, or who leads in it.
+    /// Discards the acknowledgments, such as after a change of term or leader.
     pub(super) fn restart(&mut self) {
         self.answered.clear();
     }
@@ -58,40 +58,41 @@ impl Lease {
         self.forfeited_in = term;
     }
 
-    /// Whether a vote now would break a promise.
+    /// Whether voting at `now` would break this replica's promise to its leader not to vote.
     pub(super) fn forbids_vote(&self, now: Duration) -> bool {
         now < self.promised_until
     }
 
-    /// For how long this replica has not heard its leader; none once its promise, of this length, is over.
+    /// Returns the time since the last contact with the leader, or `None` once the promise, whose length is
+    /// `promise`, has expired.
     pub(super) fn silence(&self, now: Duration, promise: Duration) -> Option<Duration> {
         self.promised_until.checked_sub(now).map(|left| promise.saturating_sub(left))
     }
 
-    /// Whether this voter has answered a heartbeat that was sent less than so long ago.
+    /// Whether `voter` has acknowledged a heartbeat that was sent less than `within` ago.
     pub(super) fn answers(&self, voter: ReplicaId, now: Duration, within: Duration) -> bool {
         self.answered.get(voter).is_some_and(|answered| now < answered.sent + within)
     }
 
-    /// Whether all members that have answered this leader vote for nobody for so long after a heartbeat.
+    /// Whether every member that has acknowledged a heartbeat promised not to vote for at least `promise_ms`.
     pub(super) fn all_promise(&self, promise_ms: u64) -> bool {
         self.answered
             .values()
             .all(|answered| answered.until >= answered.sent + Duration::from_millis(promise_ms))
     }
 
-    /// What to put on a heartbeat that leaves now. 0 stands for none.
+    /// Returns the send timestamp for a heartbeat: `now` in microseconds plus one, because 0 means "absent".
     pub(super) fn stamp(now: Duration) -> u64 {
         u64::try_from(now.as_micros()).unwrap_or(u64::MAX - 1) + 1
     }
 
-    /// What to put on the answer to a heartbeat of this term.
+    /// Returns the timestamp to echo in a heartbeat response in `term`, or 0 if there is none.
     pub(super) fn stamp_heard(&self, term: u64) -> u64 {
         if self.heard.0 == term { self.heard.1 } else { 0 }
     }
 
-    /// The time until which a majority of these voters votes for nobody. The leader itself does not as long as it
-    /// leads.
+    /// Returns the time until which a majority of `voters` has promised not to vote. The leader counts as
+    /// promising indefinitely.
     fn until(&self, voters: impl Iterator<Item = ReplicaId>, leader: ReplicaId) -> Option<Duration> {
         let promised = |voter: ReplicaId| match voter == leader {
             true => Some(Duration::MAX),
@@ -99,19 +100,19 @@ impl Lease {
         };
         let mut until: Vec<Option<Duration>> = voters.map(promised).collect();
         until.sort_unstable_by(|one, other| other.cmp(one));
-        // One voter less than a majority has promised it for longer.
+        // The promises are sorted latest first, so this one completes the majority.
         *until.get(until.len() / 2)?
     }
 }
 
 impl Replica {
-    /// Whether this leader can be sure that there is no other.
+    /// Whether this replica is the leader and holds a valid lease.
     pub(super) fn holds_lease(&self) -> bool {
         let raft = &self.raw.raft;
         if !self.is_leader()
             || self.lease.forfeited_in == raft.term
             || !self.may_confirm_reads()
-            // Others may vote next than those who promised not to.
+            // After a membership change, the voters may differ from those that promised not to vote.
             || raft.has_pending_conf()
             || self.configuration.is_joint()
         {
@@ -121,23 +122,25 @@ impl Replica {
         until.is_some_and(|until| self.now + self.config.lease_margin < until)
     }
 
-    /// For how long this replica votes for nobody once it has heard its leader, in milliseconds.
+    /// Returns how long this replica refrains from voting after contact with its leader, in milliseconds.
     pub(super) fn promise_ms(&self) -> u64 {
         u64::try_from(self.config.election_timeout.as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Whether to listen to this message: not if it asks for a vote that has been promised away.
+    /// Whether `message` may be processed. A vote request must be dropped while this replica has promised not
+    /// to vote.
     pub(super) fn may_vote(&self, message: &Message) -> bool {
         let is_request =
             matches!(message.get_msg_type(), MessageType::MsgRequestVote | MessageType::MsgRequestPreVote);
-        // A request of an earlier term is refused anyway, and whoever asks learns the term from that.
+        // A request from an earlier term is rejected anyway, and the rejection tells the sender the current
+        // term.
         !is_request
             || message.term < self.raw.raft.term
             || message.context == CAMPAIGN_TRANSFER
             || !self.lease.forbids_vote(self.now)
     }
 
-    /// raft has taken in a message of this kind, sender and term, with this stamp and promise.
+    /// Updates the lease from a message that raft-rs has just processed.
     pub(super) fn note_contact(
         &mut self,
         kind: MessageType,
@@ -160,10 +163,10 @@ impl Replica {
             }
             MessageType::MsgHeartbeatResponse if raft.state == StateRole::Leader && stamp > 0 => {
                 let sent = Duration::from_micros(stamp - 1);
-                // A stamp from the future is none of this clock.
+                // A timestamp in the future cannot have come from this clock.
                 if sent <= self.now {
                     let from = ReplicaId(from);
-                    // Earlier releases do not say how long it is.
+                    // Earlier releases do not report the length of their promise.
                     let own = self.config.election_timeout;
                     let promise =
                         if promise_ms == 0 { own } else { own.min(Duration::from_millis(promise_ms)) };

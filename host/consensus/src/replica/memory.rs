@@ -1,16 +1,15 @@
-//! Memory that a replica gives back while it hibernates: there are thousands of them.
+//! Releases the memory of a hibernating replica, since a node may have thousands of them.
 
 use super::Replica;
 
 impl Replica {
-    /// Gives back what was kept for what comes next, and the entries that are in memory for those who ask for
-    /// the newest: all of them are on disk, and every member has them.
+    /// Releases spare capacity and the cached entries, which are all on disk and replicated to every member.
     pub(crate) fn shrink_to_fit(&mut self) {
         self.proposals.shrink_to_fit();
         self.reads.shrink_to_fit();
         self.disk.shrink_to_fit();
         self.applying.shrink_to_fit();
-        // A leader that hibernates has no lease.
+        // A hibernating leader has no lease.
         self.lease.restart();
         let raft = &mut self.raw.raft;
         raft.maybe_free_inflight_buffers();

@@ -1,4 +1,4 @@
-//! A replica as it is found on disk.
+//! Opens a replica from its persisted state.
 
 use super::{
     Announced, Replica, ReplicaFault, apply_lag::ApplyLag, applying::Applying, commit_notices::CommitNotices,
@@ -28,10 +28,11 @@ impl Replica {
         let RaftState { group, replica, is_witness, truncated, configuration, .. } = start;
         let RaftState { entries, applied_time_ms, .. } = start;
         let last = index.last().unwrap_or(truncated);
-        // The machine may be behind a snapshot that the log begins with: it is loaded again, before all else.
+        // The state machine may be behind the snapshot at which the log begins. That snapshot is then loaded
+        // again first.
         let restores = start.applied < truncated.index && !is_witness;
         let applied = start.applied.max(truncated.index);
-        // What was applied or cut was committed, though raft may not have written that down.
+        // Applied and compacted entries are committed, even if the persisted commit index is lower.
         let commit = start.hard_state.commit.max(applied);
         if commit > last.index {
             return fault(format!(
@@ -81,7 +82,7 @@ impl Replica {
             witnesses: Witnesses::default(),
             recovery: None,
             contacts: super::recovery::Contacts::default(),
-            // A new replica has never answered a heartbeat.
+            // A new replica has never acknowledged a heartbeat, so it is bound by no promise.
             lease: if is_new {
                 Lease::default()
             } else {
@@ -103,7 +104,7 @@ impl Replica {
             snapshot_wanted: None,
             log_held_after: None,
             held_log_bytes: 0,
-            // There is nobody else to ask.
+            // A sole voter needs no other votes, so it need not wait.
             campaigns_now: is_sole_voter,
         };
         opened.check_own_role(&configuration)?;
@@ -115,10 +116,10 @@ impl Replica {
     }
 }
 
-/// Takes out what the log on disk holds.
+/// Takes the log index out of `start`, or builds it from the entries, and validates it.
 ///
 /// # Errors
-/// When something of the log is missing.
+/// Fails if part of the log is missing.
 fn whole_log(start: &mut RaftState) -> Result<LogIndex, ReplicaFault> {
     let (mut index, entries, truncated) = (mem::take(&mut start.log), &start.entries, start.truncated);
     if index.last().is_none() && !entries.is_empty() {
@@ -146,8 +147,8 @@ fn whole_log(start: &mut RaftState) -> Result<LogIndex, ReplicaFault> {
     Ok(index)
 }
 
-/// Decides when a replica with these members campaigns. In a group that is new, in this term, one of them need not be
-/// patient: the voter that the group prefers.
+/// Creates the replica's election timer. For a new group, `new_in_term` is its initial term, in which the
+/// preferred voter campaigns without waiting for a timeout.
 fn election(
     config: &ShardConfig,
     replica: ReplicaId,
@@ -174,17 +175,17 @@ fn raft_config(config: &ShardConfig, id: u64, applied: u64) -> Config {
         max_inflight_msgs: config.inflight_window(),
         check_quorum: true,
         pre_vote: true,
-        // Told by `tell_commit`.
+        // `send_commit_notice` broadcasts the commit index instead.
         skip_bcast_commit: true,
         max_uncommitted_size: NO_LIMIT,
-        // What raft hands out as committed has no content here and costs next to nothing.
+        // The committed entries that raft-rs returns here have no payloads, so they cost almost nothing.
         max_committed_size_per_ready: NO_LIMIT,
         ..Config::new(id)
     }
 }
 
 impl Restoring {
-    /// A snapshot that a log on disk begins with.
+    /// Returns the pending restore of the snapshot at which a persisted log begins.
     fn on_disk(point: LogPoint, configuration: Configuration) -> Self {
         Self { point, configuration, is_asked: false }
     }

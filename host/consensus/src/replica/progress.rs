@@ -1,4 +1,4 @@
-//! The progress of a group's members.
+//! Reports the replication progress of a group's members.
 
 use super::Replica;
 use crate::{MemberProgress, ReplicaLag};
@@ -6,8 +6,9 @@ use quorate_types::ReplicaId;
 use raft::{Progress, ProgressState};
 
 impl Replica {
-    /// What this leader knows of a replica that has all entries, or gets them without a break. raft goes on
-    /// probing one that it once did not reach until there is an entry which that one lacks.
+    /// Returns the progress of a member that is in the `Replicate` state or has the whole log. The latter
+    /// case is needed because raft-rs keeps a once unreachable member in `Probe` until there is a new entry
+    /// to send.
     pub(super) fn follows(&self, replica: ReplicaId) -> Option<&Progress> {
         let raft = &self.raw.raft;
         raft.prs().get(replica.0).filter(|progress| match progress.state {
@@ -17,7 +18,8 @@ impl Replica {
         })
     }
 
-    /// The last entry that was sent to every member that gets entries without a break, if this replica leads.
+    /// Returns the last index sent to every member in the `Replicate` state, or `u64::MAX` if there is none
+    /// or this replica is not the leader.
     pub(super) fn sent_to_all_that_follow(&self) -> u64 {
         if !self.is_leader() {
             return u64::MAX;
@@ -27,13 +29,14 @@ impl Replica {
         following.map(|(_, progress)| progress.next_idx - 1).min().unwrap_or(u64::MAX)
     }
 
-    /// The last entry that every member is known to have, if this replica leads.
+    /// Returns the last index that every member is known to have, or `u64::MAX` if this replica is not the
+    /// leader.
     pub(super) fn matched_by_all(&self) -> u64 {
         let matched = self.raw.raft.prs().iter().map(|(_, progress)| progress.matched);
         if self.is_leader() { matched.min().unwrap_or(u64::MAX) } else { u64::MAX }
     }
 
-    /// How far this replica is behind, and those that it leads.
+    /// Returns this replica's apply lag and, on the leader, the largest follower lag.
     pub(crate) fn lags(&self) -> ReplicaLag {
         let raft = &self.raw.raft;
         let last = raft.raft_log.last_index();
@@ -49,15 +52,16 @@ impl Replica {
         }
     }
 
-    /// How much of what is committed up to here this replica knows to be so for good. It forgets the rest when
-    /// it crashes, which matters where members have changed: it then asks others for their votes.
+    /// Returns the commit index to report: `commit`, capped at the durable commit index while the commit of
+    /// the newest configuration is not durable. After a crash, the replica would forget that change and
+    /// request votes from the former members.
     pub(super) fn lasting_commit(&self, commit: u64) -> u64 {
         let lasting = self.disk.commit();
         let members = self.raw.store().newest_configuration_entry();
         if members.is_some_and(|(index, _)| index > lasting) { commit.min(lasting) } else { commit }
     }
 
-    /// The progress of each member, if this replica leads.
+    /// Returns the progress of each member, or an empty list if this replica is not the leader.
     pub(super) fn progress(&self) -> Vec<MemberProgress> {
         if !self.is_leader() {
             return Vec::new();
@@ -76,7 +80,7 @@ impl Replica {
                 } else {
                     progress.committed_index
                 },
-                // raft forgets it once in an election timeout, until the next answer.
+                // raft-rs clears this flag once per election timeout, until the member's next response.
                 recently_active: progress.recent_active
                     || self.answers(member.replica)
                     || member.replica == self.replica

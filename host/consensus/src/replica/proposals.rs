@@ -1,19 +1,19 @@
-//! Commands on their way into the log: those that wait, and those that are appended and not yet handed to
-//! apply.
+//! Queues a leader's proposals, packs them into entries, and tracks those entries until they are dispatched
+//! to apply.
 
 use super::apply_backlog::ApplyBacklog;
 use crate::{Command, Effect, EntryBody, Order, Refusal, RequestId, ShardConfig};
 use quorate_types::{GroupId, Member};
 use std::{collections::VecDeque, mem, time::Duration};
 
-/// The cost of a command while it waits, beside its bytes: so that empty commands are not free.
+/// The overhead charged for each queued command, so that empty commands also count toward the limit.
 const COMMAND_FRAME_BYTES: usize = 64;
-/// Orders of an operator that may wait at once.
+/// The maximum number of queued control entries (`Order`).
 const WAITING_ORDERS_MAX: usize = 64;
-/// The size of an order, where refusals count bytes.
+/// The nominal size of a control entry, for refusals that report bytes.
 const ORDER_BYTES: usize = 64;
 
-/// Entries of the host's own that may wait at a time.
+/// The maximum number of queued host-generated entries.
 const OWN_ENTRIES_MAX: usize = 16;
 
 struct Waiting {
@@ -31,17 +31,17 @@ impl Waiting {
 struct Appended {
     index: u64,
     term: u64,
-    /// When it was appended. Not recorded for configurations.
+    /// When the entry was appended. Not recorded for configurations.
     at: Option<Duration>,
     requests: Vec<RequestId>,
     bytes: usize,
     is_checkpoint: bool,
     is_timers: bool,
-    /// The entry of the host's own that it is, without its stamp.
+    /// The body without its timestamp, if this is a host-generated entry.
     own: Option<EntryBody>,
 }
 
-/// An entry to append.
+/// An entry that is ready to be appended, with the requests that it answers.
 pub(crate) struct Packed {
     pub(crate) body: EntryBody,
     pub(crate) requests: Vec<RequestId>,
@@ -55,22 +55,22 @@ pub(crate) struct Proposals {
     pub(crate) backlog: ApplyBacklog,
     /// Whether the queued commands have waited since before the last tick.
     is_overdue: bool,
-    /// How far the log was committed when that was last looked at.
+    /// The commit index at the last call of `record_commit`.
     noted_commit: u64,
     /// The time from append to commit of the last committed entry.
     commit_latency: Duration,
     /// The network round trip to the nearest quorum.
     pub(crate) round_trip: Duration,
-    /// The cost of what waits and of what is appended.
+    /// The total size of the queued and the appended commands, including their overhead.
     bytes: usize,
     checkpoint_waits: bool,
     timers_wait: bool,
-    /// Whether a sign of life has come since nothing waited.
+    /// Whether a session keep-alive has been queued since the queue was last empty.
     has_sign_of_life: bool,
     orders: VecDeque<(RequestId, Order)>,
-    /// Entries of the host's own, without their stamps.
+    /// The queued host-generated entries, without their timestamps.
     own: VecDeque<EntryBody>,
-    /// A change of members that has been appended and needs another entry before it is done.
+    /// The request of a membership change that is in its joint phase, and needs a second entry to complete.
     pub(crate) changing: Option<RequestId>,
 }
 
@@ -108,8 +108,9 @@ impl Proposals {
         }
         let waiting = Waiting { request, command };
         let bytes = waiting.cost();
-        // A command alone is always taken: the largest one would fit otherwise only without its frame. Signs of
-        // life are small, and no session ends because others have much to say.
+        // An empty queue accepts any command, or the largest command would not fit with its overhead.
+        // Keep-alives are always accepted: they are small, and a session must not expire because of other
+        // clients' load.
         let has_room = self.bytes == 0 || waiting.command.is_sign_of_life();
         if !has_room && self.bytes + bytes > config.waiting_bytes_max {
             let (waiting_bytes, waiting_bytes_max) = (self.bytes, config.waiting_bytes_max);
@@ -123,18 +124,18 @@ impl Proposals {
         Ok(())
     }
 
-    /// A checkpoint goes in with the next entries, unless one is on its way.
+    /// Queues a checkpoint entry, unless one is in flight.
     pub(crate) fn push_checkpoint(&mut self) {
         self.checkpoint_waits |= !self.appended.iter().any(|entry| entry.is_checkpoint);
     }
 
-    /// Timers fire with the next entries, unless an entry for them is on its way: apply asks again when that
-    /// is done.
+    /// Queues an entry that fires timers, unless one is in flight. The host asks again after it has applied
+    /// that entry.
     pub(crate) fn push_timers(&mut self) {
         self.timers_wait |= !self.appended.iter().any(|entry| entry.is_timers);
     }
 
-    /// An order goes in with the next entries.
+    /// Queues a control entry.
     pub(crate) fn push_order(&mut self, request: RequestId, order: Order) -> Result<(), Refusal> {
         if self.orders.len() >= WAITING_ORDERS_MAX {
             let waiting_bytes_max = WAITING_ORDERS_MAX * ORDER_BYTES;
@@ -144,7 +145,7 @@ impl Proposals {
         Ok(())
     }
 
-    /// An entry of the host's own goes in with the next ones, unless it waits or is on its way already.
+    /// Queues a host-generated entry, unless an equal entry is queued or in flight, or the queue is full.
     pub(crate) fn push_own(&mut self, body: EntryBody) {
         let body = body.stamped(0);
         let is_on_its_way = self.appended.iter().any(|entry| entry.own.as_ref() == Some(&body));
@@ -153,17 +154,18 @@ impl Proposals {
         }
     }
 
-    /// Whether timers wait, or commands that are [worth an entry](Self::are_worth_an_entry).
+    /// Whether timers are due, or [enough commands](Self::should_pack_commands) are queued for an entry.
     pub(crate) fn want_entry(&self, config: &ShardConfig, committed: u64) -> bool {
         self.timers_wait || (!self.waiting.is_empty() && self.are_worth_an_entry(config, committed))
     }
 
-    /// Whether a session waits with them to show that it lives.
+    /// Whether the queued commands include a session keep-alive.
     pub(crate) fn has_sign_of_life(&self) -> bool {
         self.has_sign_of_life && !self.waiting.is_empty()
     }
 
-    /// The next entry: one of the host's own that waits, or an order, or as many commands as fit.
+    /// Builds the next entry. In order of precedence, that is a checkpoint, timers, a host-generated entry, a
+    /// control entry, or as many commands as fit.
     pub(crate) fn pack(
         &mut self,
         config: &ShardConfig,
@@ -181,7 +183,8 @@ impl Proposals {
             return Some(Packed { body: body.stamped(time_ms), requests: Vec::new(), bytes: 0 });
         }
         if let Some((request, order)) = self.orders.pop_front() {
-            // A key's time must rise when it changes ranges, however far their clocks are apart.
+            // A key's log time must increase when it moves between ranges, however far apart their clocks
+            // are.
             let time_ms =
                 order.slice_part().map_or(time_ms, |part| time_ms.max(part.slice.time_ms.saturating_add(1)));
             let body = EntryBody::Order { time_ms, order };
@@ -200,13 +203,14 @@ impl Proposals {
         usize::try_from(depth).unwrap_or(usize::MAX).min(depth_max).max(1)
     }
 
-    /// Ends the wait of the queued commands for apply.
+    /// Marks the queued commands as overdue, so that they no longer wait for the apply backlog.
     pub(crate) fn tick(&mut self) {
         self.is_overdue = true;
     }
 
-    /// The number of queued commands that is worth an entry while apply is busy. Commands get their time when they
-    /// are appended, so a stalled apply must not hold them for long, and must not hold a keep-alive at all.
+    /// The number of queued commands that justifies an entry while apply is busy. Commands are timestamped
+    /// when they are appended, so a stalled apply must not delay them for long, and must not delay a
+    /// keep-alive at all.
     fn apply_threshold(&self) -> usize {
         if self.is_overdue || self.has_sign_of_life { 0 } else { self.backlog.commands() }
     }
@@ -248,7 +252,7 @@ impl Proposals {
         Some(Packed { body: EntryBody::Commands { time_ms, commands }, requests, bytes })
     }
 
-    /// raft did not take the entry: its commands wait again, in front.
+    /// Returns the contents of an entry that raft-rs refused to the front of their queue.
     pub(crate) fn put_back(&mut self, packed: Packed) {
         if packed.body.is_own() {
             return self.own.push_front(packed.body.stamped(0));
@@ -270,7 +274,7 @@ impl Proposals {
         }
     }
 
-    /// raft has appended the entry.
+    /// Records an entry that raft-rs has appended.
     pub(crate) fn appended(&mut self, index: u64, term: u64, packed: Packed, now: Duration) {
         let is_checkpoint = matches!(packed.body, EntryBody::Checkpoint { .. });
         let is_timers = matches!(packed.body, EntryBody::Timers { .. });
@@ -288,7 +292,7 @@ impl Proposals {
         });
     }
 
-    /// raft has appended a configuration that this request waits for.
+    /// Records an appended configuration entry that answers `request`.
     pub(crate) fn configuration_appended(&mut self, index: u64, term: u64, request: RequestId) {
         let requests = vec![request];
         let appended = Appended {
@@ -304,18 +308,18 @@ impl Proposals {
         self.appended.push_back(appended);
     }
 
-    /// About the size of the last entry that is appended and not yet handed to apply.
+    /// Returns the approximate size of the last entry that is appended and not yet dispatched to apply.
     pub(crate) fn last_appended_bytes(&self) -> usize {
         self.appended.back().map_or(0, |entry| entry.bytes)
     }
 
-    /// The number of entries that are appended behind `committed`.
+    /// Returns the number of appended entries after `committed`.
     pub(crate) fn in_flight(&self, committed: u64) -> usize {
         self.appended.len() - self.appended.partition_point(|entry| entry.index <= committed)
     }
 
-    /// The entry at this place is committed: the requests it answers. What was appended up to there and is
-    /// not it was lost.
+    /// Returns the requests that the entry committed at `index` and `term` answers. Other tracked entries up
+    /// to `index` were lost, and their requests are refused.
     pub(crate) fn committed(
         &mut self,
         group: GroupId,
@@ -337,7 +341,7 @@ impl Proposals {
         Vec::new()
     }
 
-    /// The log is committed up to here.
+    /// Records the commit index, and samples the commit latency if it has advanced.
     pub(crate) fn note_commit(&mut self, committed: u64, now: Duration) {
         let new = mem::replace(&mut self.noted_commit, committed) + 1..=committed;
         if let Some(at) =
@@ -347,7 +351,8 @@ impl Proposals {
         }
     }
 
-    /// Entries are about to be replaced: `term` tells the term of the new entry at an index, if there is one.
+    /// Refuses the requests of entries that are about to be overwritten from `first` on. `term` returns the
+    /// term of the new entry at an index, if there is one.
     pub(crate) fn replaced(
         &mut self,
         group: GroupId,
@@ -367,7 +372,8 @@ impl Proposals {
         self.appended = kept;
     }
 
-    /// The leadership is lost: what was not appended never will be. What was may still be committed.
+    /// Refuses the queued proposals after a loss of leadership. Appended entries remain tracked, because they
+    /// may still commit.
     pub(crate) fn stop_leading(&mut self, group: GroupId, leader: Option<Member>, effects: &mut Vec<Effect>) {
         self.checkpoint_waits = false;
         self.timers_wait = false;
@@ -384,7 +390,7 @@ impl Proposals {
         refuse(group, waiting.into_iter().map(|waiting| waiting.request), reason, effects);
     }
 
-    /// The replica is driven no longer.
+    /// Refuses all queued and appended proposals, because the replica is closing.
     pub(crate) fn close(&mut self, group: GroupId, effects: &mut Vec<Effect>) {
         let appended = mem::take(&mut self.appended).into_iter().flat_map(|entry| entry.requests);
         let appended = appended.chain(self.changing.take()).collect::<Vec<_>>();

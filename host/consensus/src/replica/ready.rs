@@ -1,4 +1,4 @@
-//! What raft has ready: to persist, to send, to apply.
+//! Processes raft-rs `Ready`s: turns them into effects that persist, send and apply.
 
 use super::{Replica, ReplicaFault, lease::Lease, snapshots::Restoring};
 use crate::{
@@ -15,7 +15,7 @@ use raft::{
 };
 
 impl Replica {
-    /// Goes on until nothing more can be done without the host, or with what is admitted.
+    /// Runs the replica until it can make no more progress without the host or without exceeding `allowance`.
     pub(crate) fn settle(
         &mut self,
         mut admitted: Admitted,
@@ -53,8 +53,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Packs what waits into entries, as long as few enough are on their way, and commands only when
-    /// there are enough of them: the fuller the way, the larger the entries.
+    /// Packs queued proposals into entries and appends them, up to the limit on entries in flight. Commands
+    /// wait until there are enough of them, so entries grow with the load.
     fn append_waiting(&mut self, admitted: &mut Admitted, peers: &Peers) -> bool {
         if self.proposals.is_empty() {
             return false;
@@ -65,7 +65,7 @@ impl Replica {
         let packs_commands = self.proposals.are_worth_an_entry(&self.config, committed);
         while self.may_append() {
             let time_ms = self.stamp_ms(peers);
-            // No session is to end because its tenant gives way.
+            // A session must not expire because its tenant is throttled.
             let is_admitted = *admitted != Admitted::Nothing || self.proposals.has_sign_of_life();
             let packed =
                 self.proposals.pack(&self.config, time_ms, is_admitted, is_admitted && packs_commands);
@@ -207,7 +207,7 @@ impl Replica {
         }
     }
 
-    /// What was held back from witnesses and need be no longer.
+    /// Sends the appends that no longer need to be held back from witnesses.
     fn send_released(&mut self, effects: &mut Vec<Effect>) {
         for message in self.take_released() {
             self.send_one(message, effects);
@@ -244,7 +244,7 @@ impl Replica {
         });
         match (wire, node) {
             (Some(message), Some(_)) if is_snapshot && self.configuration.is_witness(to) => {
-                // The message is all of it.
+                // A witness needs no snapshot data, so the message completes the transfer.
                 effects.push(Effect::Send(message));
                 self.raw.report_snapshot(to.0, SnapshotStatus::Finish);
             }
@@ -252,13 +252,13 @@ impl Replica {
                 self.send_snapshot(to, node, message, effects);
             }
             (Some(message), _) => effects.push(Effect::Send(message)),
-            // A snapshot that leads nowhere is lost, and raft must know.
+            // The snapshot cannot be sent, and raft-rs must be notified of the failure.
             (None, _) if is_snapshot => self.raw.report_snapshot(to.0, SnapshotStatus::Failure),
             (None, _) => {}
         }
     }
 
-    /// Hands committed entries to apply, as many as it may have at once. Whether there were any.
+    /// Dispatches committed entries to apply, up to the byte limit. Returns whether it dispatched any.
     fn hand_over(&mut self, peers: &Peers, effects: &mut Vec<Effect>) -> Result<bool, ReplicaFault> {
         self.check_commit();
         if self.restoring.is_some() {
@@ -299,14 +299,15 @@ impl Replica {
         if entries.is_empty() {
             return Ok(false);
         }
-        // For raft an entry is applied when its configuration is in force: the machine may take its time
-        // without keeping this replica from campaigning.
+        // For raft-rs, an entry counts as applied once its configuration is in effect. A slow state machine
+        // thus does not prevent this replica from campaigning.
         self.raw.advance_apply_to(self.applying.handed);
         self.raw.mut_store().saw_handed(self.applying.handed);
         if changes_members {
-            // The commit index is otherwise written now and then only, and learned again from a leader. But a
-            // voter that forgets a change of members waits for votes of replicas that may be destroyed by
-            // now. So does one that has recovered its group, though for it nothing changes here.
+            // The commit index is normally persisted lazily and relearned from a leader. But a voter that
+            // forgot a membership change would wait for the votes of replicas that may have been destroyed.
+            // This includes a voter that has recovered its group, although its configuration does not change
+            // here.
             let (number, hard_state) = self.disk.write_unasked(hard_state(&self.raw.raft.hard_state()));
             let (restored, entries, hard_state) = (None, Vec::new(), Some(hard_state));
             effects.push(Effect::Persist(Persist {
@@ -317,13 +318,12 @@ impl Replica {
                 hard_state,
             }));
         }
-        // The requests are taken only now, with nothing left that can fail: until here they are refused if it
-        // does.
+        // Take the requests only now that nothing can fail. Until here, a failure refuses them.
         for (entry, requests) in &mut entries {
             *requests = self.proposals.committed(self.group, entry.index, entry.term, effects);
         }
         if changes_members && self.configuration.member(self.replica).is_none() {
-            // It led until now, and nobody tells it any more what becomes of what it has appended.
+            // This former leader was removed, so it will never learn the outcome of its uncommitted entries.
             let first = self.raw.raft.raft_log.committed + 1;
             self.proposals.replaced(self.group, first, |_| None, effects);
         }
@@ -332,8 +332,8 @@ impl Replica {
         Ok(true)
     }
 
-    /// Whether it is time to hand over what is committed. Callers wait for the leader, nodes act on what the catalog
-    /// says, and other members are in force at once.
+    /// Whether to dispatch committed entries now. There is no batching on the leader (callers are waiting),
+    /// in the catalog (nodes act on its entries), or for a membership change.
     fn is_worth_handing(&self) -> bool {
         let (applying, log) = (&self.applying, self.raw.store());
         self.is_leader()
@@ -373,8 +373,8 @@ impl Replica {
 
     fn evict(&mut self) {
         let persisted = self.raw.raft.raft_log.persisted;
-        // What a follower is yet to be sent is kept like what apply is yet to get: to read it back from disk
-        // would hold up both of them.
+        // Entries not yet sent to a follower are retained like those not yet dispatched to apply. Reading
+        // them back from disk would delay both.
         let handed = self.applying.handed.min(self.sent_to_all_that_follow());
         let (bytes_max, unapplied_max) = (self.config.log_cache_bytes_max, self.config.applying_bytes_max);
         let needless = handed.min(persisted).min(self.matched_by_all());

@@ -1,10 +1,10 @@
-//! Recovery of a group that has lost a majority of its voters for good: an operator's act, at the price of
-//! what only the lost ones had.
+//! Recovers a group that has permanently lost a majority of its voters. An operator triggers this, and
+//! entries that only the lost voters had are lost.
 //!
-//! One survivor takes the others it is told of for the whole group, is elected by **all** of them (so that no
-//! survivor has more than it), and commits a configuration of them with the next epoch. Until that is
-//! committed nothing is promised, and a crash leaves the group as it was. From then on members that know only
-//! an earlier epoch, and are not in the configuration, are not listened to but told so, and stop.
+//! One survivor treats the listed survivors as the whole group. It must be elected by **all** of them, so
+//! that no survivor has a more recent log, and then commits their configuration with the next epoch. Until
+//! that commit, a crash leaves the group unchanged. Afterward, non-members from an earlier epoch are ignored
+//! and sent `Superseded`, which stops them.
 
 use super::{Replica, ReplicaFault, by_replica::ByReplica, election_ticks, proposals::refuse};
 use crate::{
@@ -19,19 +19,19 @@ use raft::{
 };
 use std::{collections::BTreeSet, mem, time::Duration};
 
-/// So many terms are left out: more than lost members can have gone through without the survivors hearing of
-/// it. Else one of them could have led in a term in which a survivor leads, and entries of both that are
-/// still on their way would pass for the same.
+/// The number of terms that a recovery skips: more than the lost members can have used without the survivors
+/// noticing. Otherwise a lost member and a survivor could lead in the same term, and their entries in flight
+/// would be indistinguishable.
 pub(crate) const TERMS_SKIPPED: u64 = 1 << 24;
-/// The election timeouts that the survivors have to elect this replica.
+/// The number of election timeouts within which the survivors must elect this replica.
 const ELECTIONS_MAX: usize = 6;
 
-/// A recovery that is under way.
+/// A recovery in progress.
 pub(super) struct Recovery {
     request: RequestId,
     next: Configuration,
     ticks_left: usize,
-    /// Votes, until all are there.
+    /// The votes received so far, which are withheld from raft-rs until all survivors have voted.
     votes: Vec<Message>,
     is_proposed: bool,
     is_range: bool,
@@ -42,7 +42,7 @@ fn refused<T>(cause: impl Into<String>) -> Result<T, Refusal> {
 }
 
 impl Replica {
-    /// Begins a recovery with these survivors.
+    /// Starts a recovery with the given survivors.
     pub(crate) fn recover(
         &mut self,
         request: RequestId,
@@ -72,7 +72,8 @@ impl Replica {
     }
 
     fn recovered_by(&self, survivors: &[ReplicaId], peers: &Peers) -> Result<Configuration, Refusal> {
-        // One whose configuration is in the log and not committed waits for survivors that may be lost by now, too.
+        // A recovery whose configuration is appended but uncommitted may be replaced, because its survivors
+        // may have been lost, too.
         if self.recovery.as_ref().is_some_and(|recovery| !recovery.is_proposed) {
             return refused("a recovery is already in progress");
         }
@@ -105,8 +106,8 @@ impl Replica {
             return refused("a majority of its voters is alive, as far as this node knows");
         }
         let mut next = Configuration::new(members);
-        // A recovery that broke off may have left its configuration in the log. It is committed before this one, and
-        // must not pass for it.
+        // An interrupted recovery may have left its configuration in the log. That entry commits first, so it
+        // must not have the same epoch.
         let broken_off = self.raw.store().newest_configuration_entry().map_or(0, |(_, newest)| newest.epoch);
         next.epoch = self.configuration.epoch.max(broken_off) + 1;
         next.priorities = self.configuration.priorities.clone();
@@ -114,10 +115,9 @@ impl Replica {
         Ok(next)
     }
 
-    /// Whether the group could help itself, as far as can be told from heartbeats and from what members have
-    /// said. A member that has stopped, and said so, is no help though its node lives. Witnesses do not
-    /// count: with them alone there is nothing to go on with, and where those that live elect a leader there
-    /// is no need to ask.
+    /// Whether a majority of the voters seems alive, judging by beats and by the members' messages. A member
+    /// that has reported `Stopped` counts as dead even if its node is alive. Witnesses do not count: they
+    /// have no state to continue from, and if they help elect a leader, no recovery is needed.
     fn majority_lives(&self, peers: &Peers) -> bool {
         let since = self.now.saturating_sub(self.config.election_timeout * 2);
         let lives = |member: &Member| match self.contacts.get(member.replica) {
@@ -134,7 +134,7 @@ impl Replica {
         majority(voters.collect()) && majority(self.configuration.outgoing.iter().collect())
     }
 
-    /// Takes on this configuration, whatever the one before was.
+    /// Puts `next` into effect without consensus, regardless of the current configuration.
     pub(super) fn force(&mut self, next: &Configuration) -> Result<(), ReplicaFault> {
         let fault = |error| ReplicaFault(format!("failed to force a membership change: {error}"));
         if self.configuration.is_joint() {
@@ -146,7 +146,7 @@ impl Replica {
             self.raw.apply_conf_change(&configuration::change(&self.configuration, &joint)).map_err(fault)?;
             self.raw.apply_conf_change(&ConfChangeV2::default()).map_err(fault)?;
         } else {
-            // The way leads over the voters that are being left.
+            // To reach a joint configuration, first switch to its outgoing voters.
             let base = Configuration { members: next.outgoing.clone(), ..Configuration::default() };
             self.force(&base)?;
             self.raw.apply_conf_change(&configuration::change(&base, next)).map_err(fault)?;
@@ -155,12 +155,14 @@ impl Replica {
         if !configuration::is_in(&self.raw.raft.prs().conf().to_conf_state(), next) {
             return Err(ReplicaFault(format!("the forced membership change did not result in {next:?}")));
         }
-        // A leader may have committed entries by the members on the way, which no check knows.
+        // A leader may have committed entries under an intermediate configuration, which the invariant check
+        // does not know.
         self.checked_commit = self.raw.raft.raft_log.committed;
         Ok(())
     }
 
-    /// Votes for a replica that recovers its group count once all survivors have given theirs.
+    /// Returns the messages to pass to raft-rs now. During a recovery, granted votes are withheld until all
+    /// survivors have voted.
     pub(super) fn hold_vote(&mut self, message: Message) -> Option<Vec<Message>> {
         let raft = &self.raw.raft;
         let counts = message.get_msg_type() == MessageType::MsgRequestVoteResponse
@@ -174,8 +176,8 @@ impl Replica {
         (recovery.votes.len() >= others).then(|| mem::take(&mut recovery.votes))
     }
 
-    /// Proposes the configuration of the survivors once this replica leads them. Whether there was anything
-    /// to do.
+    /// Proposes the survivors' configuration once this replica is their leader. Returns whether it appended
+    /// that entry.
     pub(super) fn propose_recovered(&mut self, peers: &Peers) -> bool {
         let is_due = self.recovery.as_ref().is_some_and(|recovery| !recovery.is_proposed);
         let raft = &self.raw.raft;
@@ -199,8 +201,8 @@ impl Replica {
         self.recovery.as_ref().is_some_and(|recovery| recovery.is_range)
     }
 
-    /// A configuration of this epoch is committed: whoever proposed it, there is nothing left to recover from an
-    /// earlier one.
+    /// Ends a recovery to `epoch` or an earlier epoch, because a configuration of `epoch` has been committed,
+    /// by whichever survivor.
     pub(super) fn recovered(&mut self, epoch: u64, effects: &mut Vec<Effect>) {
         if self.recovery.as_ref().is_some_and(|recovery| recovery.next.epoch <= epoch) {
             let cause = "another survivor has recovered it".to_owned();
@@ -208,7 +210,8 @@ impl Replica {
         }
     }
 
-    /// Time passes: survivors that do not elect this replica have more than it, or are no survivors.
+    /// Abandons the recovery if this replica has not been elected in time, because a survivor has a more
+    /// recent log or is unreachable.
     pub(super) fn tick_recovery(&mut self, effects: &mut Vec<Effect>) -> Result<(), ReplicaFault> {
         let Some(recovery) = &mut self.recovery else { return Ok(()) };
         recovery.ticks_left = recovery.ticks_left.saturating_sub(1);
@@ -219,7 +222,7 @@ impl Replica {
         let request = recovery.request;
         let term = self.raw.raft.term;
         self.raw.raft.become_follower(term, raft::INVALID_ID);
-        // Not what it was when this began: members may have changed since.
+        // Read the configuration from the log, because the members may have changed since the recovery began.
         let committed = self.raw.store().configuration_at(self.applying.handed).clone();
         self.force(&committed)?;
         let cause =
@@ -230,18 +233,19 @@ impl Replica {
         Ok(())
     }
 
-    /// Forgets a recovery. Once its configuration is in the log, the request is answered like a command.
+    /// Ends the recovery, and refuses its request unless the configuration was appended. In that case, the
+    /// request is answered like a command.
     pub(super) fn end_recovery(&mut self, reason: &Refusal, effects: &mut Vec<Effect>) {
         let recovery = self.recovery.take().filter(|recovery| !recovery.is_proposed);
         let request = recovery.map(|recovery| recovery.request);
         refuse(self.group, request, reason, effects);
     }
 
-    /// Whether to listen to this message. One of an earlier epoch is answered, unless it is of a survivor
-    /// that has yet to learn of the recovery.
+    /// Returns whether `message` should be processed. A non-member from an earlier epoch is sent `Superseded`
+    /// instead. A survivor that has not yet learned of the recovery is accepted.
     ///
     /// # Errors
-    /// When the group has been recovered without this replica.
+    /// Fails if the group has been recovered without this replica.
     pub(super) fn is_of_epoch(
         &mut self,
         message: &RaftMessage,
@@ -249,9 +253,9 @@ impl Replica {
     ) -> Result<bool, ReplicaFault> {
         let own = self.configuration.epoch;
         if message.r#type() == RaftMessageType::Superseded {
-            // A replica that has joined and was given nothing yet is of no epoch, and holds nothing that
-            // could be of no use. Most likely it belongs to the later one, and whoever says this has not
-            // heard of it, or heard that it is to go.
+            // A joining replica that has received nothing yet has no epoch and no data that could be
+            // obsolete. It most likely belongs to the later epoch, and the sender has not learned of it yet
+            // or has already seen its removal.
             let holds_nothing = self.configuration.members.is_empty();
             if message.epoch > own && !holds_nothing {
                 return Err(ReplicaFault(format!(
@@ -277,7 +281,7 @@ impl Replica {
             return Ok(true);
         }
         if self.recovery.is_some() {
-            // The recovery is not committed and may come to nothing: then nobody is lost.
+            // The recovery is not committed and may still fail, so the sender must not be stopped yet.
             return Ok(false);
         }
         let answer = RaftMessage { epoch: own, ..answer(message, RaftMessageType::Superseded) };
@@ -299,9 +303,9 @@ fn answer(message: &RaftMessage, kind: RaftMessageType) -> RaftMessage {
     answer
 }
 
-/// What to answer for a replica that has stopped for good, though its node runs: without it the others would
-/// take it for alive, and the group could not be recovered. None for a message that does not ask for its
-/// vote, or for its leader.
+/// Returns the response on behalf of a replica that has stopped permanently while its node is still running.
+/// Without it, the other members would consider the replica alive and refuse a recovery. Returns `None`
+/// unless `message` is a vote request or `Wake`.
 #[must_use]
 pub fn answer_for_stopped(message: &RaftMessage) -> Option<RaftMessage> {
     matches!(
@@ -311,14 +315,14 @@ pub fn answer_for_stopped(message: &RaftMessage) -> Option<RaftMessage> {
     .then(|| answer(message, RaftMessageType::Stopped))
 }
 
-/// The last news of each member.
+/// The last contact with each member.
 pub(super) type Contacts = ByReplica<Contact>;
 
-/// The last news of a member.
+/// The last contact with a member.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Contact {
-    /// A message of its own came then.
+    /// A message from the member arrived at this time.
     Heard(Duration),
-    /// Its node says that the replica has stopped.
+    /// The member's node has reported that the replica has stopped.
     Stopped,
 }

@@ -1,24 +1,24 @@
-//! Snapshots: received, sent, taken.
+//! Restores received snapshots, offers local snapshots to followers, and compacts the log.
 
 use super::Replica;
 use crate::{Configuration, Effect, LogPoint, RaftMessage, RaftMessageType};
 use raft::eraftpb::{Message, SnapshotMetadata};
 
-/// A snapshot that is to take the place of the machine's state.
+/// A received snapshot that is about to replace the state machine's state.
 pub(super) struct Restoring {
     pub(super) point: LogPoint,
     pub(super) configuration: Configuration,
-    /// The host has been asked to load it: once the log begins with it on disk.
+    /// Whether the host has been asked to load the snapshot. That happens once the reset log is on disk.
     pub(super) is_asked: bool,
 }
 
-/// The place of the snapshot that came before this message, if it brings one.
+/// Returns the position of the snapshot that was transferred with a wire message, if any.
 pub(super) fn brought_snapshot(message: &RaftMessage) -> Option<LogPoint> {
     let point = message.snapshot.as_ref().filter(|_| message.r#type() == RaftMessageType::Snapshot)?;
     Some(LogPoint { index: point.index, term: point.term })
 }
 
-/// The place of the snapshot that a message names.
+/// Returns the position of the snapshot in a raft-rs message.
 pub(super) fn snapshot_point(message: &Message) -> LogPoint {
     metadata_point(message.get_snapshot().get_metadata())
 }
@@ -28,10 +28,11 @@ fn metadata_point(metadata: &SnapshotMetadata) -> LogPoint {
 }
 
 impl Replica {
-    /// Tells the host that a snapshot is of no use, unless raft begins its log with it, or it waits for that.
+    /// Notifies the host that a received snapshot is unused, unless raft-rs has accepted it or it is
+    /// deferred.
     pub(super) fn tell_unless_taken(&self, point: LogPoint, effects: &mut Vec<Effect>) {
         if self.is_witness {
-            // No state came with the message.
+            // A witness receives no snapshot data.
             return;
         }
         let taken = self
@@ -48,8 +49,8 @@ impl Replica {
         }
     }
 
-    /// Asks the host to load the snapshot, once the log that begins with it is on disk: the other way round,
-    /// a crash between would leave a machine that is ahead of its log.
+    /// Asks the host to load the snapshot once the log that begins at it is on disk. In the reverse order, a
+    /// crash could leave the state machine ahead of its log.
     pub(super) fn ask_to_restore(&mut self, effects: &mut Vec<Effect>) {
         if self.is_witness {
             self.witness_restored();
@@ -81,10 +82,9 @@ impl Replica {
         log.offer_snapshot(restoring.point);
     }
 
-    /// Offers the snapshot to followers, and cuts the log behind it with a margin.
+    /// Offers a new snapshot to followers, and compacts the log up to it, less a margin.
     pub(super) fn snapshot_taken(&mut self, point: LogPoint, effects: &mut Vec<Effect>) {
-        // A snapshot is of applied state; what it covers is committed, so that cutting behind it loses
-        // nothing.
+        // A snapshot covers only applied and thus committed entries, so compacting up to it loses nothing.
         let applied = self.applying.applied;
         if point.index > applied || !self.raw.mut_store().offer_snapshot(point) {
             return;
@@ -93,7 +93,7 @@ impl Replica {
         self.cut_log(effects);
     }
 
-    /// Offers followers what can be made while it is sent. Nothing is on disk for it, and the log is not cut.
+    /// Offers followers a snapshot that the host can stream. It is not on disk, so the log is not compacted.
     pub(super) fn snapshot_sendable(&mut self, point: LogPoint) {
         if point.index <= self.applying.applied && self.raw.mut_store().offer_to_send(point) {
             self.snapshot_wanted = None;
@@ -116,7 +116,8 @@ impl Replica {
         let log = self.raw.mut_store();
         let Some(snapshot) = log.snapshot_point() else { return };
         let by_bytes = log.newest_bytes_begin(snapshot.index, bytes_max);
-        // Otherwise a follower whose transfer outlasts the interval between snapshots needs one after another.
+        // Retain the entries after each snapshot in flight. Otherwise a follower whose transfer outlasts the
+        // interval between snapshots would need one snapshot after another.
         let in_flight = self.snapshot_transfers.iter().map(|transfer| transfer.index);
         let unneeded = in_flight.fold(snapshot.index.saturating_sub(margin), u64::min).max(by_bytes);
         let through = self.log_held_after.map_or(unneeded, |held| held.min(unneeded));
@@ -129,7 +130,8 @@ impl Replica {
         effects.push(Effect::CutLog { group: self.group, truncated, configuration });
     }
 
-    /// raft may have looked for a snapshot to send and found none: say so, once in a while.
+    /// Asks the host for a snapshot if raft-rs needed one and found none. An unanswered request is repeated
+    /// at most once per election timeout.
     pub(super) fn want_snapshot(&mut self, effects: &mut Vec<Effect>) {
         let Some(index_min) = self.raw.store().take_snapshot_wanted() else { return };
         if self.snapshot_wanted.is_none_or(|(wanted, _)| wanted < index_min) {

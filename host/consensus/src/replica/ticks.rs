@@ -1,11 +1,11 @@
-//! What passing time does to a replica.
+//! Advances a replica's timers.
 
 use super::{Replica, ReplicaFault, election_ticks};
 use crate::{Effect, peers::Peers};
 use raft::eraftpb::MessageType;
 
 impl Replica {
-    /// So many ticks have passed. A leader sends heartbeats for the last of them alone.
+    /// Advances by `ticks` ticks. A leader sends heartbeats only for the last of them.
     pub(crate) fn tick(
         &mut self,
         ticks: usize,
@@ -37,7 +37,8 @@ impl Replica {
         Ok(())
     }
 
-    /// The most ticks that can have passed since a follower heard its leader, where its election timeout began anew.
+    /// Returns an upper bound on the ticks since a follower's last contact with its leader, which reset its
+    /// election timer.
     fn ticks_since_contact(&self) -> usize {
         let silence = self.lease.silence(self.now, self.config.election_timeout);
         let Some(silence) = silence.filter(|_| !self.is_leader()) else { return usize::MAX };
@@ -45,28 +46,29 @@ impl Replica {
         usize::try_from(whole + 1).unwrap_or(usize::MAX)
     }
 
-    /// The ticks for which the disk has finished nothing for this replica.
+    /// Returns the ticks for which this replica has been waiting for the disk to complete a write.
     pub(crate) fn unwritten_ticks(&self) -> usize {
         self.disk.unwritten_ticks()
     }
 
-    /// Whether no timer of this replica needs to be exact, so that it may be given [several ticks at
-    /// once](crate::awake).
+    /// Whether none of this replica's timers needs to be exact, so that its [ticks may be
+    /// batched](crate::awake).
     pub(crate) fn is_steady(&self) -> bool {
         let (raft, patience) = (&self.raw.raft, election_ticks(&self.config) / 2);
         let has_leader =
             self.is_leader() || (raft.leader_id != raft::INVALID_ID && raft.election_elapsed < patience);
         has_leader
-            // Nodes act on what the catalog says.
+            // The catalog is never delayed, because nodes act on its entries.
             && !self.group.is_catalog()
             && self.unwritten_ticks() == 0
             && self.reads.is_empty()
-            // While an operator changes the election timeout, a follower may have a shorter one.
+            // While an operator changes the election timeout, a follower's timeout may be shorter than this
+            // leader's.
             && self.lease.all_promise(self.promise_ms())
             && self.transfer.is_none()
             && self.promotion.is_none()
             && self.recovery.is_none()
-            // Voters keep up if they have what the leader had a tick ago.
+            // With witnesses, the leader checks in every tick which voters are in sync.
             && !self.configuration.members.iter().any(|member| member.role.is_witness())
     }
 
@@ -90,19 +92,19 @@ impl Replica {
         if self.must_wait() {
             return;
         }
-        // raft draws timeouts of its own from a source without a seed; set before every tick, they never
-        // count.
+        // raft-rs randomizes its timeout with an unseeded generator. Overwriting it before every tick keeps
+        // runs deterministic.
         let timeout = self.election.timeout_ticks(self.raw.raft.term);
         self.raw.raft.set_randomized_election_timeout(timeout);
         let would_campaign = !self.is_leader() && self.raw.raft.election_elapsed + 1 >= timeout;
         if would_campaign && self.lease.forbids_vote(self.now) {
-            // By ticks it is time, and by the clock it is not: the shard was kept from running.
+            // The timeout has expired in ticks but not by the clock, because the Raft worker was delayed.
             return;
         }
         if has_leader && !would_campaign {
             self.election.expect_priority(self.configuration.highest_priority());
         } else if would_campaign && (self.is_witness || !self.election.may_campaign(self.own_priority())) {
-            // raft's own count stands still meanwhile, where this voter grants its vote to others.
+            // Hold the raft-rs election timer at a value at which this voter grants votes to others.
             let raft = &mut self.raw.raft;
             raft.election_elapsed = raft.election_elapsed.max(election_ticks);
             return;

@@ -1,18 +1,19 @@
-//! Witnesses: members that vote, and know of the log only where its entries stand and who the members are.
+//! Implements witnesses: voters that store only entry metadata and configurations.
 //!
-//! A witness is sent configurations whole and of every other entry only the kind; what comes to it in another
-//! way it strips itself, so that its disk never holds a command. It applies nothing, asks its host for
-//! nothing but its log, and cuts that by itself. A snapshot for it is a place in the log with the members
-//! there, which any applied place is.
+//! A witness receives configuration entries in full, and only the kind of every other entry. It strips any
+//! payload that still reaches it, so its disk never holds a command. It applies nothing, needs only log
+//! storage from its host, and compacts its log by itself. A snapshot for a witness is just an applied log
+//! position and its configuration.
 //!
-//! What a witness has acknowledged it must be found to have: it grants no vote to a log that lacks it. An
-//! entry that only the leader and the witness have would so keep every other voter from leading once the
-//! leader is gone. Therefore the log of a witness **trails**: entries are held back from it until the leader
-//! has them on disk, and every other voter with data that keeps up has acknowledged them. Who keeps up is
-//! found out tick by tick; one that falls behind is waited for only for a moment, and then the witness makes
-//! up the majority. It does so only where it can: while even all witnesses together would not make up a
-//! majority with the voters with data that have an entry, they are not told of it. And never does one know of
-//! a change of members before one of those that stay has the log up to there.
+//! A witness does not vote for a candidate that lacks an entry that it has acknowledged. If only the leader
+//! and the witness had an entry, no other voter could be elected after the leader failed. The witness's log
+//! therefore **trails**: an entry is held back until it is on the leader's disk, and every other in-sync data
+//! voter has acknowledged it. The in-sync set is updated in every tick. A voter that falls behind is awaited
+//! only briefly, and the witness then completes the majority.
+//!
+//! An entry is also held back while the data voters that have it could not form a majority even with all
+//! witnesses. And a witness never learns of a membership change before one of the remaining data voters has
+//! the log up to that change.
 
 use super::{Replica, ReplicaFault, election_ticks};
 use crate::{Configuration, Effect, EntryBody, LogPoint, Persist, log_window::hard_state};
@@ -20,25 +21,25 @@ use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
 use raft::eraftpb::{EntryType, Message, MessageType};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// A witness cuts its log when so many entries are in it that are committed: it will never be asked for them.
+/// A witness compacts its log once it holds this many committed entries, since it never has to serve them.
 const COMMITTED_ENTRIES_MAX: u64 = 1_024;
 
-/// What a leader keeps for the witnesses of its group.
+/// A leader's state for replicating to witnesses.
 #[derive(Default)]
 pub(super) struct Witnesses {
-    /// The appends that are held back, in order.
+    /// The appends that are held back from each witness, in order.
     held: BTreeMap<ReplicaId, VecDeque<Message>>,
-    /// The ticks in which none of them was released.
+    /// The ticks since a held append was last released.
     held_ticks: usize,
-    /// The voters with data that had, at some tick, all that the log had one tick before, and have kept up
+    /// The data voters that, at some tick, had the log as of the previous tick, and have not fallen behind
     /// since.
     keeping_up: BTreeSet<ReplicaId>,
-    /// The end of the log at the last tick.
+    /// The last index at the previous tick.
     last: u64,
 }
 
 impl Witnesses {
-    /// The term is another, or who leads in it.
+    /// Clears the state, such as after a change of term or leader.
     pub(super) fn restart(&mut self) {
         *self = Self::default();
     }
@@ -49,10 +50,10 @@ fn last_index(append: &Message) -> u64 {
 }
 
 impl Replica {
-    /// Whether the group takes this replica for what it is.
+    /// Checks that `configuration` agrees with this replica on whether it is a witness.
     ///
     /// # Errors
-    /// When the group does not: what the replica has on disk is of no use then.
+    /// Fails on a mismatch, which makes the replica's stored data unusable.
     pub(super) fn check_own_role(&self, configuration: &Configuration) -> Result<(), ReplicaFault> {
         match configuration.member(self.replica) {
             Some(member) if member.role.is_witness() != self.is_witness => Err(ReplicaFault(format!(
@@ -64,10 +65,10 @@ impl Replica {
         }
     }
 
-    /// Takes from the entries of a message what this replica must not have.
+    /// Strips the payloads from an append on a witness, and checks that they are present on a data replica.
     ///
     /// # Errors
-    /// When the entries lack what this replica must have, or cannot be read.
+    /// Fails if a data replica receives a stripped entry, or an entry cannot be decoded.
     pub(super) fn fit_entries(&self, message: &mut Message) -> Result<(), String> {
         if message.get_msg_type() != MessageType::MsgAppend {
             return Ok(());
@@ -83,8 +84,8 @@ impl Replica {
         }
     }
 
-    /// Committed entries of a witness: only the members among them mean anything to it. Whether there were
-    /// any.
+    /// Processes a witness's committed entries, of which only configurations have an effect. Returns whether
+    /// there were any.
     pub(super) fn witness_committed(&mut self, effects: &mut Vec<Effect>) -> Result<bool, ReplicaFault> {
         if self.applying.handed >= self.applying.committed {
             return Ok(false);
@@ -102,7 +103,7 @@ impl Replica {
         self.raw.advance_apply_to(self.applying.handed);
         self.raw.mut_store().saw_handed(self.applying.handed);
         if self.configuration != before {
-            // Written for every voter: see `hand_over`.
+            // Every voter persists the commit index after a membership change: see `dispatch_committed`.
             let (number, hard_state) = self.disk.write_unasked(hard_state(&self.raw.raft.hard_state()));
             let (group, hard_state) = (self.group, Some(hard_state));
             effects.push(Effect::Persist(Persist {
@@ -128,7 +129,7 @@ impl Replica {
         effects.push(Effect::CutLog { group: self.group, truncated, configuration });
     }
 
-    /// A witness has begun its log anew where a snapshot stands: it has nothing to load.
+    /// Completes a witness's restore once its reset log is on disk. There is no state to load.
     pub(super) fn witness_restored(&mut self) {
         let Some(restoring) = &mut self.restoring else { return };
         if self.raw.raft.raft_log.persisted >= restoring.point.index {
@@ -138,13 +139,13 @@ impl Replica {
         }
     }
 
-    /// The other voters with data, of both configurations while there are two.
+    /// Returns the other data voters, from both halves of a joint configuration.
     fn data_voters(&self) -> impl Iterator<Item = &Member> {
         let all = self.configuration.members.iter().chain(&self.configuration.outgoing);
         all.filter(|member| member.role == MemberRole::Voter && member.replica != self.replica)
     }
 
-    /// The last entry that witnesses may know of.
+    /// Returns the last index that may be sent to witnesses.
     fn witness_limit(&self) -> u64 {
         let raft = &self.raw.raft;
         let keeping_up =
@@ -155,9 +156,9 @@ impl Replica {
         matched.fold(limit, u64::min)
     }
 
-    /// The last entry that is on the disks of so many voters with data that witnesses can make up a majority
-    /// with them, by the configuration in force, and behind a newer one by that as well. What is committed is
-    /// never behind that.
+    /// Returns the last index that enough data voters have on disk to form a majority with the witnesses.
+    /// This must hold in the current configuration and, after a newer configuration entry, in that
+    /// configuration too. The commit index never exceeds it.
     fn held_by_enough(&self) -> u64 {
         let log = self.raw.store();
         let enough = |configuration: &Configuration| {
@@ -167,7 +168,7 @@ impl Replica {
         };
         let in_force = enough(&self.configuration);
         match log.newest_configuration_entry() {
-            // The newcomers of a configuration get entries once it is in force.
+            // The new members of a configuration receive entries only once it is in effect.
             Some((index, newest)) if index > self.applying.handed => in_force.min(enough(newest).max(index)),
             _ => in_force,
         }
@@ -184,7 +185,7 @@ impl Replica {
         held.get(enough - 1).copied().unwrap_or(0)
     }
 
-    /// The last entry that is on the disk of this member, as far as the leader knows.
+    /// Returns the last index that a member has on disk, as far as the leader knows.
     pub(super) fn held_by(&self, replica: ReplicaId) -> u64 {
         let raft = &self.raw.raft;
         if replica == self.replica {
@@ -193,9 +194,8 @@ impl Replica {
         raft.prs().get(replica.0).map_or(0, |progress| progress.matched)
     }
 
-    /// The last entry that is on the disk of a voter with data of this configuration. Members that are about
-    /// to go do not count: those that stay could not lead without what only they have, once a witness knows
-    /// of it.
+    /// Returns the last index that any data voter of `configuration` has on disk. Members outside it do not
+    /// count: once a witness had an entry that only they have, the remaining voters could not be elected.
     fn held_by_data(&self, configuration: &Configuration) -> u64 {
         let voters = configuration.members.iter().chain(&configuration.outgoing);
         let held = voters.filter(|voter| voter.role == MemberRole::Voter);
@@ -203,25 +203,26 @@ impl Replica {
         held.max().unwrap_or(0)
     }
 
-    /// Gives back a message to a member if it is to be sent now. A message to a witness loses its content,
-    /// and may be held back.
+    /// Returns `message` if it may be sent now. An append to a witness is stripped of its payloads, and may
+    /// be held back.
     pub(super) fn pass(&mut self, mut message: Message) -> Option<Message> {
         let to = ReplicaId(message.to);
         if message.get_msg_type() != MessageType::MsgAppend || !self.configuration.is_witness(to) {
             return Some(message);
         }
         if withhold(&mut message).is_err() {
-            // An entry that this build has not written cannot be sent, and the witness lags.
+            // An entry that this build cannot decode cannot be stripped. It is not sent, and the witness
+            // lags.
             return None;
         }
         let limit = self.witness_limit();
         let held = self.witnesses.held.entry(to).or_default();
         if held.front().is_some_and(|front| message.index < front.index) {
-            // The witness lacks what comes before the appends that are held back.
+            // The witness lacks entries before the held appends, so those are obsolete.
             held.clear();
         }
         match held.back_mut() {
-            // This append holds nothing but how far the log is committed, or what waits already.
+            // This append adds no entries to those already held, so only its commit index matters.
             Some(back) if last_index(&message) <= last_index(back) => {
                 if message.commit >= back.commit {
                     (back.commit, back.commit_term) = (message.commit, message.commit_term);
@@ -236,7 +237,7 @@ impl Replica {
         }
     }
 
-    /// The appends that need be held back no longer.
+    /// Removes and returns the held appends that may now be sent.
     pub(super) fn take_released(&mut self) -> Vec<Message> {
         if self.witnesses.held.is_empty() {
             return Vec::new();
@@ -255,7 +256,7 @@ impl Replica {
         released
     }
 
-    /// Time passes: finds out which voters keep up.
+    /// Updates the set of in-sync data voters.
     pub(super) fn tick_witnesses(&mut self) {
         let has_witness = self.configuration.members.iter().any(|member| member.role.is_witness());
         if !self.is_leader() || !has_witness {
@@ -287,7 +288,7 @@ impl Replica {
         }
     }
 
-    /// Waits no longer for voters on a node that cannot be reached.
+    /// Removes the voters on an unreachable node from the in-sync set.
     pub(super) fn stop_waiting_for(&mut self, node: NodeId) {
         let gone: Vec<ReplicaId> =
             self.data_voters().filter(|voter| voter.node == node).map(|voter| voter.replica).collect();
@@ -295,7 +296,7 @@ impl Replica {
     }
 }
 
-/// Leaves of the entries of an append what a witness may have.
+/// Strips the payloads from all entries of an append except configurations.
 fn withhold(message: &mut Message) -> Result<(), String> {
     for entry in message.mut_entries().iter_mut() {
         if entry.get_entry_type() == EntryType::EntryNormal {

@@ -1,4 +1,4 @@
-//! Groups that give way: a few entries at a time, in turns.
+//! Tests of admission control: throttled groups append round-robin, a few entries at a time.
 
 use super::{
     cluster::voters,
@@ -11,14 +11,14 @@ use crate::{
 use quorate_types::{GroupId, ReplicaId, SessionId};
 use std::{ops::RangeInclusive, time::Duration};
 
-/// Far less than makes an entry late, and far more.
+/// Commit latencies far below (`FAST`) and far above (`SLOW`) the limit for a slow commit.
 const FAST: Duration = Duration::from_micros(100);
 const SLOW: Duration = Duration::from_millis(5);
 
-/// A shard that leads groups of one replica, on a disk that the test plays.
+/// A Raft worker that leads single-replica groups, with a disk that the test controls.
 struct Leader {
     lone: Lone,
-    /// The writes that are not finished, each with its group.
+    /// The pending writes, as group ID and sequence number.
     writes: Vec<(u64, u64)>,
     /// The next step reports these entries as applied.
     applied: Vec<Input>,
@@ -26,7 +26,7 @@ struct Leader {
 }
 
 impl Leader {
-    /// Of these groups those give way, as one tenant.
+    /// Opens `groups`, and throttles those in `throttled` as one tenant.
     fn new(groups: RangeInclusive<u64>, giving_way: RangeInclusive<u64>) -> Self {
         let mut leader =
             Self { lone: Lone::closed(config()), writes: Vec::new(), applied: Vec::new(), requests: 0 };
@@ -40,7 +40,7 @@ impl Leader {
         leader
     }
 
-    /// The groups that append something.
+    /// Runs a step, and returns the groups that appended entries.
     fn step(&mut self, inputs: Vec<Input>) -> Vec<u64> {
         let effects = self.lone.step(self.applied.drain(..).chain(inputs).collect());
         self.applied = apply_reports(&effects);
@@ -65,7 +65,7 @@ impl Leader {
         self.propose(groups, &Command::new("x"))
     }
 
-    /// The disk finishes all that it has after so long.
+    /// Advances the clock by `after`, completes all pending writes, and returns the groups that append next.
     fn finish(&mut self, after: Duration) -> Vec<u64> {
         self.lone.now.monotonic += after;
         let persisted = |(group, number)| Input::group(GroupId(group), GroupInput::Persisted { number });

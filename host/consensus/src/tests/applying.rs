@@ -1,4 +1,4 @@
-//! When a replica that does not lead hands over what is committed.
+//! Tests of when a follower dispatches committed entries to apply.
 
 use super::{
     cluster::GROUP,
@@ -8,7 +8,7 @@ use crate::{Effect, Input, LogPoint, RaftMessage, RaftMessageType, ReadMode, Req
 
 const TERM: u64 = 5;
 
-/// A follower with a log that is committed up to its end, and its last entry.
+/// Returns a follower whose whole log is committed, and the position of its last entry.
 fn follower() -> (Lone, LogPoint) {
     let mut lone = Lone::new(3);
     let before = lone.status().last;
@@ -19,7 +19,7 @@ fn follower() -> (Lone, LogPoint) {
     (lone, last)
 }
 
-/// The leader sends the next entry, and tells that all before it are committed.
+/// Delivers the leader's next entry, with a commit index that covers all earlier entries.
 fn next(lone: &mut Lone) -> Vec<Effect> {
     let before = lone.status().last;
     let entry = append(2, TERM, before, &[commands(1_000, &[b"next"])], before.index);

@@ -1,4 +1,4 @@
-//! What must always hold, checked at every effect.
+//! Checks Raft's safety invariants on every effect of the test cluster.
 
 use crate::{Command, CommittedEntry, EntryBody, LogPoint, RequestId, Role};
 use quorate_types::{GroupId, ReplicaId};
@@ -12,13 +12,13 @@ pub(super) enum Answer {
     Refused(crate::Refusal),
 }
 
-/// What has been seen of a cluster so far.
+/// The observed history of a cluster, against which each new effect is checked.
 #[derive(Default)]
 pub(super) struct Checks {
     leaders: BTreeMap<(GroupId, u64), ReplicaId>,
-    /// What any replica was told to apply.
+    /// The term and body of every entry that any replica was given to apply, by group and index.
     pub(super) committed: BTreeMap<GroupId, BTreeMap<u64, (u64, EntryBody)>>,
-    /// Requests that wait: how far the group was committed, as anybody knew, when they were made.
+    /// The pending requests, each with its group's highest known commit index when the request was made.
     waiting: BTreeMap<RequestId, u64>,
     pub(super) answers: BTreeMap<RequestId, Answer>,
     pub(super) commands: BTreeMap<RequestId, bytes::Bytes>,
@@ -32,7 +32,7 @@ impl Checks {
         }
     }
 
-    /// A replica whose state is at `applied` is told to apply this.
+    /// Checks and records an entry that is dispatched to a replica whose previous entry was `applied`.
     pub(super) fn applying(
         &mut self,
         group: GroupId,
@@ -84,7 +84,7 @@ impl Checks {
         self.answers.insert(request, answer);
     }
 
-    /// The host that asked these is gone.
+    /// Stops tracking the requests of a node that has crashed.
     pub(super) fn forget(&mut self, requests: &BTreeSet<RequestId>) {
         self.waiting.retain(|request, _| !requests.contains(request));
     }
@@ -93,7 +93,7 @@ impl Checks {
         self.waiting.contains_key(&request)
     }
 
-    /// All stamps of a group in the order of its log: they never go back.
+    /// Asserts that the timestamps in each group's log never decrease.
     pub(super) fn check_stamps(&self) {
         for (group, log) in &self.committed {
             let mut latest = 0;

@@ -1,5 +1,5 @@
-//! Several shards on one thread, with virtual time, a network and disks that are as bad as they are asked to
-//! be, and everything that happens decided by one seed.
+//! Simulates a cluster of Raft workers on one thread, with virtual time and configurable network and disk
+//! faults. One seed determines the whole run.
 
 use super::{
     checks::{Answer, Checks},
@@ -16,7 +16,7 @@ use std::{
     time::Duration,
 };
 
-/// How bad things are.
+/// The fault rates and the maximum delays to inject.
 #[derive(Clone, Debug)]
 pub(super) struct Faults {
     pub(super) drop_per_mille: u64,
@@ -51,35 +51,35 @@ enum Event {
 pub(super) struct Cluster {
     pub(super) now: Duration,
     pub(super) wall_offset_ms: BTreeMap<NodeId, i64>,
-    /// How fast each node's clock runs, in thousandths; where not said, as it should.
+    /// The speed of each node's monotonic clock, in thousandths. The default is 1,000.
     pub(super) clock_per_mille: BTreeMap<NodeId, u32>,
     pub(super) nodes: BTreeMap<NodeId, Node>,
     pub(super) faults: Faults,
     /// Added to the random delay of every message.
     pub(super) one_way_delay: Duration,
-    /// Pairs of nodes that cannot talk, in this direction.
+    /// The directed links, as sender and receiver, on which messages are dropped.
     pub(super) cut: BTreeSet<(NodeId, NodeId)>,
     pub(super) checks: Checks,
     pub(super) config: ShardConfig,
-    /// Everything nodes did, newest last, when `records` is set.
+    /// The effects that nodes emitted while `records_effects` was set, oldest first.
     pub(super) effects: Vec<(NodeId, Effect)>,
     pub(super) records: bool,
-    /// Snapshots are made while they are sent, and of what is applied then.
+    /// Whether snapshots are streamed from the currently applied state instead of read from disk.
     pub(super) sends_live: bool,
-    /// Entries that a restarted node finds in memory.
+    /// The maximum number of entries that a restarted replica has in memory.
     pub(super) entries_on_start_max: usize,
-    /// Disks of these nodes do not finish anything.
+    /// The nodes whose disks complete no writes.
     pub(super) stuck_disks: BTreeSet<NodeId>,
     pub(super) stuck_machines: BTreeSet<NodeId>,
-    /// The number of shards of a node from its next start on. The default is one.
+    /// The number of Raft workers of each node from its next start on. The default is one.
     pub(super) shards: BTreeMap<NodeId, usize>,
-    /// Shards that do not step, with the inputs that wait for them.
+    /// The Raft workers that are not stepped, by node and index, with their queued inputs.
     pub(super) stuck_shards: BTreeMap<(NodeId, usize), Vec<Input>>,
-    /// The steps of all shards other than the primary ones.
+    /// The total number of steps of all non-primary Raft workers.
     pub(super) secondary_steps: usize,
-    /// Nodes of a release that neither says nor hears what the time is.
+    /// The nodes that emulate an earlier release, which neither sends nor receives log time and wall clocks.
     pub(super) timeless: BTreeSet<NodeId>,
-    /// Replicas may be put aside: why they were.
+    /// Whether a replica failure is recorded in `failures` instead of failing the test.
     pub(super) may_fail: bool,
     pub(super) failures: BTreeMap<NodeId, String>,
     events: BTreeMap<(Duration, u64), Event>,
@@ -88,7 +88,7 @@ pub(super) struct Cluster {
     requests: u64,
 }
 
-/// Group 1, which most tests need no other beside.
+/// The default group, which is the only one in most tests.
 pub(super) const GROUP: GroupId = GroupId(1);
 
 pub(super) fn voter(replica: u64) -> Member {
@@ -100,7 +100,7 @@ pub(super) fn voters(replicas: impl IntoIterator<Item = u64>) -> Vec<Member> {
 }
 
 impl Cluster {
-    /// Nodes 1 to `nodes`, without groups.
+    /// Creates a cluster with nodes 1 to `nodes` and no groups.
     pub(super) fn empty(nodes: u64, seed: u64) -> Self {
         let mut config = ShardConfig::new(NodeId(0), seed);
         config.log_margin_entries = 5;
@@ -140,14 +140,14 @@ impl Cluster {
         cluster
     }
 
-    /// A group on nodes 1 to `nodes`, replica and node of the same number.
+    /// Creates a cluster with one group on nodes 1 to `nodes`. Replica IDs equal node IDs.
     pub(super) fn new(nodes: u64, seed: u64) -> Self {
         let mut cluster = Self::empty(nodes, seed);
         cluster.create(GROUP, &voters(1..=nodes));
         cluster
     }
 
-    /// The same after changes to the shards' configuration.
+    /// Like `new`, but first applies `change` to the Raft worker configuration.
     pub(super) fn with(nodes: u64, seed: u64, change: impl FnOnce(&mut ShardConfig)) -> Self {
         let mut cluster = Self::empty(nodes, seed);
         change(&mut cluster.config);
@@ -172,7 +172,7 @@ impl Cluster {
         self.input(node, Input::Open(Box::new(start)));
     }
 
-    /// The replica is gone from this node, with all it had on disk.
+    /// Closes the node's replica of `group`, and deletes its data.
     pub(super) fn destroy(&mut self, node: NodeId, group: GroupId) {
         self.input(node, Input::Close { group });
         self.node(node).groups.remove(&group);
@@ -236,7 +236,7 @@ impl Cluster {
         self.schedule(delay, Event::Tick { node: id });
     }
 
-    /// The node loses everything that is not on disk. Of what is being written, some may get there.
+    /// Crashes a node, which loses all state that is not on disk. Some of its pending writes may survive.
     pub(super) fn crash(&mut self, id: NodeId) {
         let survives = self.draw(3);
         let node = self.node(id);
@@ -259,7 +259,7 @@ impl Cluster {
         !self.nodes[&id].shards.is_empty()
     }
 
-    /// These nodes hear and are heard by no others.
+    /// Partitions the given nodes from all others, in both directions.
     pub(super) fn isolate(&mut self, isolated: &[u64]) {
         let all: Vec<NodeId> = self.nodes.keys().copied().collect();
         for one in &all {
@@ -337,7 +337,7 @@ impl Cluster {
         request
     }
 
-    /// A snapshot of what this node has applied.
+    /// Takes a snapshot of the node's applied state, and reports it to the Raft worker.
     pub(super) fn snapshot(&mut self, node: NodeId, group: GroupId) {
         let Some(hosted) = self.node(node).groups.get_mut(&group) else { return };
         let machine = hosted.machine.clone();
@@ -417,7 +417,8 @@ impl Cluster {
                 }
             }
             Effect::Restore { group, point, .. } => self.work(id, group, Work::Restore { point }),
-            // Those of this disk are kept by their index, and the same one may be brought again.
+            // The simulated disk stores snapshots by index, and the same snapshot may arrive again, so none
+            // is deleted.
             Effect::SnapshotUnused { .. } => {}
             Effect::Fetch { group, first, last, bytes_max } => {
                 assert!(first <= last, "something to fetch");
@@ -493,7 +494,7 @@ impl Cluster {
         self.schedule(delay, Event::WorkDone { node: id, life, group });
     }
 
-    /// The next thing happens. False when nothing ever will.
+    /// Processes the next event. Returns `false` if there are no more events.
     pub(super) fn next_event(&mut self) -> bool {
         let Some(((at, _), event)) = self.events.pop_first() else { return false };
         self.now = self.now.max(at);
@@ -610,7 +611,7 @@ impl Cluster {
         self.run(Duration::from_millis(time_ms));
     }
 
-    /// Goes on until this holds, and fails when it does not within a minute.
+    /// Runs until `condition` holds, and panics if it does not within a simulated minute.
     #[track_caller]
     pub(super) fn until(&mut self, what: &str, condition: impl Fn(&Self) -> bool) {
         let end = self.now + Duration::from_secs(60);
@@ -619,7 +620,7 @@ impl Cluster {
         }
     }
 
-    /// How everything stands, for a failure to say.
+    /// Describes the state of all replicas, for a failure message.
     fn describe(&self) -> String {
         let up = self.nodes.values().flat_map(|node| node.shards.iter().map(|shard| (node.id, shard)));
         let lines =
@@ -644,13 +645,13 @@ impl Cluster {
         leaders.max().map(|(_, id)| id)
     }
 
-    /// Goes on until somebody leads and has committed something in its term.
+    /// Runs until a leader has committed an entry in its term, and returns its node ID.
     #[track_caller]
     pub(super) fn leader(&mut self) -> u64 {
         self.leader_among(&[])
     }
 
-    /// The same, not counting these.
+    /// Like `wait_for_leader`, but ignores the nodes in `excluded`.
     #[track_caller]
     pub(super) fn leader_among(&mut self, without: &[u64]) -> u64 {
         let established = |cluster: &Self| {
@@ -671,7 +672,7 @@ impl Cluster {
         self.checks.answers[&request].clone()
     }
 
-    /// Proposes to whoever leads, again and again, until it is applied.
+    /// Proposes `command` to the current leader, retrying until it is applied. Returns its index.
     #[track_caller]
     pub(super) fn commit(&mut self, command: &[u8]) -> u64 {
         loop {
@@ -683,7 +684,7 @@ impl Cluster {
         }
     }
 
-    /// Goes on until these nodes have applied the log up to here.
+    /// Runs until the given nodes have applied the log up to `index`.
     #[track_caller]
     pub(super) fn applied(&mut self, nodes: impl IntoIterator<Item = u64>, index: u64) {
         for node in nodes {
@@ -691,7 +692,7 @@ impl Cluster {
         }
     }
 
-    /// The entries of a log that hold commands: how many each.
+    /// Returns the number of commands in each committed entry that has commands.
     pub(super) fn command_counts(&self) -> Vec<usize> {
         let bodies = self.checks.committed[&GROUP].values().map(|(_, body)| body);
         let counts = bodies.filter_map(|body| match body {

@@ -1,4 +1,4 @@
-//! How followers learn how far the log is committed.
+//! Tests of how followers learn the commit index.
 
 use super::{
     cluster::GROUP,
@@ -7,13 +7,13 @@ use super::{
 use crate::{Command, Effect, GroupInput, Input, RaftMessage, RaftMessageType, RequestId};
 use bytes::Bytes;
 
-/// Whether appends without entries are sent: they tell only how far the log is committed.
+/// Whether the effects include a commit notice, which is an append without entries.
 fn tells(effects: &[Effect]) -> bool {
     let mut appends = sent(effects).filter(|message| message.r#type() == RaftMessageType::Append);
     appends.any(|message| message.entries.is_empty())
 }
 
-/// A leader that has told of all that is committed, and not since the last tick.
+/// Returns a leader whose followers know its commit index, and that has sent no notice since the last tick.
 fn leader() -> Lone {
     let mut lone = Lone::new(3);
     lone.lead();
@@ -26,7 +26,7 @@ fn propose(lone: &mut Lone, request: u64) {
     lone.step_and_persist(vec![Input::command(GROUP, RequestId(request), command)]);
 }
 
-/// Replica 2 has the log up to here.
+/// Delivers replica 2's acknowledgment of the log up to `index`.
 fn acknowledge(lone: &mut Lone, index: u64) -> Vec<Effect> {
     let answer = message(RaftMessageType::AppendResponse, 2, lone.status().term);
     let effects = lone.step_and_persist(vec![Input::Message(RaftMessage { index, ..answer })]);

@@ -1,4 +1,4 @@
-//! Who leads.
+//! Tests of leader election.
 
 use super::{
     cluster::{Cluster, GROUP, voters},
@@ -59,7 +59,7 @@ fn a_new_group_has_a_leader_soon_though_some_members_come_late() {
 
 #[test]
 fn an_old_group_is_patient() {
-    // Whoever restarts does not disturb the leader that the others follow.
+    // A restarted replica must not disrupt the current leader.
     let mut lone = Lone::closed(config());
     let mut start = RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3));
     start.hard_state.term = 7;
@@ -140,7 +140,7 @@ fn a_shard_that_was_kept_from_running_does_not_take_the_leader_for_dead() {
     let mut lone = Lone::new(3);
     let heartbeat = || Input::Message(message(RaftMessageType::Heartbeat, 2, 4));
     lone.step_and_persist(vec![heartbeat()]);
-    // A minute passes at once, and the leader's messages have been waiting all the time.
+    // The clock jumps by a minute, during which the leader's messages were queued.
     lone.now.monotonic += Duration::from_secs(60);
     assert!(!kinds(&lone.step(vec![])).contains(&RaftMessageType::RequestPreVote));
     let effects = lone.step(vec![heartbeat()]);
@@ -151,7 +151,7 @@ fn a_shard_that_was_kept_from_running_does_not_take_the_leader_for_dead() {
 #[test]
 fn time_between_steps_is_not_lost() {
     let mut lone = Lone::new(3);
-    // Steps every 70 ms at a tick every 100 ms.
+    // Step every 70 ms, with a tick of 100 ms.
     let steps = (1..100).find(|_| {
         lone.now.monotonic += Duration::from_millis(70);
         kinds(&lone.step(vec![])).contains(&RaftMessageType::RequestPreVote)
@@ -180,7 +180,7 @@ fn an_unreachable_follower_is_probed() {
     lone.step(vec![Input::Unreachable { node: NodeId(2) }]);
     let effects = lone.propose(2, b"two");
     let to_two: Vec<&RaftMessage> = sent(&effects).filter(|message| message.to_replica == 2).collect();
-    // From where it is known to be: both entries again.
+    // The leader resumes from the follower's matched index, so it sends both entries.
     assert_eq!(to_two[0].entries.len(), 2);
 }
 

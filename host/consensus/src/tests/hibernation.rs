@@ -1,4 +1,4 @@
-//! Groups in which nothing happens hibernate, and wake for whatever comes.
+//! Tests that idle groups hibernate, and wake when needed.
 
 use super::{
     checks::Answer,
@@ -8,7 +8,7 @@ use crate::{Effect, EntryBody, GroupInput, Input, RaftMessageType, RaftState, Re
 use quorate_types::{GroupId, MemberRole, NodeId, ReplicaId};
 use std::{collections::BTreeMap, time::Duration};
 
-/// A group hibernates after this time.
+/// The idle time after which a group hibernates.
 const IDLE: Duration = Duration::from_millis(500);
 
 fn cluster(nodes: u64, seed: u64) -> Cluster {
@@ -17,12 +17,12 @@ fn cluster(nodes: u64, seed: u64) -> Cluster {
     cluster
 }
 
-/// How many of the groups on this node hibernate.
+/// Returns the number of hibernating replicas on `node`.
 fn hibernating(cluster: &Cluster, node: u64) -> usize {
     cluster.nodes[&NodeId(node)].shards.iter().map(|shard| shard.work().hibernating).sum()
 }
 
-/// Goes on until the group hibernates on these nodes.
+/// Runs until the group is hibernating on all of `nodes`.
 #[track_caller]
 fn hibernate(cluster: &mut Cluster, nodes: &[u64]) {
     cluster.until("hibernating", |cluster| nodes.iter().all(|node| hibernating(cluster, *node) == 1));
@@ -32,7 +32,7 @@ fn hibernate(cluster: &mut Cluster, nodes: &[u64]) {
 fn an_idle_group_hibernates_on_all_nodes() {
     let mut cluster = cluster(3, 1);
     hibernate(&mut cluster, &[1, 2, 3]);
-    // Late answers arrive.
+    // Let delayed responses arrive.
     cluster.run_ms(300);
     let before: Vec<_> = cluster.nodes.values().map(|node| node.shards[0].work()).collect();
     cluster.records = true;
@@ -66,7 +66,8 @@ fn a_leader_says_once_that_its_group_will_hibernate_and_what_is_done_then_comes_
         let body = EntryBody::ComputeDigest { time_ms: 0 };
         cluster.input(NodeId(leader), Input::group(GROUP, GroupInput::ProposeEntry(body)));
         hibernate(&mut cluster, &[1, 2, 3]);
-        // Once for the idle time that the entry ended, and once for the one that it slept after.
+        // One announcement for the idle period that the entry ended, and one for the period that led to
+        // hibernation.
         assert_eq!(soon(&cluster), [NodeId(leader); 2]);
         cluster.run_ms(60_000);
         assert_eq!(soon(&cluster).len(), 2, "one that hibernates says nothing");
@@ -128,7 +129,7 @@ fn a_follower_that_wakes_alone_calls_its_leader_and_does_not_campaign() {
     let leader = cluster.leader();
     hibernate(&mut cluster, &[1, 2, 3]);
     let term = cluster.status(leader).term;
-    // A heartbeat of long ago arrives once more.
+    // A duplicate of an old heartbeat arrives.
     let follower = 1 + leader % 3;
     let late = crate::RaftMessage {
         from_replica: leader,
@@ -155,10 +156,10 @@ fn a_dead_leader_is_followed_by_another_though_all_hibernated() {
         assert_ne!(next, leader);
         assert!(cluster.now - before < Duration::from_secs(5), "seed {seed}: {:?}", cluster.now - before);
         cluster.commit(b"after");
-        // With one node gone the others may hibernate all the same.
+        // The remaining members can hibernate although one node is down.
         let others: Vec<u64> = (1..=3).filter(|node| *node != leader).collect();
         hibernate(&mut cluster, &others);
-        // And when it is back it is told what it has missed.
+        // The node catches up when it returns.
         cluster.start(NodeId(leader));
         let index = cluster.checks.committed_up_to(GROUP);
         cluster.applied([leader], index);
@@ -202,7 +203,7 @@ fn a_hibernating_leader_that_is_cut_off_gives_way() {
     let request = cluster.propose(next, b"without it");
     assert!(matches!(cluster.answer(request), Answer::Applied { .. }));
     assert_eq!((cluster.status(leader).role, hibernating(&cluster, leader)), (Role::Leader, 1));
-    // It hibernates on, and answers nothing from what it knows.
+    // The old leader is still hibernating, and must not serve a read from its stale state.
     let read = cluster.read_by(leader, ReadMode::Lease);
     cluster.run_ms(3_000);
     assert_ne!(cluster.status(leader).role, Role::Leader, "awake, it finds that it is alone");
@@ -226,7 +227,7 @@ fn only_the_groups_that_a_dead_node_led_wake() {
         cluster.start(NodeId(node));
     }
     for group in 1..=GROUPS {
-        // Each node is the best for a third of them.
+        // Each node has the highest priority in a third of the groups.
         let best = ReplicaId(1 + group % 3);
         for member in voters(1..=3) {
             let mut start = RaftState::bootstrap(GroupId(group), member.replica, voters(1..=3));

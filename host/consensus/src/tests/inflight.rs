@@ -1,4 +1,4 @@
-//! What is on its way to a follower is bounded, by count and by bytes.
+//! Tests that the appends in flight to a follower are bounded by count and by bytes.
 
 use super::{
     cluster::{Cluster, GROUP, voters},
@@ -11,7 +11,7 @@ use quorate_types::{NodeId, ReplicaId};
 
 const KIB: usize = 1 << 10;
 
-/// Appends with entries to this replica.
+/// Returns the non-empty appends sent to replica `to`.
 fn appends(effects: &[Effect], to: u64) -> Vec<&RaftMessage> {
     let appends = sent(effects).filter(|message| {
         message.r#type() == RaftMessageType::Append && message.to_replica == to && !message.entries.is_empty()
@@ -23,8 +23,8 @@ fn bytes(message: &RaftMessage) -> usize {
     message.entries.iter().map(|entry| entry.data.len()).sum()
 }
 
-/// A leader of three, whose replica 2 answers everything and replica 3 nothing, and what it sends to the
-/// latter.
+/// Runs a leader of three voters, of which replica 2 acknowledges everything and replica 3 nothing. Returns
+/// the appends sent to replica 3.
 fn with_a_dead_follower(change: impl FnOnce(&mut ShardConfig)) -> Vec<RaftMessage> {
     let mut config = config();
     config.entry_bytes_max = 4 * KIB;
@@ -90,7 +90,7 @@ fn what_a_slow_follower_is_yet_to_be_sent_stays_in_memory() {
         lone.step_and_persist(vec![Input::Message(answers[0].clone())]);
         lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: lone.status().commit })]);
     }
-    // It has got two entries, and asks for more by its answer.
+    // Replica 3 acknowledges two entries, which opens its window.
     answers[1].index += 2;
     let effects = lone.step(vec![Input::Message(answers[1].clone())]);
     assert!(!appends(&effects, 3).is_empty(), "{effects:?}");

@@ -1,4 +1,4 @@
-//! A log larger than the memory it may have.
+//! Tests of logs that exceed the entry cache.
 
 use super::{
     cluster::{Cluster, GROUP, voters},
@@ -15,7 +15,7 @@ fn entries(range: std::ops::RangeInclusive<u64>) -> Vec<LogEntry> {
     range.map(|index| LogEntry { index, term: 1, data: commands(index, &[b"0123456789"]).encode() }).collect()
 }
 
-/// A replica with entries 2 to 100 on disk, all committed, and the newest ten of them in memory.
+/// Opens a replica with the committed entries 2 to 100 on disk, of which the newest ten are cached.
 fn restarted() -> (Lone, Vec<Effect>) {
     let all = entries(2..=100);
     let mut start = RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3));
@@ -44,7 +44,7 @@ fn entries_that_are_only_on_disk_are_fetched_to_be_applied() {
     let (mut lone, effects) = restarted();
     assert_eq!(fetches(&effects), [(2, 90)]);
     assert!(applied(&effects).is_empty());
-    // Some of them, then the rest: in order, and from memory where they are there.
+    // The entries are fetched in two parts and applied in order. The newest come from the cache.
     let effects = lone.step(vec![fetched(2, entries(2..=50))]);
     assert_eq!(applied(&effects).len(), 49);
     assert_eq!(fetches(&effects), [(51, 90)]);
@@ -131,8 +131,8 @@ fn sends_that_wait_for_the_disk_are_asked_for_once() {
         log_term: 1,
         ..message(RaftMessageType::AppendResponse, from, term)
     };
-    // Both followers lack the same entries; each has been acknowledged up to the end, so both must be probed
-    // anew.
+    // Both followers lack the same entries. They have acknowledged the whole log, so both must first return
+    // to probing.
     let mut lone_two = lone;
     lone_two.step(vec![Input::Unreachable { node: NodeId(2) }, Input::Unreachable { node: NodeId(3) }]);
     let effects = lone_two.step(vec![Input::Message(rejected(2, 101)), Input::Message(rejected(3, 101))]);
@@ -152,7 +152,8 @@ fn an_entry_is_not_let_go_before_it_is_on_disk() {
         let command = Command::new(vec![1; 1_000]);
         effects.extend(lone.step(vec![Input::command(GROUP, RequestId(request), command)]));
     }
-    // Not on disk here, and one follower has it all: the other can be sent it without a fetch.
+    // The entries are not yet on the local disk, and one follower has them all. They can be resent to the
+    // other follower without a fetch.
     let term = lone.status().term;
     effects
         .extend(lone.receive(RaftMessage { index: 5, ..message(RaftMessageType::AppendResponse, 2, term) }));

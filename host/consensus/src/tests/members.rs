@@ -1,4 +1,4 @@
-//! Changes of the members.
+//! Tests of membership changes.
 
 use super::{
     checks::Answer,
@@ -12,7 +12,7 @@ fn learner(replica: u64) -> Member {
     Member { role: MemberRole::Learner, ..voter(replica) }
 }
 
-/// A group on nodes 1 to 3 of five, with replicas that are to join on the others.
+/// Returns a five-node cluster with a group on nodes 1 to 3, and joining replicas on nodes 4 and 5.
 fn with_two_to_join(seed: u64) -> Cluster {
     let mut cluster = Cluster::empty(5, seed);
     cluster.create(GROUP, &voters(1..=3));
@@ -48,7 +48,7 @@ fn a_learner_follows_and_does_not_vote() {
     let index = cluster.commit(b"to all");
     cluster.applied(1..=4, index);
     assert!(!configurations(&cluster)[0].is_joint(), "one change needs no joint configuration");
-    // Two of three voters gone: the learner is no help.
+    // With two of three voters down, the learner cannot complete a quorum.
     cluster.crash(NodeId(2));
     cluster.crash(NodeId(3));
     cluster.run_ms(10_000);
@@ -165,7 +165,7 @@ fn one_change_at_a_time() {
 
 #[test]
 fn a_new_leader_takes_no_change_before_its_first_commit() {
-    // Or it could make a change while one of its predecessor is still to come.
+    // Otherwise the leader could start a change while its predecessor's change is still uncommitted.
     let mut lone = Lone::new(1);
     let effects = lone.step(vec![Input::request(
         GROUP,
@@ -241,7 +241,7 @@ fn a_member_that_answers_is_active_at_every_moment() {
     let mut cluster = Cluster::new(3, 10);
     let leader = cluster.leader();
     cluster.run_ms(500);
-    // Some election timeouts, after each of which raft forgets who was active.
+    // Run for several election timeouts, after each of which raft-rs resets its activity flags.
     for _ in 0..3_000 {
         cluster.run_ms(1);
         let progress = cluster.status(leader).progress;
@@ -257,7 +257,7 @@ fn a_member_that_answers_is_active_at_every_moment() {
 
 #[test]
 fn a_voter_learns_from_a_refusal_of_an_earlier_term_that_a_change_is_committed() {
-    // Found by simulation: see `Replica::learn_commit`.
+    // See `Replica::learn_commit` for the livelock that this prevents.
     let mut lone = Lone::new(2);
     let joint =
         crate::Configuration { outgoing: voters([1, 2]), ..crate::Configuration::new(voters([1, 3])) };
@@ -266,7 +266,7 @@ fn a_voter_learns_from_a_refusal_of_an_earlier_term_that_a_change_is_committed()
     let entries = super::lone::append(2, 5, RaftState::BOOTSTRAP, &bodies, 2);
     lone.step_and_persist(vec![Input::Message(entries)]);
     assert!(lone.status().configuration.is_joint());
-    // It was a candidate in a later term, in vain.
+    // Move the replica to a later term, as if it had lost an election.
     let late = super::lone::message(crate::RaftMessageType::RequestVoteResponse, 3, 7);
     lone.step_and_persist(vec![Input::Message(late)]);
     assert_eq!(lone.status().term, 7);
