@@ -1,30 +1,31 @@
-//! The replicas that do not hibernate, and when each is ticked.
+//! Tracks the replicas that are not hibernating, and schedules their ticks.
 //!
-//! Thousands of groups with a command now and then would spend most of a node on ticks and heartbeats. So beyond a
-//! number of them they take turns: a replica in which nothing is about to change is given several ticks at once, and
-//! sends heartbeats for the last of them. Promises not to vote go by the clock, so this costs no safety.
+//! With thousands of lightly used groups, ticks and heartbeats would consume most of a node. Above a
+//! threshold, ticks are therefore staggered: a replica in a steady state receives several ticks in one batch,
+//! and sends heartbeats only for the last. This does not affect safety, because leases are measured by the
+//! clock and not in ticks.
 
 use crate::{ShardConfig, replica::election_ticks};
 use quorate_types::GroupId;
 use std::{collections::BTreeMap, mem};
 
-/// So many turns and a tick are within an election timeout: a leader that misses one is not taken for dead, and one whose
-/// heartbeat is late is not called.
+/// An election timeout spans at least this many tick batches plus one tick. A leader that misses a batch is
+/// thus not considered dead, and a delayed heartbeat does not trigger a `Wake` message.
 const TURNS_PER_ELECTION_MIN: usize = 3;
 
-/// How the ticks of one replica stand.
+/// The tick state of one replica.
 #[derive(Default)]
 struct Ticks {
-    /// The ticks that have passed and that it has not been given.
+    /// The elapsed ticks that have not been delivered to the replica.
     owed: usize,
-    /// Whether it may wait for its turn.
+    /// Whether the replica's ticks may be batched.
     is_steady: bool,
 }
 
 #[derive(Default)]
 pub(crate) struct Awake {
     replicas: BTreeMap<GroupId, Ticks>,
-    /// The ticks so far, which decide whose turn it is.
+    /// The number of ticks so far, which determines the replicas that are due.
     passed: u64,
 }
 
@@ -37,22 +38,22 @@ impl Awake {
         self.replicas.keys().copied()
     }
 
-    /// This replica is awake. Only one that is steady waits for its turn.
+    /// Marks a replica as awake. Its ticks are batched only if it is steady.
     pub(crate) fn note(&mut self, group: GroupId, is_steady: bool) {
         self.replicas.entry(group).or_default().is_steady = is_steady;
     }
 
-    /// Whether it was awake.
+    /// Removes a replica, and returns whether it was awake.
     pub(crate) fn remove(&mut self, group: GroupId) -> bool {
         self.replicas.remove(&group).is_some()
     }
 
-    /// Forgets the ticks that any replica is owed beyond so many.
+    /// Caps every replica's pending ticks at `pending_max`.
     pub(crate) fn limit_owed(&mut self, owed_max: usize) {
         self.replicas.values_mut().for_each(|ticks| ticks.owed = ticks.owed.min(owed_max));
     }
 
-    /// A tick passes: the replicas that are to be given ticks now, and how many.
+    /// Advances by one tick. Returns the replicas that are due, each with its number of pending ticks.
     pub(crate) fn tick(&mut self, config: &ShardConfig) -> impl Iterator<Item = (GroupId, usize)> {
         self.passed += 1;
         let number = self.passed;
@@ -60,7 +61,8 @@ impl Awake {
         let period = self.len().div_ceil(config.replicas_per_tick).clamp(1, period_max);
         self.replicas.iter_mut().filter_map(move |(group, ticks)| {
             ticks.owed += 1;
-            // Groups that were made or woken together have different turns. The period may have changed since the last.
+            // The group ID staggers groups that were created or woken together. The second condition covers a
+            // change of the period.
             let has_turn = number.wrapping_add(group.0).is_multiple_of(period as u64) || ticks.owed >= period;
             (has_turn || !ticks.is_steady).then(|| (*group, mem::take(&mut ticks.owed)))
         })

@@ -1,33 +1,32 @@
-//! Which nodes' wall clocks are wrong, as far as one node can tell from what all of them show.
+//! Detects wrong wall clocks by comparing the clocks of all nodes, as this node observes them.
 
 use quorate_types::NodeId;
 use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 
-/// Clocks that differ by no more than this agree.
+/// The largest skew at which two wall clocks still agree.
 pub const CLOCKS_APART_MAX: Duration = Duration::from_millis(500);
 
-/// How often clocks are compared.
 const COMPARED_EVERY: Duration = Duration::from_secs(1);
 
-/// The wall clocks of a cluster, as one node sees them.
+/// The wall clock skew in a cluster, as observed by one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClockReport {
-    /// Whether no majority of the clocks agrees, so that nobody can tell which are wrong.
+    /// Whether no majority of the clocks agrees, in which case the wrong clocks cannot be identified.
     pub is_undecided: bool,
-    /// The nodes whose clocks are further than [`CLOCKS_APART_MAX`] from those that agree, or from the one in
-    /// the middle where no majority does: by how many milliseconds each is ahead.
+    /// The offset in milliseconds (positive if ahead) of each clock that is more than [`CLOCK_SKEW_MAX`] from
+    /// the reference. The reference is the agreeing majority, or the median if no majority agrees.
     pub off_ms: BTreeMap<NodeId, i64>,
 }
 
 impl ClockReport {
-    /// Whether the clock of this node is known to be wrong.
+    /// Whether the clock of `node` is known to be wrong.
     #[must_use]
     pub fn is_wrong(&self, node: NodeId) -> bool {
         !self.is_undecided && self.off_ms.contains_key(&node)
     }
 
-    /// Judges clocks by what they show at one moment. One that was off before must come nearer than it had to
-    /// stay.
+    /// Evaluates simultaneous clock readings. For hysteresis, a clock that was skewed in `previous` must
+    /// return to within half the limit.
     pub(crate) fn of(shown: &BTreeMap<NodeId, Duration>, before: &Self) -> Self {
         let mut sorted: Vec<Duration> = shown.values().copied().collect();
         sorted.sort_unstable();
@@ -48,7 +47,7 @@ impl ClockReport {
         Self { is_undecided: agreeing.is_none(), off_ms: shown.iter().filter_map(off).collect() }
     }
 
-    /// Whether this says the same as another report, but for clocks that drift.
+    /// Whether both reports are equal apart from small drifts of the offsets.
     pub(crate) fn resembles(&self, other: &Self) -> bool {
         let drifts = |(one, two): (&i64, &i64)| u128::from(one.abs_diff(*two)) < CLOCKS_APART_MAX.as_millis();
         self.is_undecided == other.is_undecided
@@ -57,17 +56,17 @@ impl ClockReport {
     }
 }
 
-/// Compares the wall clocks of all nodes once in a while.
+/// Periodically compares the wall clocks of all nodes.
 #[derive(Default)]
 pub(crate) struct Clocks {
     told: Arc<ClockReport>,
-    /// What the last comparison found.
+    /// The result of the last comparison, which may not have been reported yet.
     seen: ClockReport,
     compared: Duration,
 }
 
 impl Clocks {
-    /// What was last told of them.
+    /// The last report that was given to the host.
     pub(crate) fn told(&self) -> &Arc<ClockReport> {
         &self.told
     }
@@ -76,8 +75,8 @@ impl Clocks {
         now >= self.compared + COMPARED_EVERY
     }
 
-    /// Compares what they show at one moment. Whether there is something new to tell: what is seen twice in a
-    /// row, for nodes are heard one after the other.
+    /// Compares simultaneous clock readings, and returns whether the report has changed. A result must occur
+    /// twice in a row, because the readings of different nodes arrive at different times.
     pub(crate) fn compare(&mut self, shown: &BTreeMap<NodeId, Duration>, now: Duration) -> bool {
         let report = ClockReport::of(shown, &self.told);
         let before = mem::replace(&mut self.seen, report);
@@ -98,7 +97,7 @@ mod tests {
         (1..).zip(shown_ms).map(|(node, ms)| (NodeId(node), Duration::from_millis(*ms))).collect()
     }
 
-    /// Whether a majority agrees, and which clocks are off by how much.
+    /// Returns whether a majority agrees, and the offset of each skewed clock.
     fn judged(shown_ms: &[u64]) -> (bool, Vec<(u64, i64)>) {
         let report = ClockReport::of(&clocks(shown_ms), &ClockReport::default());
         (!report.is_undecided, report.off_ms.into_iter().map(|(node, ahead_ms)| (node.0, ahead_ms)).collect())

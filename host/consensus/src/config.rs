@@ -1,70 +1,75 @@
+//! Defines and validates the timeouts and limits of a Raft worker.
+
 use quorate_types::NodeId;
 use std::time::Duration;
 
-/// How a shard drives its replicas. The same for all replicas of a cluster but for `node`, `tick_phase` and `seed`.
+/// The timeouts and limits of a Raft worker. All nodes of a cluster use the same values, except for `node`,
+/// `tick_phase` and `seed`.
 #[derive(Clone, Debug)]
 pub struct ShardConfig {
-    /// The node this shard is on.
+    /// The ID of the local node.
     pub node: NodeId,
-    /// The shortest time without a leader after which a replica campaigns; the longest is half as much again,
-    /// and twice as long for one that campaigned in vain.
+    /// The minimum time without a leader after which a replica campaigns. The randomized timeout is up to 1.5
+    /// times as long, or up to twice as long after a failed campaign.
     pub election_timeout: Duration,
-    /// How often a leader shows that it lives. Also the shard's tick.
+    /// The interval between a leader's heartbeats, which is also the length of a tick.
     pub heartbeat_interval: Duration,
-    /// By so much the first tick comes early, less than a whole one. A tick has work for all groups on all their nodes,
-    /// which nodes that were started together would otherwise bring at the same moment.
+    /// How much earlier the first tick occurs; less than one tick. This desynchronizes nodes that start
+    /// together, because a tick causes work for all groups on all their nodes.
     pub tick_phase: Duration,
-    /// How much shorter than the election timeout a leader's lease is: more than the clocks of two nodes may
-    /// differ by after one election timeout. A tenth of it is far more than clocks that work do.
+    /// How much shorter a leader lease is than the election timeout. It must exceed the clock drift between
+    /// two nodes over one election timeout. A tenth of the timeout is ample for working clocks.
     pub lease_margin: Duration,
-    /// When the log's disk finishes nothing for so long, this node hands over what it leads: others commit
-    /// without it, and it could answer nobody.
+    /// If the log's disk completes no write for this long, the node transfers its leaderships away. Its
+    /// followers could still commit, but it could not answer any client.
     pub disk_patience: Duration,
-    /// A group in which nothing has happened for so long, and whose members have all of its log, hibernates:
-    /// it costs no ticks and no messages until something comes for it. None lets no group hibernate.
+    /// A group hibernates once it has been idle for this long and its members have the whole log. It then
+    /// needs no ticks or messages until a request or message wakes it. `None` disables hibernation.
     pub hibernate_after: Option<Duration>,
-    /// Groups that wake in one tick because the node of their leader is dead, or another has come back.
+    /// The maximum number of groups that wake per tick because their leader's node has died or another node
+    /// has returned.
     pub wakes_per_tick_max: usize,
-    /// When more replicas are awake than this, they are ticked in turns, and leaders send fewer heartbeats: down to
-    /// three in an election timeout.
+    /// If more replicas than this are awake, their ticks are batched and staggered. Leaders then send fewer
+    /// heartbeats, but at least three per election timeout.
     pub replicas_per_tick: usize,
-    /// An entry into which commands are packed is at most this large, in bytes. A larger command has an entry
-    /// of its own.
+    /// The maximum size in bytes of an entry with several commands. A larger command gets its own entry.
     pub entry_bytes_max: usize,
-    /// The largest command, in bytes. What carries entries must have room for one of it with its frame.
+    /// The maximum size of a command in bytes. The transport and the log must accept an entry with such a
+    /// command and its framing.
     pub command_bytes_max: usize,
-    /// An entry holds at most this many commands.
+    /// The maximum number of commands per entry.
     pub entry_commands_max: usize,
-    /// An append message carries at most this many bytes of entries, but always one entry.
+    /// The maximum bytes of entries per append message. A single larger entry is still sent.
     pub append_bytes_max: usize,
-    /// Append messages with entries on their way to one follower of one group.
+    /// The maximum number of append messages in flight to one follower of one group.
     pub inflight_messages_max: usize,
-    /// Bytes of entries on their way to one follower of one group, so that one that is slow or dead costs no
-    /// more memory than this. Kept by sending only as many messages as fit if each were as large as may be.
+    /// The maximum bytes of entries in flight to one follower of one group, which bounds the memory cost of a
+    /// slow or dead follower. It is enforced by limiting the number of messages, assuming that each has the
+    /// maximum size.
     pub inflight_bytes_max: usize,
-    /// Entries of one group that are proposed and not yet committed. Beyond, commands wait and are packed
-    /// together.
+    /// The maximum number of uncommitted entries per group. Further commands are queued and batched.
     pub inflight_entries_max: usize,
-    /// Groups that [give way](crate::Input::GiveWay) have fewer entries on their way when one takes so much longer to be
-    /// committed than twice the fastest.
+    /// The tolerated queuing delay for [throttled](crate::Input::Throttle) groups. Their window shrinks when
+    /// a commit takes longer than twice the minimum latency plus this delay.
     pub neighbour_delay_max: Duration,
-    /// A learner may become a voter when it lacks at most so many entries.
+    /// The maximum lag, in entries, at which a learner may become a voter.
     pub promotion_lag_entries_max: u64,
-    /// Bytes of one group's commands that wait or are not yet committed. Beyond, proposals are refused.
+    /// The maximum bytes of queued and uncommitted commands per group. Further proposals are refused.
     pub waiting_bytes_max: usize,
-    /// Reads of one group that wait for their index.
+    /// The maximum number of reads per group that are waiting for a read index.
     pub waiting_reads_max: usize,
-    /// Bytes of committed entries handed to apply and not yet applied, of one group. Beyond, entries stay in
-    /// the log.
+    /// The maximum bytes of entries per group that are dispatched to apply and not yet applied. Further
+    /// entries stay in the log.
     pub applying_bytes_max: usize,
-    /// Bytes of entries that a leader keeps in memory for members that may lack them, though apply has got them and
-    /// they were sent; older ones are fetched from disk when they are needed.
+    /// The maximum bytes of already dispatched and sent entries that a leader caches for members that may
+    /// still lack them. Older entries are fetched from disk on demand.
     pub log_cache_bytes_max: usize,
-    /// Entries kept in the log behind a snapshot, so that a slow follower needs no snapshot.
+    /// The number of entries retained before a snapshot, so that a slow follower can catch up without the
+    /// snapshot.
     pub log_margin_entries: u64,
-    /// But of all that is kept behind it about so many bytes at most, since entries may be large.
+    /// An approximate limit on the bytes of entries retained before a snapshot, since entries may be large.
     pub log_margin_bytes_max: usize,
-    /// The source of this process' randomness: must differ between nodes and between runs of one node.
+    /// The seed of all randomness. It must differ between nodes and between restarts of a node.
     pub seed: u64,
 }
 
@@ -102,19 +107,19 @@ impl ShardConfig {
         }
     }
 
-    /// How many append messages may be on their way to one follower: as many as may by their count and by
-    /// their bytes, and at least one. A message has at most `append_bytes_max` bytes, or one entry.
+    /// Returns how many append messages may be in flight to one follower under both the count and the byte
+    /// limit, but at least one. A message holds at most `append_bytes_max` bytes, or a single entry.
     pub(crate) fn inflight_window(&self) -> usize {
         let message_bytes_max = self.append_bytes_max.max(self.entry_bytes_max).max(1);
         self.inflight_messages_max.min(self.inflight_bytes_max / message_bytes_max).max(1)
     }
 
-    /// Whether a shard can be driven by this.
+    /// Validates the configuration.
     ///
     /// # Errors
-    /// Names the first field that does not fit, and why.
+    /// Names the first invalid field and the reason.
     pub fn check(&self) -> Result<(), ConfigError> {
-        /// A leader that misses one heartbeat must not be taken for dead.
+        /// A leader that misses one heartbeat must not be considered dead.
         const HEARTBEATS_PER_ELECTION_MIN: u32 = 3;
         let refuse = |field, cause| Err(ConfigError { field, cause });
         if self.heartbeat_interval.is_zero() {
@@ -155,7 +160,7 @@ impl ShardConfig {
     }
 }
 
-/// A configuration that no shard can be driven by.
+/// An invalid field of a `RaftWorkerConfig`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{field} {cause}")]
 pub struct ConfigError {

@@ -1,23 +1,23 @@
-//! Messages of a group's first election that arrive before the local replica is open.
+//! Buffers the messages of a group's first election that arrive before the local replica is open.
 //!
-//! The nodes of a new group open their replicas a few milliseconds apart. Dropping these messages would delay the group
-//! by several ticks. To Raft, holding one is the same as a delay in the network.
+//! The nodes of a new group open their replicas a few milliseconds apart. Dropping these messages would delay
+//! the group by several ticks. To Raft, buffering a message is the same as a delay in the network.
 
 use crate::{RaftMessage, RaftMessageType, RaftState};
 use quorate_types::GroupId;
 use std::{collections::VecDeque, time::Duration};
 
-/// The messages that a shard holds. Beyond that, the oldest is dropped.
+/// The maximum number of buffered messages per Raft worker. Beyond that, the oldest is dropped.
 const MESSAGES_MAX: usize = 512;
 
 #[derive(Default)]
 pub(crate) struct EarlyMessages {
-    /// In the order of arrival, each with its expiry time.
+    /// The buffered messages in order of arrival, each with its expiry time.
     held: VecDeque<(Duration, RaftMessage)>,
 }
 
 impl EarlyMessages {
-    /// Holds a message if it belongs to a first election.
+    /// Buffers a message if it belongs to a group's first election.
     pub(crate) fn hold(&mut self, message: RaftMessage, until: Duration) {
         use RaftMessageType::{Append, RequestPreVote, RequestVote};
         // The entry after the bootstrap point is a leader's first, which has no commands.

@@ -1,38 +1,43 @@
+//! Defines the inputs that a host passes to a Raft worker.
+
 use crate::{
     Command, EntryBody, GivingWay, LogEntry, LogPoint, Order, RaftMessage, RaftState, SnapshotTransferId,
 };
 use quorate_types::{GroupId, Member, NodeId, ReplicaId};
 use std::{collections::BTreeMap, time::Duration};
 
-/// The time, as the host reads it before a step.
+/// The clock readings that the host takes before a step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Now {
-    /// Time since any fixed moment; never goes back, and goes on while the machine is suspended.
+    /// The time since an arbitrary fixed instant. It never decreases, and keeps advancing while the machine
+    /// is suspended.
     pub monotonic: Duration,
-    /// Milliseconds since the Unix epoch; may jump. Used only where no voter of a group knows its time.
+    /// Milliseconds since the Unix epoch; may jump. It sets a group's log time only if no voter knows that
+    /// time.
     pub wall_ms: u64,
 }
 
-/// What happened.
-#[allow(clippy::large_enum_variant)] // Most inputs are messages, which would only be boxed to be unboxed.
+/// An event for a Raft worker to process.
+#[allow(clippy::large_enum_variant)] // Most inputs are messages, so boxing them would only add an allocation.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Input {
-    /// Nothing but time passes. Every step advances the timers by its `now`; this is for an otherwise empty
-    /// one.
+    /// A no-op for a step without other inputs. Every step advances the timers to its `now`.
     Tick,
-    /// Drive this replica from now on. A group that is open is opened anew, as if it had been closed before.
+    /// Starts running a replica. If the group is already open, it is closed first.
     Open(Box<RaftState>),
-    /// Drive the replica of this group no longer, and refuse what waits.
+    /// Stops running the group's replica, and refuses its pending requests.
     Close { group: GroupId },
-    /// A message from a peer, for the replica named in it. Of type snapshot only when that snapshot is on
-    /// disk.
+    /// A message from a peer for the replica that it names. A snapshot message may be delivered only once the
+    /// snapshot is on disk.
     Message(RaftMessage),
-    /// A message to this node was lost, or the node cannot be reached.
+    /// The node is unreachable, or a message to it was lost.
     Unreachable { node: NodeId },
-    /// These groups give way from now on, and no others: those of one tenant append commands and timers in turns, and
-    /// only as many at a time as are committed [without delay](crate::ShardConfig::neighbour_delay_max).
+    /// Replaces the set of throttled groups. The groups of one tenant append commands and timers round-robin,
+    /// with only as many entries in flight as commit [without queuing
+    /// delay](crate::RaftWorkerConfig::neighbor_delay_max).
     GiveWay(GivingWay),
-    /// Something for the replica of this group; late news of one that is gone means nothing.
+    /// An event for the group's replica. If the replica is no longer open, requests are refused and other
+    /// events are ignored.
     Group { group: GroupId, event: GroupInput },
 }
 
@@ -47,70 +52,72 @@ impl Input {
         Self::group(group, GroupInput::Request { id, request })
     }
 
-    /// A batch of one command.
+    /// Creates a batch with a single command.
     #[must_use]
     pub fn command(group: GroupId, id: RequestId, command: Command) -> Self {
         Self::group(group, GroupInput::Commands { first: id, commands: vec![command] })
     }
 }
 
-/// What happened in one group.
+/// An event for one group's replica.
 #[derive(Clone, Debug, PartialEq)]
 pub enum GroupInput {
-    /// Somebody waits for an answer. Every request gets one, and be it
+    /// A request from a caller. Every request is answered, if only with
     /// [`Effect::Refused`](crate::Effect::Refused).
     Request {
-        /// Names the answer.
+        /// Identifies the request in its response.
         id: RequestId,
         request: Request,
     },
     /// Commands to replicate, in order. Each one is answered separately: by [`Effect::Apply`](crate::Effect::Apply)
     /// with its request ID, or by [`Effect::Refused`](crate::Effect::Refused).
     Commands {
-        /// Names the answer to the first. The numbers of the others follow on it.
+        /// The request ID of the first command. The other commands have consecutive IDs.
         first: RequestId,
         commands: Vec<Command>,
     },
-    /// The leader is to put a checkpoint into the log. Nothing happens on others, or while one waits already.
+    /// Asks the leader to append a checkpoint entry. Ignored by other replicas, and while a checkpoint is
+    /// pending.
     ProposeCheckpoint,
-    /// The leader is to put an entry into the log at which the timers that are due fire. Nothing happens on
-    /// others, or while one waits already.
+    /// Asks the leader to append an entry that fires the due timers. Ignored by other replicas, and while
+    /// such an entry is pending.
     ProposeTimers,
-    /// The leader is to put an entry of the host's own into the log; its stamp is set then. Nothing happens
-    /// on others, while the same one waits or is on its way, or while too many wait.
+    /// Asks the leader to timestamp and append a host-generated entry. Ignored by other replicas, while an
+    /// equal entry is queued or in flight, and while the queue is full.
     ProposeEntry(EntryBody),
-    /// All [`Persist`](crate::Persist)s of this group up to this number are on disk.
+    /// All of the group's [`Persist`](crate::Persist) writes up to `sequence` are durable.
     Persisted {
-        /// The number of the last one.
+        /// The sequence number of the last durable write.
         number: u64,
     },
-    /// The machine has applied the log up to here.
+    /// The state machine has applied the log up to `index`.
     Applied { index: u64 },
-    /// The snapshot that [`Effect::Restore`](crate::Effect::Restore) named is the machine's state now.
+    /// The state machine has loaded the snapshot of an [`Effect::Restore`](crate::Effect::Restore).
     Restored {
         index: u64,
-        /// The latest stamp that the snapshot's state has seen.
+        /// The latest log time in the snapshot's state.
         time_ms: u64,
     },
-    /// What [`Effect::Fetch`](crate::Effect::Fetch) asked for: from the first on without gaps, perhaps fewer.
-    /// None means that the log no longer has them or cannot be read.
+    /// The result of an [`Effect::Fetch`](crate::Effect::Fetch): consecutive entries from `first` on,
+    /// possibly fewer than requested. The list is empty if the entries were compacted or cannot be read.
     Fetched {
-        /// The first index that was asked for.
+        /// The first requested index.
         first: u64,
         entries: Vec<LogEntry>,
     },
-    /// What became of an [`Effect::SendSnapshot`](crate::Effect::SendSnapshot). Every one must be answered.
+    /// The outcome of an [`Effect::SendSnapshot`](crate::Effect::SendSnapshot). The host must report every
+    /// transfer.
     SnapshotSent {
         id: SnapshotTransferId,
-        /// Whether that replica's node has stored the snapshot and been given the message.
+        /// Whether the receiving node has stored the snapshot and received the message.
         delivered: bool,
     },
-    /// A snapshot of this place is on disk and may be sent. The log may be cut behind it, with a margin. Also
-    /// told for the newest one found on disk, after [`Open`](Input::Open).
+    /// A snapshot at this position is on disk. It may be sent, and the log may be compacted up to it, less a
+    /// margin. After [`Open`](Input::Open), the host also reports the newest snapshot that it finds on disk.
     SnapshotTaken(LogPoint),
-    /// A snapshot of this place, or of a later one that is applied, can be made while it is sent: what
-    /// [`Effect::SnapshotWanted`](crate::Effect::SnapshotWanted) asks for where nothing has to be written
-    /// first. The log is not cut behind it. What is sent may stand at a later place than raft has asked for.
+    /// The host can stream a snapshot at this or a later applied position without writing it to disk first.
+    /// This answers [`Effect::SnapshotWanted`](crate::Effect::SnapshotWanted), but does not allow compaction.
+    /// The snapshot that is sent may be newer than the one that Raft requested.
     SnapshotSendable(LogPoint),
     /// Delays log compaction, for a backup. The hold replaces the previous one, and survives closing the replica. It
     /// does not wake the group, and does not prevent a snapshot from the leader from replacing the log.
@@ -121,7 +128,7 @@ pub enum GroupInput {
 }
 
 impl GroupInput {
-    /// The requests that are in it, each of which is answered.
+    /// Returns the IDs of the requests in this input, each of which needs a response.
     pub(crate) fn requests(&self) -> impl Iterator<Item = RequestId> + use<> {
         let (first, count) = match self {
             Self::Request { id, .. } => (id.0, 1),
@@ -132,67 +139,69 @@ impl GroupInput {
     }
 }
 
-/// What a host calls a request, so that it knows the answer. Unique among a shard's unanswered requests.
+/// The host's identifier for a request, which correlates it with its response. Unique among a Raft worker's
+/// pending requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// What can be asked of a group, and is answered or [refused](crate::Refusal).
+/// A request to a group, which is either answered or [refused](crate::Refusal).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// Have the group do what an operator orders. Answered like a command.
+    /// Appends an operator's control entry. Answered like a command.
     ProposeOrder(Order),
-    /// Change the members, any number of them at once. Answered like a command, once the group has left the
-    /// old configuration for good. A learner that is to vote must have caught up within a
-    /// [margin](crate::ShardConfig::promotion_lag_entries_max), or the change is refused.
+    /// Changes any number of members atomically. Answered like a command, once the group has left the old
+    /// configuration. The change is refused if a learner to be promoted lags by more than the
+    /// [limit](crate::RaftWorkerConfig::promotion_lag_entries_max).
     ChangeMembers {
-        /// The members from then on.
+        /// The new members.
         members: Vec<Member>,
-        /// Rather than to refuse it, make the change once all that are to vote have caught up. Those that are
-        /// no members yet are learners until then. Given up when they come no further for thirty election
-        /// timeouts, and when the leadership is lost; they stay learners then.
+        /// Whether to defer the change until all new voters have caught up, instead of refusing it.
+        /// Non-members first join as learners. The change is abandoned if they make no progress for thirty
+        /// election timeouts or leadership is lost, and they then remain learners.
         promote_when_caught_up: bool,
         /// The node whose replica is removed now and replaced by a later change. Its priority is reserved for the
         /// replacement. Earlier releases drop the reservation, so this requires `Level::SAFEGUARDS`.
         replacing: Option<NodeId>,
     },
-    /// Change how much the group prefers these members as its leader: see
-    /// [`Configuration::priorities`](crate::Configuration::priorities). Of members that are not named it
-    /// stays as it is. Answered like a command.
+    /// Changes the leader [priorities](crate::Configuration::priorities) of the listed members, and leaves
+    /// the others unchanged. Answered like a command.
     ChangePriorities(BTreeMap<ReplicaId, u32>),
-    /// Hand the leadership over, if this replica has it (Raft thesis, section 3.10). Answered by
-    /// [`Effect::LeaderTransferred`](crate::Effect::LeaderTransferred) when the other leads, or refused, at
-    /// the latest after one election timeout. Until then commands wait; if it comes to nothing they go on
-    /// here, and if it succeeds they are refused with the new leader's name.
+    /// Transfers leadership away from this replica (Raft thesis, section 3.10). Within one election timeout,
+    /// the request is answered by [`Effect::LeaderTransferred`](crate::Effect::LeaderTransferred) or refused.
+    /// Commands are queued meanwhile. They proceed if the transfer fails, and are refused with a hint to the
+    /// new leader if it succeeds.
     TransferLeader {
-        /// The voter; none for the one that is most up to date.
+        /// The target voter, or `None` for the most up-to-date voter.
         to: Option<ReplicaId>,
     },
-    /// Go on with these members alone: the others, a majority of the voters, are lost for good, and with them
-    /// whatever only they had. To be told to the survivor whose log is longest; if another has more, nothing
-    /// comes of it. Refused while a majority is alive as far as this node knows, and if not all survivors
-    /// elect this replica within six election timeouts. Answered like a command, with the configuration of
-    /// the survivors; its [epoch](crate::Configuration::epoch) is the next, and members of an earlier one
-    /// that come back are put aside.
+    /// Forces the group to continue with the surviving members after the permanent loss of a majority.
+    /// Entries that only the lost members had are lost.
+    ///
+    /// The request must go to the survivor with the most up-to-date log. It is refused if this node believes
+    /// that a majority is alive, or if not all survivors elect this replica within six election timeouts. It
+    /// is answered like a command, by the entry with the survivors' configuration. That configuration has the
+    /// next [epoch](crate::Configuration::epoch), which fences former members that return.
     Recover {
-        /// The members that are left, this replica among them. All of them vote from then on.
+        /// The surviving members, including this replica. All of them become voters.
         survivors: Vec<ReplicaId>,
         /// Whether the catalog lists the group as a range. The survivors may have lost the entry that sharded it, so
         /// that entry is repeated before the new epoch, which then fences the range.
         is_range: bool,
     },
-    /// Tell from where on the machine's state has everything that was answered before this read, from any
-    /// replica. Answered by [`Effect::ReadReady`](crate::Effect::ReadReady).
+    /// Requests a read index: an index at which the state machine reflects every command that any replica
+    /// acknowledged before this read. Answered by [`Effect::ReadReady`](crate::Effect::ReadReady).
     Read(ReadMode),
 }
 
-/// How a replica makes sure that a read sees everything that was answered before it.
+/// How a replica ensures that a read sees every previously acknowledged command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum ReadMode {
-    /// By a round of messages, one for all reads that wait (ReadIndex; Raft thesis, section 6.4).
+    /// Confirms leadership with one round of messages for all pending reads (ReadIndex; Raft thesis, section
+    /// 6.4).
     #[default]
     Linearizable,
-    /// By the leader's lease, in the same step, as long as clocks run alike within
-    /// [`lease_margin`](crate::ShardConfig::lease_margin) (section 6.4.1). Where there is no lease, as on a
-    /// follower, like [`Linearizable`](Self::Linearizable).
+    /// Answers in the same step under the leader lease, assuming that clock drift stays within
+    /// [`lease_margin`](crate::RaftWorkerConfig::lease_margin) (section 6.4.1). Without a lease, such as on a
+    /// follower, it falls back to [`Linearizable`](Self::Linearizable).
     Lease,
 }

@@ -1,33 +1,35 @@
+//! Indexes the metadata of a Raft log, so that its entries need not stay in memory.
+
 use crate::{Configuration, EntryBody, EntryError, LogEntry, LogPoint};
 use quorate_types::ReplicaId;
 
-/// How finely the size of a log is known, in bytes.
+/// The granularity with which the size of a log is tracked, in bytes.
 const MARK_BYTES: usize = 1 << 20;
 
-/// What the entries of a log are, without their content: their terms, the configurations among them, how
-/// late the latest stamp is, and about how large they are.
+/// The metadata of a log's entries, without their payloads: their terms, configurations, latest timestamp and
+/// approximate sizes.
 ///
-/// Built by whoever reads the log from disk, entry by entry, so that a replica can be opened without holding
-/// its whole log in memory.
+/// The host builds it entry by entry while it reads the log from disk, so that a replica can be opened
+/// without holding its whole log in memory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogIndex {
-    /// The first entry of each run of entries of one term, in order.
+    /// The first entry of each term, in order.
     terms: Vec<LogPoint>,
-    /// The configurations, in order.
+    /// The configuration entries with their indexes, in order.
     configurations: Vec<(u64, Configuration)>,
     last: Option<LogPoint>,
     time_ms: u64,
-    /// The entries with which the log has come to another [`MARK_BYTES`], in order.
+    /// The indexes at which the log's cumulative size crosses a multiple of [`MARKER_BYTES`], in order.
     marks: Vec<u64>,
-    /// The bytes since the last of them.
+    /// The bytes appended since the last size marker.
     unmarked_bytes: usize,
 }
 
 impl LogIndex {
-    /// The index of these entries.
+    /// Builds the index of `entries`.
     ///
     /// # Errors
-    /// When a configuration among them cannot be read.
+    /// Fails if a configuration entry cannot be decoded.
     pub fn of<'a>(entries: impl IntoIterator<Item = &'a LogEntry>) -> Result<Self, EntryError> {
         let mut index = Self::default();
         for entry in entries {
@@ -39,7 +41,7 @@ impl LogIndex {
     /// Adds the next entry.
     ///
     /// # Errors
-    /// When it is a configuration that cannot be read.
+    /// Fails if the entry is a configuration that cannot be decoded.
     pub fn push(&mut self, entry: &LogEntry) -> Result<(), EntryError> {
         if EntryBody::is_configuration(&entry.data)
             && let EntryBody::Configuration(configuration) = EntryBody::decode(&entry.data)?
@@ -64,32 +66,34 @@ impl LogIndex {
         self.last
     }
 
-    /// The latest stamp among the entries; 0 without one.
+    /// The latest timestamp among the entries, or 0 if there is none.
     #[must_use]
     pub fn time_ms(&self) -> u64 {
         self.time_ms
     }
 
-    /// The term of the entry at `index`, which is known to be in the log.
+    /// Returns the term of the entry at `index`. The caller must ensure that the log contains that entry.
     #[must_use]
     pub fn term(&self, index: u64) -> Option<u64> {
         let run = self.terms.partition_point(|run| run.index <= index).checked_sub(1)?;
         Some(self.terms[run].term)
     }
 
-    /// The first entry of this term.
+    /// Returns the index of the first entry of `term`.
     pub(crate) fn first_of_term(&self, term: u64) -> Option<u64> {
         let run = self.terms.binary_search_by_key(&term, |run| run.term).ok()?;
         Some(self.terms[run].index)
     }
 
-    /// The entry behind which those up to `last` have about so many bytes at most; 0 if all of them do.
+    /// Returns the index after which the entries up to `last` total at most about `bytes_max`, or 0 if all of
+    /// them fit.
     pub(crate) fn newest_bytes_begin(&self, last: u64, bytes_max: usize) -> u64 {
         let marks = self.marks.partition_point(|mark| *mark <= last);
         marks.checked_sub(bytes_max / MARK_BYTES + 1).map_or(0, |place| self.marks[place])
     }
 
-    /// An upper bound on the size of the entries after `after` and up to `last`, as a multiple of [`MARK_BYTES`].
+    /// An upper bound on the size of the entries after `after` and up to `last`, as a multiple of
+    /// [`MARKER_BYTES`].
     pub(crate) fn bytes_between(&self, after: u64, last: u64) -> u64 {
         let marks = |index| self.marks.partition_point(|mark| *mark <= index);
         if after < last { ((marks(last) - marks(after) + 1) * MARK_BYTES) as u64 } else { 0 }
@@ -105,12 +109,13 @@ impl LogIndex {
         Some(&self.configurations[count.checked_sub(1)?].1)
     }
 
-    /// The newest configuration among the entries, and its place.
+    /// Returns the newest configuration entry and its index.
     pub(crate) fn newest_configuration(&self) -> Option<(u64, &Configuration)> {
         self.configurations.last().map(|(index, configuration)| (*index, configuration))
     }
 
-    /// The place at which this replica became a member for the last time; none when it was one all along.
+    /// Returns the index from which all indexed configurations contain `replica`, or `None` if the newest
+    /// lacks it or there is none.
     pub(crate) fn member_from(&self, replica: ReplicaId) -> Option<u64> {
         let newest_first = self.configurations.iter().rev();
         let without = newest_first.take_while(|(_, configuration)| configuration.member(replica).is_some());
@@ -118,8 +123,8 @@ impl LogIndex {
         Some(*index)
     }
 
-    /// Forgets the entries from `first` on. The latest stamp stays, for it cannot be told whose it is: who
-    /// knows [sets it back](Self::set_time).
+    /// Removes the entries from `first` on. The latest timestamp is unchanged, because the index does not
+    /// know which entry had it. The caller must [reset it](Self::set_time).
     pub(crate) fn truncate_from(&mut self, first: u64) {
         let Some(before) = first.checked_sub(1) else { return };
         self.terms.retain(|run| run.index < first);
@@ -128,7 +133,7 @@ impl LogIndex {
         self.last = self.term(before).map(|term| LogPoint { index: before, term });
     }
 
-    /// Forgets the entries up to and including `through`.
+    /// Removes the entries up to and including `through`.
     pub(crate) fn cut_through(&mut self, through: u64) {
         let Some(last) = self.last else { return };
         if last.index <= through {
@@ -149,12 +154,12 @@ impl LogIndex {
         self.marks.shrink_to_fit();
     }
 
-    /// The latest stamp among the entries is this one.
+    /// Overwrites the latest timestamp.
     pub(crate) fn set_time(&mut self, time_ms: u64) {
         self.time_ms = time_ms;
     }
 
-    /// A stamp that entries no longer in the log had.
+    /// Raises the latest timestamp to that of an entry that is no longer in the log.
     pub(crate) fn saw_time(&mut self, time_ms: u64) {
         self.time_ms = self.time_ms.max(time_ms);
     }
@@ -171,7 +176,8 @@ mod tests {
         Configuration::new(vec![member])
     }
 
-    /// Terms 1 1 2 2 2 5 at 2..=7, configurations at 3 and 6, a stamp at 4.
+    /// Returns an index of entries 2..=7 with terms 1 1 2 2 2 5, configurations at 3 and 6, and a timestamp
+    /// at 4.
     fn index() -> LogIndex {
         let entry = |index, term, body: EntryBody| LogEntry { index, term, data: body.encode() };
         let commands = EntryBody::commands(77, [Bytes::new()]);

@@ -1,11 +1,13 @@
+//! Provides the `slog` logger that raft-rs requires.
+
 use slog::{Discard, Logger, o};
 use std::sync::LazyLock;
 
-/// The logger of all replicas: each has a child of it.
+/// The root logger, from which each replica derives a child.
 static SILENT: LazyLock<Logger> = LazyLock::new(|| Logger::root(Discard, o!()));
 
-/// raft asks for a logger. What it says at levels that matter arrives as panics, errors and changes of role,
-/// which the host is told as effects; the rest is noise at thousands of groups.
+/// Returns a logger that discards everything. Important raft-rs events also surface as panics, errors and
+/// role changes, which reach the host as effects. The rest is noise with thousands of groups.
 pub(crate) fn silent() -> Logger {
     SILENT.clone()
 }

@@ -1,7 +1,8 @@
-//! The state that the shards of one node share.
+//! Holds the state that the Raft workers of one node share.
 //!
-//! Shards send each other no messages. Each one reads and updates this state once per tick, and records the beats
-//! that it receives. The lock is never held while a replica runs, so a stuck shard does not block the others.
+//! Workers send each other no messages. Each worker reads and updates this state once per tick, and records
+//! the beats (coalesced heartbeats) that it receives. The lock is never held while a replica runs, so a stuck
+//! worker does not block the others.
 
 use crate::{ClockReport, Partition, peers::Contact};
 use quorate_types::NodeId;
@@ -11,39 +12,39 @@ use std::{
     time::Duration,
 };
 
-/// What a shard last reported about itself.
+/// The status that a Raft worker last reported.
 #[derive(Clone, Default)]
 pub(crate) struct ShardReport {
-    /// When its next report is due, by the monotonic clock. `None` until any shard has stepped.
+    /// The monotonic time at which the worker's next report is due. `None` until any worker has stepped.
     pub(crate) due: Option<Duration>,
-    /// The longest time for which one of its replicas has been waiting for the disk, in ticks.
+    /// The longest time for which one of the worker's replicas has been waiting for the disk, in ticks.
     pub(crate) unwritten_ticks: usize,
-    /// The peers that need a beat in every tick.
+    /// The peers that need a beat (a coalesced heartbeat) in every tick.
     pub(crate) beats_to: Vec<NodeId>,
 }
 
 #[derive(Default)]
 pub(crate) struct NodeState {
-    /// By shard index.
+    /// The latest report of each Raft worker, by worker index.
     pub(crate) reports: Vec<ShardReport>,
-    /// The latest contact of any shard with each peer.
+    /// The latest contact of any Raft worker with each peer.
     pub(crate) contacts: BTreeMap<NodeId, Contact>,
-    /// The primary shard's ticks since any shard reported a completed write.
+    /// The primary worker's ticks since any worker reported a completed write.
     pub(crate) unfinished_ticks: usize,
-    /// Decided by the primary shard.
+    /// Whether the log's disk has stalled, as determined by the primary worker.
     pub(crate) is_disk_stalled: bool,
-    /// Decided by the primary shard.
+    /// The wall clock skew in the cluster, as determined by the primary worker.
     pub(crate) clocks: Arc<ClockReport>,
 }
 
 impl NodeState {
-    /// Whether the report of any shard is more than `patience` overdue.
+    /// Whether the report of any Raft worker is more than `timeout` overdue.
     pub(crate) fn has_stuck_shard(&mut self, now: Duration, patience: Duration) -> bool {
         self.reports.iter_mut().any(|report| now > *report.due.get_or_insert(now) + patience)
     }
 
-    /// The ticks for which the disk has completed no write although a replica was waiting. One write alone may wait
-    /// long behind those of other groups.
+    /// Returns the ticks for which the disk has completed no write although a replica was waiting. A single
+    /// write's wait is not enough, because it may be queued behind those of other groups.
     pub(crate) fn stalled_ticks(&self) -> usize {
         let waited = self.reports.iter().map(|report| report.unwritten_ticks).max();
         waited.unwrap_or(0).min(self.unfinished_ticks)

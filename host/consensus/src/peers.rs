@@ -1,8 +1,8 @@
-//! The other nodes: which of them live, and which groups hibernate because they do.
+//! Tracks the liveness of other nodes, and wakes the hibernating groups that depend on them.
 //!
-//! Every tick, a node sends one message to each node that it shares hibernated groups with. A node that is
-//! silent for an election timeout wakes the groups that it leads, and those led here that lose their quorum with it.
-//! They wake a few at a time and in random order, so that they do not all campaign at once.
+//! In every tick, a node sends one beat to each node with which it shares hibernating groups. If a peer is
+//! silent for an election timeout, the groups that it leads wake, as do locally led groups that lose their
+//! quorum. They wake a few at a time and in random order, so that they do not all campaign together.
 
 use crate::{
     ShardConfig, clock_reading::ClockReading, random::mix, replica::HibernatedGroup, round_trips::RoundTrips,
@@ -13,22 +13,23 @@ use std::{
     time::Duration,
 };
 
-/// The time after which a reading of another node's clock gives way to the next one, whatever that shows.
+/// The age at which a reading of a peer's clock is replaced by the next reading, even if that one is further
+/// behind.
 const READING_AGE_MAX: Duration = Duration::from_secs(10);
 
-/// What a node's messages have said about it.
+/// The information about a peer that its messages have provided.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Contact {
-    /// When its last beat arrived.
+    /// When the peer's last beat arrived.
     heard: Duration,
-    /// The run of the node that sent it; 0 before the first.
+    /// The incarnation of the peer that sent the last beat, or 0 before the first beat.
     run: u64,
-    /// Its wall clock, according to the fastest recent message.
+    /// The peer's wall clock, according to the recent message with the lowest latency.
     wall_clock: Option<ClockReading>,
 }
 
 impl Contact {
-    /// Adds what another shard has heard.
+    /// Merges the contact that another Raft worker has recorded.
     pub(crate) fn merge(&mut self, other: Self) {
         if other.heard >= self.heard {
             (self.heard, self.run) = (other.heard, other.run);
@@ -52,13 +53,13 @@ impl Contact {
 struct Peer {
     contact: Contact,
     is_alive: bool,
-    /// Whether it has a member of the catalog, as this node.
+    /// Whether both the peer and this node host a replica of the catalog.
     shares_catalog: bool,
-    /// The hibernated groups that have a member there.
+    /// The hibernating groups that have a member on the peer.
     groups: BTreeSet<GroupId>,
 }
 
-/// The other nodes, as the hibernated replicas of one shard need to know them.
+/// One Raft worker's view of the other nodes, and of the hibernating groups that depend on them.
 pub(crate) struct Peers {
     own: NodeId,
     run: u64,
@@ -66,7 +67,7 @@ pub(crate) struct Peers {
     wakes_per_tick_max: usize,
     peers: BTreeMap<NodeId, Peer>,
     hibernated: BTreeMap<GroupId, HibernatedGroup>,
-    /// Groups that are to wake, in the order that was drawn.
+    /// The groups that are waiting to wake, ordered by a random key.
     waking: BTreeSet<(u64, GroupId)>,
     pub(crate) round_trips: RoundTrips,
 }
@@ -75,7 +76,7 @@ impl Peers {
     pub(crate) fn new(config: &ShardConfig) -> Self {
         Self {
             own: config.node,
-            // 0 stands for none.
+            // 0 means "unknown".
             run: mix(&[config.seed, config.node.0]).max(1),
             timeout: config.election_timeout,
             wakes_per_tick_max: config.wakes_per_tick_max,
@@ -86,7 +87,7 @@ impl Peers {
         }
     }
 
-    /// Distinguishes this run of the node from all others.
+    /// A random ID that distinguishes this process from earlier and later processes of the same node.
     pub(crate) fn run(&self) -> u64 {
         self.run
     }
@@ -95,31 +96,30 @@ impl Peers {
         self.hibernated.contains_key(&group)
     }
 
-    /// How many groups hibernate.
     pub(crate) fn hibernating(&self) -> usize {
         self.hibernated.len()
     }
 
-    /// Whether this node has been heard of within the last election timeout.
+    /// Whether a beat from `node` has arrived within the last election timeout.
     pub(crate) fn is_alive(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.is_alive)
     }
 
-    /// The wall clocks of all other nodes that have said lately what they show.
+    /// Returns the current wall clock of every peer that has reported it recently.
     pub(crate) fn wall_clocks(&self, now: Duration) -> BTreeMap<NodeId, Duration> {
         let shown = |node: &NodeId| Some((*node, self.wall_clock(*node, now)?));
         self.peers.keys().filter_map(shown).collect()
     }
 
-    /// What the wall clock of this node shows now, if the node has said it lately.
+    /// Returns the extrapolated wall clock of `node`, if the node has reported it recently.
     pub(crate) fn wall_clock(&self, node: NodeId, now: Duration) -> Option<Duration> {
         let reading = self.peers.get(&node)?.contact.wall_clock?;
         (now < reading.taken() + 2 * READING_AGE_MAX).then(|| reading.at(now))
     }
 
-    /// A message says what the wall clock of this node showed when it was sent.
+    /// Records the wall clock that `node` reported in a message.
     pub(crate) fn note_wall_clock(&mut self, node: NodeId, wall_ms: u64, now: Duration) {
-        // Earlier releases do not say it.
+        // Earlier releases do not send their wall clock.
         if wall_ms == 0 {
             return;
         }
@@ -131,7 +131,7 @@ impl Peers {
         self.peers.get(&node).map(|peer| peer.contact).unwrap_or_default()
     }
 
-    /// Adds what any shard has heard from `node`.
+    /// Merges the latest contact of any Raft worker with `node`.
     pub(crate) fn merge(&mut self, node: NodeId, contact: Contact) {
         let known = self.contact(node);
         if contact.heard > known.heard || (contact.heard == known.heard && contact.run != known.run) {
@@ -150,7 +150,7 @@ impl Peers {
         self.peers.values().filter(|peer| peer.is_alive).map(|peer| peer.contact.heard + self.timeout).min()
     }
 
-    /// These nodes have the members of the catalog.
+    /// Sets the nodes that host the catalog's members.
     pub(crate) fn share_catalog(&mut self, nodes: &BTreeSet<NodeId>) {
         for node in nodes.iter().filter(|node| **node != self.own) {
             self.peers.entry(*node).or_default();
@@ -160,9 +160,9 @@ impl Peers {
         }
     }
 
-    /// The nodes that are to hear of this one at every tick, though no group that is awake has a heartbeat
-    /// for them: those that share hibernated groups, and those that live or share the catalog, so that all
-    /// know what all clocks show.
+    /// Returns the peers that need a beat in every tick, even without heartbeats of awake groups. These are
+    /// the peers that share hibernating groups and, so that clocks can be compared, those that are alive or
+    /// share the catalog.
     pub(crate) fn heartbeats_due(&self) -> impl Iterator<Item = NodeId> {
         let is_due = |peer: &Peer| peer.is_alive || peer.shares_catalog || !peer.groups.is_empty();
         self.peers.iter().filter(move |(_, peer)| is_due(peer)).map(|(node, _)| *node)
@@ -172,7 +172,7 @@ impl Peers {
         (mix(&[self.run, group.0]), group)
     }
 
-    /// Coalesced heartbeats of this run of a node have come.
+    /// Records a beat from the given incarnation of `node`.
     pub(crate) fn heartbeat(&mut self, node: NodeId, run: u64, now: Duration) {
         let peer = self.peers.entry(node).or_default();
         let (was_alive, ran) = (peer.is_alive, peer.contact.run);
@@ -181,8 +181,8 @@ impl Peers {
         if was_alive && !restarted {
             return;
         }
-        // The replicas of a node that has restarted lead no more, and know of no leader. If it is only back,
-        // those groups must be woken that have something to tell it.
+        // The replicas of a restarted node no longer lead, and know no leader. If the node has merely
+        // reconnected, only the groups that hibernated without it must wake.
         let woken = self.groups_on(node).filter(|(_, hibernated)| {
             let leads_there = hibernated.leader == Some(node);
             if restarted {
@@ -200,7 +200,7 @@ impl Peers {
         groups.filter_map(|group| Some((*group, self.hibernated.get(group)?)))
     }
 
-    /// Time passes: the groups to wake in this tick.
+    /// Detects peers that have timed out, and returns the groups to wake in this tick.
     pub(crate) fn tick(&mut self, now: Duration) -> Vec<GroupId> {
         let timeout = self.timeout;
         let silent =
@@ -220,8 +220,9 @@ impl Peers {
         (0..count).filter_map(|_| self.waking.pop_first().map(|(_, group)| group)).collect()
     }
 
-    /// Whether the leader's node is alive or, if that is this node, whether it still hears a quorum. An isolated leader
-    /// must wake to step down; otherwise its watchers would wait while the other members continue.
+    /// Whether the leader's node is alive or, if that is this node, whether it is still in contact with a
+    /// quorum. An isolated leader must wake to step down; otherwise its watchers would wait while the other
+    /// members continue.
     fn has_live_leader(&self, hibernated: &HibernatedGroup) -> bool {
         if hibernated.leader != Some(self.own) {
             return hibernated.leader.is_some_and(|leader| self.is_alive(leader));
@@ -230,14 +231,14 @@ impl Peers {
         2 * other_voters.clone().filter(|node| self.is_alive(**node)).count() >= other_voters.count()
     }
 
-    /// The groups that this node leads are to wake, a few at a time.
+    /// Schedules all hibernating groups that this node leads to wake, a few at a time.
     pub(crate) fn wake_led(&mut self) {
         let led = self.hibernated.iter().filter(|(_, hibernated)| hibernated.leader == Some(self.own));
         let led: Vec<_> = led.map(|(group, _)| self.order(*group)).collect();
         self.waking.extend(led);
     }
 
-    /// This group hibernates from now on.
+    /// Registers a group as hibernating.
     pub(crate) fn hibernate(&mut self, group: GroupId, hibernated: HibernatedGroup) {
         let own = self.own;
         for node in &hibernated.others {
@@ -246,13 +247,14 @@ impl Peers {
             }
         }
         if !self.has_live_leader(&hibernated) {
-            // There is no leader, or its node fell silent meanwhile and will not do so again.
+            // There is no leader, or its node has already timed out, so no later timeout would wake the
+            // group.
             self.waking.insert(self.order(group));
         }
         self.hibernated.insert(group, hibernated);
     }
 
-    /// This group is awake, or gone.
+    /// Unregisters a group that has woken or been closed.
     pub(crate) fn wake(&mut self, group: GroupId) {
         let Some(hibernated) = self.hibernated.remove(&group) else { return };
         self.waking.remove(&self.order(group));
@@ -290,7 +292,7 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    /// Ten groups led by each of three nodes, and all nodes alive.
+    /// Returns three live nodes that each lead ten hibernating groups.
     fn hibernating() -> Peers {
         let mut peers = peers();
         peers.heartbeat(NodeId(2), 20, ms(0));

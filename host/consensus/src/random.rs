@@ -1,10 +1,12 @@
+//! Derives deterministic pseudorandom numbers from a seed.
+
 /// 2^64 divided by the golden ratio.
 pub(crate) const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// A number that depends on all of these and looks like chance (SplitMix64's finalizer).
+/// Hashes `parts` into a pseudorandom number, with the SplitMix64 finalizer.
 ///
-/// A pure function rather than a generator: what a replica draws depends on where it is, never on what other
-/// replicas of the shard have drawn before.
+/// This is a pure function and not a generator, so a replica's random values depend only on its own state,
+/// and never on how many values other replicas of the Raft worker have drawn.
 pub(crate) fn mix(parts: &[u64]) -> u64 {
     parts.iter().fold(GOLDEN, |state, &part| {
         let mut mixed = (state ^ part).wrapping_add(GOLDEN);

@@ -1,4 +1,4 @@
-//! The network round-trip time to other nodes, measured with heartbeats.
+//! Measures the network round-trip time to other nodes, using heartbeats.
 
 use crate::{RaftMessage, RaftMessageType};
 use quorate_types::NodeId;

@@ -1,50 +1,52 @@
+//! Defines the replica status that a Raft worker reports to its host.
+
 use crate::{Configuration, LogPoint};
 use quorate_types::{GroupId, Member, ReplicaId};
 
 /// The role of a replica in its group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Role {
-    /// The replica follows a leader, or waits for one.
+    /// The replica follows a leader, or is waiting for one.
     #[default]
     Follower,
-    /// The replica asks whether it would be elected (pre-vote).
+    /// The replica is running a pre-vote.
     PreCandidate,
     Candidate,
     Leader,
 }
 
-/// The progress of a member, as its leader knows.
+/// A member's replication progress, as known to the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberProgress {
     pub member: Member,
-    /// The last entry up to which its log agrees with the leader's.
+    /// The last index up to which the member's log matches the leader's.
     pub matched: u64,
-    /// The last entry that it knows to be committed, also after a crash where members have changed. A replica
-    /// that a change has removed may be destroyed once most of the voters that remain know of that change:
-    /// until then they may need its vote.
+    /// The member's commit index. It covers a membership change only once the member would still know of it
+    /// after a crash. A removed replica may be destroyed once a majority of the remaining voters knows of its
+    /// removal. Until then, they may need its vote.
     pub committed: u64,
-    /// Whether it was heard of within the last election timeout, or before the group hibernated.
+    /// Whether the member responded within the last election timeout, or just before the group hibernated.
     pub recently_active: bool,
-    /// Whether it waits for a snapshot.
+    /// Whether the member is waiting for a snapshot.
     pub awaits_snapshot: bool,
-    /// Whether it is restoring a snapshot, or its state machine is more than an election timeout behind the leader's.
-    /// Always false for witnesses and for members that run an earlier release.
+    /// Whether the member is restoring a snapshot, or its state machine is more than an election timeout
+    /// behind the leader's. Always false for witnesses and for members that run an earlier release.
     pub is_apply_lagging: bool,
 }
 
-/// What a replica that is awake waits for.
+/// The apply and replication lag of an awake replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplicaLag {
     pub group: GroupId,
-    /// Whether it leads or knows who does.
+    /// Whether the replica is the leader or knows the leader.
     pub has_leader: bool,
-    /// Entries that are committed, as far as it knows, and that its machine has not applied.
+    /// The number of entries known to be committed that the state machine has not applied.
     pub unapplied: u64,
-    /// Entries of its log that the member lacks which is furthest behind; 0 unless it leads.
+    /// The lag of the slowest member, in entries. Always 0 unless the replica is the leader.
     pub follower_max: u64,
 }
 
-/// A replica, seen from its shard.
+/// The status of a local replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaStatus {
     pub group: GroupId,
@@ -52,25 +54,25 @@ pub struct ReplicaStatus {
     pub is_witness: bool,
     pub role: Role,
     pub term: u64,
-    /// The leader that it follows, or itself.
+    /// The current leader, if known. It may be this replica.
     pub leader: Option<Member>,
-    /// The members as far as it has handed entries to apply.
+    /// The configuration as of the last entry dispatched to apply.
     pub configuration: Configuration,
-    /// The last entry that it knows to be committed.
+    /// The last index known to be committed.
     pub commit: u64,
-    /// The last entry that its machine has applied.
+    /// The last index that the state machine has applied.
     pub applied: u64,
     pub last: LogPoint,
-    /// The place behind which its log begins.
+    /// The last compacted entry, after which the log begins.
     pub truncated: LogPoint,
-    /// Its newest snapshot that may be sent.
+    /// The newest snapshot on disk, which may be sent to followers.
     pub snapshot: Option<LogPoint>,
-    /// Bytes of commands that wait or are not yet committed.
+    /// The size in bytes of the queued and uncommitted commands.
     pub waiting_bytes: usize,
-    /// The progress of each member; only a leader knows.
+    /// The progress of each member. Empty unless the replica is the leader.
     pub progress: Vec<MemberProgress>,
-    /// Whether it hibernates, because nothing happens in the group.
+    /// Whether the replica is hibernating because its group is idle.
     pub is_hibernating: bool,
-    /// The cause for which it is driven no longer.
+    /// The reason why the replica has stopped, if it has failed.
     pub failure: Option<String>,
 }

@@ -1,15 +1,16 @@
-//! What the host is told of who leads.
+//! Reports changes of role and leader to the host.
 //!
-//! A voter that needs nobody else's vote leads for raft the moment it campaigns, with its term and vote still
-//! on their way to disk. Should it go down then, it has forgotten the term, and another may lead in it. So to
-//! everybody else it is a candidate until they are written.
+//! A sole voter becomes the leader in raft-rs as soon as it campaigns, while its term and vote are still
+//! being written. If it crashed then, it would forget the term, and another replica could lead in it. It is
+//! therefore reported as a candidate until the write is durable.
 
 use super::{Announced, Replica, election_ticks, role};
 use crate::{Effect, Refusal, Role, log_window::hard_state, peers::Peers};
 use quorate_types::Member;
 
 impl Replica {
-    /// The role of this replica, as everybody else may know it.
+    /// Returns the externally visible role. A leader counts as a candidate until its term and vote are
+    /// durable.
     pub(super) fn outward_role(&self) -> Role {
         let raft = &self.raw.raft;
         match role(raft.state) {
@@ -18,13 +19,13 @@ impl Replica {
         }
     }
 
-    /// The leader, as everybody else may know it.
+    /// Returns the externally visible leader, which is this replica only once its term and vote are durable.
     pub(super) fn outward_leader(&self) -> Option<Member> {
         self.leader().filter(|_| !self.is_leader() || self.outward_role() == Role::Leader)
     }
 
-    /// Tells of what has changed about who leads, and lets go of what only a leader, or only that leader, can
-    /// answer.
+    /// Reports changes of role, term and leader, and refuses or restarts the work that depended on the
+    /// previous leader.
     pub(super) fn announce(&mut self, peers: &Peers, effects: &mut Vec<Effect>) {
         let raft = &self.raw.raft;
         let before = self.announced;
@@ -57,7 +58,7 @@ impl Replica {
         }
         self.transfer_seen(now.leader, effects);
         if now.established && !(same_term && before.established) {
-            // A leader whose vote is lost with a crash would have been one for nobody.
+            // A crash must not be able to undo the vote of an established leader.
             assert_eq!(
                 now.outward_role,
                 Role::Leader,

@@ -12,7 +12,7 @@ use raft::eraftpb::MessageType;
 pub(super) struct ApplyLag {
     /// This replica's applied index one to two election timeouts ago. A member below it is lagging.
     required: u64,
-    /// The next value of `required`, and its age.
+    /// The next value of `required_index`. `sampled_ticks_ago` is its age.
     sampled: u64,
     sampled_ticks_ago: usize,
     lagging: ByReplica<()>,
@@ -26,7 +26,7 @@ impl ApplyLag {
         }
     }
 
-    /// Forgets the reports of an earlier term.
+    /// Discards the reports of an earlier term.
     pub(super) fn restart(&mut self) {
         self.lagging.clear();
     }

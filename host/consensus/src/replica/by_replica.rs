@@ -1,8 +1,11 @@
+//! Provides a compact map keyed by replica ID.
+
 use quorate_types::ReplicaId;
 
-/// Something about each of a handful of replicas, in their order.
+/// A map for a handful of replicas, stored as a sorted vector.
 ///
-/// A tree makes room for eleven with the first, and a node has thousands of idle groups of three.
+/// A `BTreeMap` allocates eleven slots for its first element, and a node has thousands of idle groups with
+/// three members.
 #[derive(Clone, Debug)]
 pub(super) struct ByReplica<T>(Vec<(ReplicaId, T)>);
 

@@ -1,40 +1,42 @@
-//! What is on its way to disk, and what waits for it.
+//! Tracks a replica's log writes in flight, and holds back the messages that depend on them.
 
 use crate::HardState;
 use raft::eraftpb::Message;
 use std::{collections::VecDeque, mem};
 
-/// A write that is on its way.
+/// A write that has been issued and is not yet durable.
 struct Outstanding {
     number: u64,
-    /// The last of raft's readies that needs no write from this one on.
+    /// The number of the last raft-rs `Ready` that depends on neither this write nor a later one.
     ready_before: u64,
-    /// The first entry that the write puts into the log, or takes out of it.
+    /// The first index that the write appends or removes, or `u64::MAX` if it leaves the log unchanged.
     first: u64,
-    /// How far the log is committed by its hard state.
+    /// The commit index in the write's hard state.
     commit: u64,
 }
 
 #[derive(Default)]
 pub(crate) struct Disk {
-    /// The writes that are handed out and not yet persisted.
+    /// The writes that have been issued and are not yet durable, oldest first.
     outstanding: VecDeque<Outstanding>,
-    /// The number of the last write.
+    /// The sequence number of the last issued write.
     last: u64,
-    /// The number that raft gave to the last ready.
+    /// The number of the last raft-rs `Ready`.
     last_ready: u64,
-    /// How far the log is committed by what is on disk.
+    /// The commit index that is on disk.
     commit: u64,
-    /// The number of the write that carries the latest term and vote.
+    /// The sequence number of the write that carries the latest term and vote.
     vote_number: u64,
     written: HardState,
     held: Vec<(u64, Message)>,
-    /// The oldest write that was on its way at the last tick, and the ticks that it has been.
+    /// The sequence number of the oldest pending write at the last tick, and the ticks for which it has been
+    /// the oldest.
     oldest: (u64, usize),
 }
 
 impl Disk {
-    /// `commit` is how far the log is found to be committed, which its hard state may not say.
+    /// `commit` is the commit index established when the replica was opened, which may exceed that in
+    /// `last_hard_state`.
     pub(crate) fn new(written: HardState, commit: u64) -> Self {
         Self { written, commit, ..Self::default() }
     }
@@ -44,12 +46,12 @@ impl Disk {
         self.held.shrink_to_fit();
     }
 
-    /// Whether nothing is on its way to disk, and nothing waits for that.
+    /// Whether there are no pending writes and no held messages.
     pub(crate) fn is_empty(&self) -> bool {
         self.outstanding.is_empty() && self.held.is_empty()
     }
 
-    /// So many ticks have passed.
+    /// Ages the oldest pending write by `elapsed` ticks.
     pub(crate) fn tick(&mut self, passed: usize) {
         let (number, ticks) = self.oldest;
         self.oldest = match self.outstanding.front() {
@@ -59,13 +61,13 @@ impl Disk {
         };
     }
 
-    /// The ticks for which no write has been finished, though there was one.
+    /// Returns the ticks for which a write has been pending without any write completing.
     pub(crate) fn unwritten_ticks(&self) -> usize {
         self.oldest.1
     }
 
-    /// The number of the write of this ready, with the hard state if it is another than the last written.
-    /// `first` is the first entry that the write changes; none when the log stays as it is.
+    /// Registers the write for a `Ready`. Returns its sequence number, and the hard state if that has
+    /// changed. `first` is the first index that the write changes, or `None` if the log is unchanged.
     pub(crate) fn write(
         &mut self,
         ready: u64,
@@ -82,7 +84,8 @@ impl Disk {
         (number, is_new.then_some(state))
     }
 
-    /// The hard state to write although raft does not ask for it, and the number to write it under.
+    /// Registers a write of the hard state that raft-rs did not request. Returns its sequence number and the
+    /// state.
     pub(crate) fn write_unasked(&mut self, state: HardState) -> (u64, HardState) {
         self.check(state);
         self.written = state;
@@ -96,8 +99,8 @@ impl Disk {
         number
     }
 
-    /// Asserts that neither term nor commit go back, and that a vote is given once a term: else this replica
-    /// could help two leaders of one term into office.
+    /// Asserts that the term and the commit index never decrease, and that the vote never changes within a
+    /// term. Otherwise this replica could help elect two leaders in one term.
     fn check(&self, next: HardState) {
         let last = self.written;
         let is_next = next.term > last.term
@@ -108,14 +111,15 @@ impl Disk {
         );
     }
 
-    /// raft made a ready. With nothing to wait for, all up to it count as persisted.
+    /// Records a new `Ready`. Returns its number if no write is pending, in which case it already counts as
+    /// persisted.
     pub(crate) fn made(&mut self, number: u64) -> Option<u64> {
         self.last_ready = number;
         self.outstanding.is_empty().then_some(number)
     }
 
-    /// The host has written everything up to `number`. Gives the last ready that counts as persisted with
-    /// that.
+    /// Completes all writes up to `sequence`. Returns the number of the last `Ready` that now counts as
+    /// persisted.
     pub(crate) fn persisted(&mut self, number: u64) -> u64 {
         while let Some(write) = self.outstanding.pop_front_if(|write| write.number <= number) {
             self.commit = write.commit;
@@ -123,40 +127,40 @@ impl Disk {
         self.outstanding.front().map_or(self.last_ready, |write| write.ready_before)
     }
 
-    /// How far the log is committed by what is on disk. A replica that crashes knows no more.
+    /// The commit index on disk, which is all that the replica would know after a crash.
     pub(crate) fn commit(&self) -> u64 {
         self.commit
     }
 
-    /// The last write that is on disk with all before it.
+    /// Returns the sequence number up to which all writes are durable.
     fn persisted_up_to(&self) -> u64 {
         self.outstanding.front().map_or(self.last, |write| write.number - 1)
     }
 
-    /// Keeps this message until all that is handed out now is persisted.
+    /// Holds a message until all writes issued so far are durable.
     pub(crate) fn hold(&mut self, message: Message) {
         self.held.push((self.outstanding.back().map_or(0, |write| write.number), message));
     }
 
-    /// Keeps this message of a leader until its own term and vote are persisted. Its entries need not be:
-    /// they are written here while they are on their way to others. But a leader that forgets its term could
-    /// lead in it twice.
+    /// Holds a leader's message until its term and vote are durable, since a leader that forgot its term
+    /// could lead in it twice. The entries need not be durable: they are written in parallel with
+    /// replication.
     pub(crate) fn hold_for_vote(&mut self, message: Message) {
         self.held.push((self.vote_number, message));
     }
 
-    /// Whether the log is on disk up to this entry.
+    /// Whether the log is durable up to `index`.
     pub(crate) fn keeps_log(&self, index: u64) -> bool {
         self.outstanding.iter().all(|write| index < write.first)
     }
 
-    /// Whether the term and the vote of this state are on disk.
+    /// Whether the term and the vote of `state` are durable.
     pub(crate) fn keeps_vote(&self, state: HardState) -> bool {
         (state.term, state.vote) == (self.written.term, self.written.vote)
             && self.vote_number <= self.persisted_up_to()
     }
 
-    /// The messages that need wait no longer, in the order they were made.
+    /// Removes and returns the held messages whose writes are durable, in their original order.
     pub(crate) fn take_sendable(&mut self) -> Vec<Message> {
         if self.held.is_empty() {
             return Vec::new();

@@ -1,14 +1,14 @@
-//! The time of a group, with which its entries are stamped.
+//! Maintains a group's log time, with which the leader timestamps entries.
 //!
-//! A leader counts it on by a clock that nobody sets, and says it with its heartbeats. Whoever leads next
-//! goes on from there: late by a message's way at most, and never early. So the time advances by what has
-//! elapsed, whatever wall clocks show.
+//! The leader advances the time with its monotonic clock, and sends it in heartbeats. The next leader
+//! continues from that value, which is behind by at most one message delay and never ahead. Log time thus
+//! measures elapsed time, regardless of wall clocks.
 //!
-//! Only when a leader finds nobody who knows the time, since all were off, wall clocks say how long that was:
-//! the lower median of those of its voters, so that one of three may be wrong. They are heard one after the
-//! other, and so the time may be corrected until an election timeout has passed. From then on it is drawn
-//! towards them, since plugins are promised Unix time, and so slowly that no lease of a second ends a
-//! millisecond early.
+//! Wall clocks set the time only if a new leader finds no voter that knows it, because all were down. The
+//! leader then uses the lower median of its voters' wall clocks, which tolerates one wrong clock in three.
+//! Their readings arrive one by one, so the time may be stepped during the first election timeout. After that
+//! it is slewed toward the wall clocks, since plugins are promised Unix time, but so slowly that a one-second
+//! lease never ends a millisecond early.
 
 use super::Replica;
 use crate::{Effect, EntryBody, clock_reading::ClockReading, peers::Peers};
@@ -16,73 +16,77 @@ use quorate_types::ReplicaId;
 use raft::eraftpb::MessageType;
 use std::time::Duration;
 
-/// The time is drawn towards the wall clocks by this part of what elapses.
+/// The log time is slewed toward the wall clocks by at most the elapsed time divided by this.
 const DRAWN_PART: u32 = 2_000;
-/// The time is drawn no more often than this.
+/// The minimum interval between two slews.
 const DRAW_INTERVAL: Duration = Duration::from_secs(1);
-/// Wall clocks that differ less from the time do not correct it: nobody reads two of them at one moment.
+/// Smaller deviations from the wall clocks are not corrected, because two clocks are never read at the same
+/// instant.
 const CORRECTION_MIN: Duration = Duration::from_millis(10);
 
-/// What a replica knows of the time of its group.
+/// A replica's estimate of its group's log time.
 #[derive(Default)]
 pub(super) struct GroupTime {
-    /// The time; none before a leader, or a voter, has said it to this replica since that was opened.
+    /// The log time. `None` until the replica learns it from a leader or voter, or initializes it as the
+    /// leader.
     known: Option<ClockReading>,
-    /// The latest stamp of the log, as a clock that was read when the stamp was first seen.
+    /// The latest timestamp in the log, extrapolated from when it was first seen.
     stamp: ClockReading,
-    /// As leader: the end of the time in which wall clocks may correct what they have said.
+    /// On the leader, the end of the period in which a time initialized from wall clocks may still be
+    /// stepped.
     corrected_until: Option<Duration>,
-    /// As leader: the time that the host was told, and counts on by itself.
+    /// On the leader, the time last reported to the host, which extrapolates it.
     told: ClockReading,
 }
 
 impl GroupTime {
-    /// The time now, in milliseconds since the Unix epoch; 0 while it is not known.
+    /// Returns the log time in milliseconds since the Unix epoch, or 0 if it is unknown.
     pub(super) fn shown_ms(&self, now: Duration) -> u64 {
         self.known.map_or(0, |known| known.milliseconds_at(now))
     }
 
-    /// The log ends with this latest stamp.
+    /// Records the latest timestamp in the log.
     fn note_stamp(&mut self, time_ms: u64, now: Duration) {
         let time = Duration::from_millis(time_ms);
         if self.stamp.shown() == time {
             return;
         }
         self.stamp = ClockReading::new(time, now);
-        // A leader that says no time, as those of earlier releases, has stamped by another.
+        // Leaders of earlier releases send no log time, and their timestamps may be ahead of it.
         if self.known.is_some_and(|known| known.at(now) < time) {
             self.known = Some(self.stamp);
         }
     }
 
-    /// The leader of the group says its time. It goes on from the latest stamp if it is behind that, or it
-    /// would stand still under this replica until it has caught up.
+    /// Adopts the leader's time, but no less than the latest timestamp. Otherwise timestamps would stand
+    /// still under this replica's leadership until the time had caught up.
     fn follow(&mut self, time_ms: u64, now: Duration) {
         let time = Duration::from_millis(time_ms).max(self.stamp.shown());
         self.known = Some(ClockReading::new(time, now));
         self.corrected_until = None;
     }
 
-    /// A voter says the time with its vote.
+    /// Adopts the time from a vote response, if the time is unknown or still provisional.
     fn learn(&mut self, time_ms: u64, now: Duration) {
         if self.known.is_none() || self.corrected_until.is_some() {
             self.follow(time_ms, now);
         }
     }
 
-    /// Nobody knows the time: a new leader begins with what wall clocks show, but behind no stamp.
+    /// Initializes an unknown time from the wall clocks, but not below the latest timestamp.
     fn begin(&mut self, wall: Duration, now: Duration, corrected_until: Duration) {
         self.known = Some(ClockReading::new(wall.max(self.stamp.at(now)), now));
         self.corrected_until = Some(corrected_until);
     }
 
-    /// Whether a leader is to look at wall clocks.
+    /// Whether the leader should compare the time with the wall clocks now.
     fn is_due(&self, now: Duration) -> bool {
         let elapsed = self.known.map(|known| now.saturating_sub(known.taken()));
         self.corrected_until.is_some() || elapsed.is_some_and(|elapsed| elapsed >= DRAW_INTERVAL)
     }
 
-    /// A leader looks at wall clocks, which show this.
+    /// Adjusts the leader's time toward the wall clock time `wall`: by a step while it is provisional, and by
+    /// slewing afterward.
     fn look(&mut self, wall: Duration, now: Duration) {
         let Some(known) = self.known else { return };
         let time = known.at(now);
@@ -98,7 +102,7 @@ impl GroupTime {
         self.known = Some(ClockReading::new(wall.clamp(time.saturating_sub(drawn), time + drawn), now));
     }
 
-    /// Whether the time is another than what the host has come to count.
+    /// Whether the time deviates from the host's extrapolation of the last report.
     fn is_told_otherwise(&self, now: Duration) -> bool {
         let told = self.told.at(now);
         self.known.is_some_and(|known| known.at(now).abs_diff(told) >= CORRECTION_MIN)
@@ -106,7 +110,7 @@ impl GroupTime {
 }
 
 impl Replica {
-    /// The stamp of an entry that this leader appends now.
+    /// Returns the timestamp for an entry that this leader appends now.
     pub(super) fn stamp_ms(&mut self, peers: &Peers) -> u64 {
         // The adoption of a slice can be stamped ahead of the group's time, and may not have reached the store yet.
         let unstable = self.raw.raft.raft_log.unstable_entries().iter();
@@ -120,7 +124,7 @@ impl Replica {
         self.time.shown_ms(self.now).max(last_ms)
     }
 
-    /// The lower median of the wall clocks of this leader's voters, as far as they are known.
+    /// Returns the lower median of the known wall clocks of the group's voters.
     fn wall_clocks(&self, peers: &Peers) -> Duration {
         let own = Duration::from_millis(self.wall_ms);
         let voters = self.configuration.members.iter().filter(|member| member.role.votes());
@@ -133,7 +137,7 @@ impl Replica {
         shown.get(shown.len().saturating_sub(1) / 2).copied().unwrap_or(own)
     }
 
-    /// Time passes. Tells the host when it has come to count another time.
+    /// Adjusts the leader's log time, and reports it again if the host's extrapolation has deviated.
     pub(super) fn tick_time(&mut self, peers: &Peers, effects: &mut Vec<Effect>) {
         self.time.note_stamp(self.raw.store().time_ms(), self.now);
         if !self.is_leader() {
@@ -148,15 +152,15 @@ impl Replica {
         }
     }
 
-    /// Tells the host the time of the group, by which timers fire.
+    /// Reports the log time to the host, which fires timers by it.
     pub(super) fn tell_time(&mut self, peers: &Peers, effects: &mut Vec<Effect>) {
         let time_ms = self.stamp_ms(peers);
         self.time.told = ClockReading::new(Duration::from_millis(time_ms), self.now);
         effects.push(Effect::TimeSet { group: self.group, time_ms, at: self.now });
     }
 
-    /// What to say with a message of this kind: the time of the group, and what the wall clock shows; 0 for
-    /// nothing. Whoever is elected so knows the clocks of those that elected it.
+    /// Returns the log time and the wall clock to attach to a message of this kind, with 0 for an omitted
+    /// value. Vote responses carry both, so that a new leader knows the clocks of the voters that elected it.
     pub(super) fn time_to_say(&self, kind: MessageType) -> (u64, u64) {
         match kind {
             MessageType::MsgHeartbeat => (self.time.shown_ms(self.now), 0),
@@ -167,7 +171,7 @@ impl Replica {
         }
     }
 
-    /// raft has taken in a message of this kind, sender and term, which says this time.
+    /// Records the log time in a message that raft-rs has just processed.
     pub(super) fn note_time(&mut self, kind: MessageType, from: u64, term: u64, time_ms: u64) {
         if time_ms == 0 {
             return;
@@ -195,7 +199,7 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    /// The time of a leader that found nobody who knew it, at 1 s of its clock, when wall clocks showed this.
+    /// Returns a time that a leader initialized from the wall clock `wall_ms` at the monotonic time 1 s.
     fn begun(wall_ms: u64) -> GroupTime {
         let mut time = GroupTime::default();
         time.begin(ms(wall_ms), ms(1_000), ms(2_000));

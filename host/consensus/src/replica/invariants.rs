@@ -1,9 +1,9 @@
-//! Assertions about what must never happen, in release builds too: each costs a few comparisons.
+//! Asserts Raft's safety invariants. The checks are cheap, and also run in release builds.
 //!
-//! raft keeps these rules, and the code around it must not break them. Where one is broken, going on could
-//! lose what was acknowledged. So the replica stops before anything of the step is written or sent, and its
-//! group goes on without it: see `slot.rs`. The assertions about one part of a replica stand in that part:
-//! `disk.rs`, `reads.rs`, `log_window.rs`.
+//! raft-rs maintains these invariants, and the surrounding code must not break them. Continuing after a
+//! violation could lose acknowledged data, so the replica stops before any of the step's output is written or
+//! sent, and its group continues without it (see `slot.rs`). Assertions about a single component are in
+//! `disk.rs`, `reads.rs` and `log_window.rs`.
 
 use super::Replica;
 use crate::{LogEntry, log_window::hard_state};
@@ -11,13 +11,13 @@ use quorate_types::Member;
 use raft::eraftpb::{Message, MessageType};
 
 impl Replica {
-    /// Nothing is committed before a majority has it on disk, and nothing committed is taken back. Counted
-    /// anew from the configuration in force, and therefore before the next one is.
+    /// Asserts that the commit index never decreases, and that a majority has a newly committed entry on
+    /// disk. It counts the current configuration, so it must run before the next one takes effect.
     pub(super) fn check_commit(&mut self) {
         let committed = self.raw.raft.raft_log.committed;
         let before = self.checked_commit;
         assert!(committed >= before, "the commit index moved back from {before} to {committed}");
-        // Entries of earlier terms may have been learned to be committed before this replica was elected.
+        // This replica may have learned of commits in earlier terms before it was elected.
         let is_own = || self.raw.raft.raft_log.term(committed).is_ok_and(|term| term == self.raw.raft.term);
         if committed > before && self.is_leader() && is_own() {
             let incoming = self.configuration.members.iter().filter(|member| member.role.votes());
@@ -28,7 +28,7 @@ impl Replica {
         self.checked_commit = committed;
     }
 
-    /// Whether most of these voters have the log on disk up to this entry, as far as the leader knows.
+    /// Whether a majority of `voters` has the log on disk up to `index`, as far as the leader knows.
     fn has_majority<'a>(&self, voters: impl Iterator<Item = &'a Member>, index: u64) -> bool {
         let (mut holders, mut all) = (0, 0);
         for voter in voters {
@@ -38,7 +38,7 @@ impl Replica {
         all == 0 || holders > all / 2
     }
 
-    /// Entries are handed to apply one behind the other, and are those of the log.
+    /// Asserts that `entry` is the next entry to dispatch, and that it matches the log.
     pub(super) fn check_handed(&self, entry: &LogEntry) {
         let next = self.applying.handed + 1;
         assert!(entry.index == next, "entry {} is about to be applied, and {next} is next", entry.index);
@@ -50,9 +50,9 @@ impl Replica {
         );
     }
 
-    /// What a message promises is on disk before the message leaves: entries before they are acknowledged,
-    /// the term and the vote before anybody is asked for a vote, given one, or told who leads. Messages of an
-    /// earlier term are not checked: what they promised may have been replaced since, as raft allows.
+    /// Asserts that the state on which a message depends is durable before it is sent: entries before their
+    /// acknowledgment, and the term and vote before a vote request, a vote, or a leader's message. Messages
+    /// of earlier terms are exempt, because Raft allows their entries to have been overwritten since.
     pub(super) fn check_promise(&self, message: &Message) {
         let raft = &self.raw.raft;
         if message.term != raft.term || message.reject {
@@ -87,7 +87,7 @@ mod tests {
         sync::Arc,
     };
 
-    /// One of three voters that has just been elected: neither its vote nor its first entry is on disk.
+    /// Returns a newly elected leader of three voters, whose vote and first entry are not yet on disk.
     fn leader() -> Replica {
         let member = |id| Member { replica: ReplicaId(id), node: NodeId(id), role: MemberRole::Voter };
         let start = RaftState::bootstrap(GroupId(1), ReplicaId(1), (1..=3).map(member).collect());

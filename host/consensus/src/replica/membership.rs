@@ -1,4 +1,4 @@
-//! Changes of the members.
+//! Proposes and applies membership changes.
 
 use super::{Replica, ReplicaFault};
 use crate::{Configuration, Effect, EntryBody, Refusal, RequestId, configuration};
@@ -6,7 +6,7 @@ use quorate_types::{Member, NodeId, ReplicaId};
 use std::collections::BTreeMap;
 
 impl Replica {
-    /// Whether the configuration may be changed by a new request.
+    /// Checks that a new request may change the configuration. A deferred promotion blocks it, too.
     pub(super) fn may_change(&self) -> Result<(), Refusal> {
         if self.promotion.is_some() {
             return Err(Refusal::Unavailable {
@@ -16,7 +16,7 @@ impl Replica {
         self.check_change()
     }
 
-    /// Whether the configuration may be changed now.
+    /// Checks that a configuration entry may be appended now.
     pub(super) fn check_change(&self) -> Result<(), Refusal> {
         let unavailable = |cause| Err(Refusal::Unavailable { cause });
         let raft = &self.raw.raft;
@@ -58,7 +58,7 @@ impl Replica {
         next: &Configuration,
     ) -> Result<(), Refusal> {
         if next.is_joint() {
-            // Done only when the joint configuration is left again.
+            // The request completes only when the group has left the joint configuration.
             self.append_configuration(next, None)?;
             self.proposals.changing = Some(request);
             return Ok(());
@@ -83,7 +83,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Whoever leads when a joint configuration is in force leaves it. Whether there was anything to do.
+    /// Proposes to leave a joint configuration if this replica is the leader. Returns whether it appended an
+    /// entry.
     pub(super) fn leave_joint(&mut self) -> bool {
         let raft = &self.raw.raft;
         if !self.configuration.is_joint()
@@ -103,7 +104,7 @@ impl Replica {
         true
     }
 
-    /// A configuration is handed to apply: from here on it is in force.
+    /// Puts a committed configuration into effect, at the time that its entry is dispatched to apply.
     pub(super) fn enter(
         &mut self,
         next: &Configuration,
@@ -112,7 +113,7 @@ impl Replica {
         self.check_commit();
         self.recovered(next.epoch, effects);
         if next.epoch != self.configuration.epoch {
-            // A recovery, or a change before it that this replica need not make any more.
+            // This is either a recovery (a later epoch), or an obsolete change from before a recovery.
             if next.epoch > self.configuration.epoch {
                 self.force(next)?;
             }
@@ -131,14 +132,14 @@ impl Replica {
         }
         self.configuration = next.clone();
         self.addresses.retain(|replica, _| next.member(*replica).is_none());
-        // A leader that is no voter any longer and goes on panics.
+        // raft-rs panics if a leader that is no longer a voter continues to lead.
         if self.is_leader() && !self.raw.raft.promotable() {
             self.stop_leading();
         }
         Ok(())
     }
 
-    /// Hands the leadership to the voter that is most up to date, and follows.
+    /// Steps down, and asks the most up-to-date voter to campaign immediately.
     fn stop_leading(&mut self) {
         let matched =
             |replica: &ReplicaId| self.raw.raft.prs().get(replica.0).map(|progress| progress.matched);

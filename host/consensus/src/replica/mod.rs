@@ -1,4 +1,4 @@
-//! One replica: raft's core, and what waits for it.
+//! Implements one replica: a raft-rs node together with its pending requests, writes and timers.
 
 mod announce;
 mod apply_backlog;
@@ -65,40 +65,42 @@ use std::{
 use transfer::Transfer;
 use witness::Witnesses;
 
-/// Why a replica is driven no longer.
+/// The error that stopped a replica.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct ReplicaFault(pub(crate) String);
 
-/// What was last told of a replica's role.
+/// The role, term and leader that were last reported to the host.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Announced {
-    /// The role as raft has it.
+    /// The role in raft-rs.
     role: Role,
-    /// The role as the host was told.
+    /// The role that was reported to the host.
     outward_role: Role,
     term: u64,
     leader: Option<Member>,
-    /// Whether, as leader, its first entry is committed and handed to apply.
+    /// Whether the replica is the leader, and the first entry of its term is committed and dispatched to
+    /// apply.
     established: bool,
 }
 
-/// One replica of a group. Every call may panic where raft finds what cannot be; the shard catches that.
+/// One replica of a group. Any method may panic if an invariant is violated; the Raft worker catches the
+/// panic.
 pub(crate) struct Replica {
     group: GroupId,
     replica: ReplicaId,
     is_witness: bool,
     pub(crate) config: Arc<ShardConfig>,
     raw: RawNode<LogWindow>,
-    /// The members as far as entries are handed to apply.
+    /// The configuration as of the last entry dispatched to apply.
     configuration: Configuration,
-    /// The nodes of replicas that have sent messages and that the configuration does not know (yet).
+    /// The nodes of replicas that have sent messages but are not in the configuration (yet).
     addresses: BTreeMap<ReplicaId, NodeId>,
     election: Election,
     disk: Disk,
     applying: Applying,
     restoring: Option<Restoring>,
-    /// A snapshot that came while apply was at work.
+    /// A snapshot message that is deferred until the dispatched entries have been applied.
     held_snapshot: Option<Box<Message>>,
     snapshot_transfers: Vec<snapshot_transfers::InFlight>,
     stall: stall::Stall,
@@ -110,36 +112,36 @@ pub(crate) struct Replica {
     lease: Lease,
     preference: Preference,
     apply_lag: ApplyLag,
-    /// Whether the log's disk finishes nothing.
+    /// Whether the log's disk has stopped completing writes.
     is_disk_stalled: bool,
-    /// The wall clocks of the cluster.
+    /// The latest report on wall clock skew in the cluster.
     clocks: Arc<ClockReport>,
     hibernation: Hibernation,
-    /// The time that the host gave with this step, by its monotonic clock.
+    /// The monotonic time of the current step.
     now: Duration,
-    /// The same, by its wall clock.
+    /// The wall clock time of the current step, in milliseconds since the Unix epoch.
     wall_ms: u64,
     time: GroupTime,
     proposals: Proposals,
     reads: Reads,
     announced: Announced,
-    /// The last entry that was committed when that was checked.
+    /// The commit index at the last invariant check.
     checked_commit: u64,
     commit_notices: CommitNotices,
-    /// The least index of a snapshot that was asked for, and the ticks since.
+    /// The minimum index of the snapshot requested from the host, and the ticks since that request.
     snapshot_wanted: Option<(u64, usize)>,
     /// The entries after this index must not be compacted.
     log_held_after: Option<u64>,
     /// The size of the entries that only the hold keeps, in bytes.
     pub(crate) held_log_bytes: u64,
-    /// Whether to campaign as soon as this step's inputs are taken in.
+    /// Whether to campaign as soon as this step's inputs are processed.
     campaigns_now: bool,
 }
 
-/// The ticks of the shortest election timeout.
+/// Returns the minimum election timeout in ticks.
 pub(crate) fn election_ticks(config: &ShardConfig) -> usize {
     let ticks = config.election_timeout.as_nanos().div_ceil(config.heartbeat_interval.as_nanos().max(1));
-    // raft wants more than one heartbeat within an election timeout.
+    // raft-rs requires the election timeout to exceed the heartbeat interval.
     usize::try_from(ticks).unwrap_or(usize::MAX / 4).clamp(2, usize::MAX / 4)
 }
 
@@ -178,7 +180,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Takes in a request, or refuses it.
+    /// Accepts or refuses a request.
     fn request(
         &mut self,
         id: RequestId,
@@ -212,7 +214,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Takes in commands of many callers, and refuses those for which there is no room.
+    /// Queues a batch of commands, and refuses those that exceed the limits.
     fn propose(&mut self, first: RequestId, commands: Vec<Command>, effects: &mut Vec<Effect>) {
         let leading = self.leading();
         for (request, command) in (first.0..).map(RequestId).zip(commands) {
@@ -222,26 +224,26 @@ impl Replica {
         }
     }
 
-    /// The host has read its clock.
+    /// Sets the time of the current step.
     pub(crate) fn set_now(&mut self, now: Now) {
         (self.now, self.wall_ms) = (now.monotonic, now.wall_ms);
     }
 
-    /// The nodes that hold the members.
+    /// Returns the nodes that host the group's members.
     pub(crate) fn nodes(&self) -> BTreeSet<NodeId> {
         self.configuration.members.iter().map(|member| member.node).collect()
     }
 
-    /// Other clocks are wrong than before.
+    /// Updates the report on wall clock skew.
     pub(crate) fn set_clocks(&mut self, clocks: Arc<ClockReport>) {
         self.clocks = clocks;
     }
 
-    /// The log's disk has stalled, or goes on.
+    /// Records whether the log's disk is stalled.
     pub(crate) fn set_disk_stalled(&mut self, is_stalled: bool) {
         self.is_disk_stalled = is_stalled;
         if is_stalled {
-            // What was tried in vain was tried for another reason.
+            // Reset the backoff: earlier leadership transfers were attempted for a different reason.
             self.preference.restart(election_ticks(&self.config));
         }
     }
@@ -267,14 +269,14 @@ impl Replica {
         self.configuration.member(ReplicaId(self.raw.raft.leader_id)).copied()
     }
 
-    /// Whether raft must not be given anything that makes it campaign.
+    /// Whether the replica must not campaign now, nor receive any input that would make it campaign.
     fn must_wait(&self) -> bool {
         let raft = &self.raw.raft;
-        // raft panics when it campaigns before a snapshot is persisted. And it must not lead before its
-        // machine has the state of that snapshot.
+        // raft-rs panics if it campaigns before a snapshot is persisted. The replica must also not lead
+        // before its state machine has loaded that snapshot.
         self.restoring.is_some()
-            // A sole voter is elected the moment it campaigns, and a new leader whose log is not all on disk
-            // panics.
+            // A sole voter wins as soon as it campaigns, and raft-rs panics if a new leader's log is not
+            // fully persisted.
             || (!self.is_leader()
                 && raft.prs().is_singleton()
                 && raft.raft_log.persisted < raft.raft_log.last_index())
@@ -282,7 +284,7 @@ impl Replica {
 
     fn campaign(&mut self) {
         if !self.is_leader() && self.raw.raft.promotable() && !self.must_wait() && !self.is_witness {
-            // Refused while a configuration is committed and not yet applied; the timeout will try again.
+            // This fails while a committed configuration is unapplied. The election timeout retries it.
             let _ = self.raw.campaign();
         }
     }
@@ -300,7 +302,7 @@ impl Replica {
         self.stop_waiting_for(node);
     }
 
-    /// Refuses everything that waits. Touches nothing of raft, which may have panicked.
+    /// Refuses all pending requests. Does not touch raft-rs, which may have panicked.
     pub(crate) fn close(&mut self, effects: &mut Vec<Effect>) {
         self.proposals.close(self.group, effects);
         self.reads.close(self.group, effects);

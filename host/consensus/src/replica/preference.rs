@@ -1,28 +1,28 @@
-//! Priorities: a leader hands over to a voter that the group prefers. A voter on a node whose wall clock is
-//! wrong is preferred least, and leads where nobody else can, or for a while when it is asked to. So is one
-//! whose own disk has stalled.
+//! Transfers leadership to voters with a higher priority.
+//!
+//! A voter whose node has a wrong wall clock or a stalled disk has the lowest effective priority. It leads
+//! only if no other voter can, or temporarily after an explicit transfer.
 
 use super::{Replica, election_ticks};
 use quorate_types::ReplicaId;
 
-/// The time that a leader waits before it hands over to a better one, and longer after every time in vain.
+/// The delay before a leader transfers leadership to a preferred voter. It grows with each failed attempt.
 #[derive(Default)]
 pub(super) struct Preference {
     ticks_left: usize,
     attempts: u32,
 }
 
-/// A handover in vain is followed by a pause of twice as many election timeouts, up to two to the power of
-/// this.
+/// The backoff after a failed transfer doubles at most this many times, starting from one election timeout.
 const DOUBLINGS_MAX: u32 = 6;
 
 impl Preference {
-    /// The leader is another, or the term.
+    /// Resets the backoff, such as after a change of term or leader.
     pub(super) fn restart(&mut self, election_ticks: usize) {
         *self = Self { ticks_left: election_ticks, attempts: 0 };
     }
 
-    /// Whether this is the tick to look for a better leader.
+    /// Advances by one tick, and returns whether to look for a preferred leader now.
     fn is_due(&mut self) -> bool {
         self.ticks_left = self.ticks_left.saturating_sub(1);
         self.ticks_left == 0
@@ -43,7 +43,8 @@ impl Replica {
         self.configuration.priority(self.replica) == 0
     }
 
-    /// How much the group prefers a member as its leader now.
+    /// Returns a member's priority, or 0 if its clock is wrong or it is this replica and the disk has
+    /// stalled.
     pub(super) fn priority_now(&self, replica: ReplicaId) -> u32 {
         let member = self.configuration.member(replica);
         let is_wrong = member.is_some_and(|member| self.clocks.is_wrong(member.node));
@@ -51,11 +52,11 @@ impl Replica {
         if is_wrong || is_stalled { 0 } else { self.configuration.priority(replica) }
     }
 
-    /// The voter that should lead instead of this one, and could at once: it answers, has the whole log, and
-    /// its state machine is not lagging.
+    /// Returns a voter that should lead instead of this replica and could do so immediately: it is
+    /// responsive, has the whole log, and its state machine is not lagging.
     pub(super) fn better_leader(&self) -> Option<ReplicaId> {
         if self.is_disk_stalled {
-            // Clients wait, so the best must do, and gets what it lacks before it takes over.
+            // Clients are blocked, so accept the best available voter. The transfer catches it up first.
             return self.successor().filter(|voter| self.answers(*voter));
         }
         let are_equal = self.configuration.priorities.is_empty() && self.clocks.off_ms.is_empty();
@@ -72,13 +73,13 @@ impl Replica {
         (self.priority_now(best) > self.own_priority()).then_some(best)
     }
 
-    /// Whether this leader has an answer of a member to a heartbeat of the last election timeout.
+    /// Whether `member` has acknowledged a heartbeat that was sent within the last election timeout.
     pub(super) fn answers(&self, member: ReplicaId) -> bool {
         self.lease.answers(member, self.now, self.config.election_timeout)
     }
 
-    /// A leader that is not the best hands over to who is: one that must not lead at once, others after a
-    /// while.
+    /// Starts a transfer if a preferred voter is available: immediately if this replica must not lead, and
+    /// otherwise after a delay.
     pub(super) fn prefer_better(&mut self) {
         let is_due = self.preference.is_due();
         let must_not_lead = self.must_never_lead() || self.is_disk_stalled;
@@ -86,7 +87,7 @@ impl Replica {
             || self.transfer.is_some()
             || !(is_due || (must_not_lead && self.preference.attempts == 0))
             || !self.raw.raft.commit_to_current_term()
-            // Without its disk a leader never learns that a change of members is done.
+            // A leader with a stalled disk never sees a pending membership change complete.
             || (self.raw.raft.has_pending_conf() && !self.is_disk_stalled)
         {
             return;

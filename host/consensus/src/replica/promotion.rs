@@ -1,27 +1,28 @@
-//! Learners that become voters: only once they have nearly all of the log, so that the group does not wait
-//! for them (Raft thesis, section 4.2.1).
+//! Promotes learners to voters only once they have nearly caught up, so that they do not delay commits (Raft
+//! thesis, section 4.2.1).
 
 use super::{Replica, election_ticks, proposals::refuse};
 use crate::{Configuration, Effect, Refusal, RequestId};
 use quorate_types::{Member, NodeId, ReplicaId};
 use raft::ProgressState;
 
-/// A change of members that waits for some of them to catch up.
+/// A membership change that is deferred until its new voters have caught up.
 pub(super) struct Promotion {
     request: RequestId,
     members: Vec<Member>,
     replacing: Option<NodeId>,
-    /// The sum of what the members it waits for had, and the ticks since it rose.
+    /// The sum of the lagging members' matched indexes. `stalled_ticks` counts the ticks since it last
+    /// changed.
     matched: u64,
     stalled_ticks: usize,
 }
 
-/// A change is given up when those it waits for come no further for so many election timeouts.
+/// A deferred change is abandoned if the lagging members make no progress for this many election timeouts.
 const STALLED_ELECTIONS_MAX: usize = 30;
 
 impl Replica {
-    /// Changes the members at once, if all learners among the voters to be have caught up; or as soon as they
-    /// have.
+    /// Changes the members immediately if all learners to be promoted have caught up. Otherwise, defers the
+    /// change if `promote_when_caught_up` is set, and refuses it if not.
     pub(super) fn change_members(
         &mut self,
         request: RequestId,
@@ -51,8 +52,8 @@ impl Replica {
         Ok(())
     }
 
-    /// The voters of `next` that are none yet and lack too much of the log. Replicas that are no members yet
-    /// count only if they are to catch up first.
+    /// Returns the new voters in `next` that lag too far behind. Non-members are considered only if
+    /// `include_non_members` is set.
     fn behind(&self, next: &Configuration, newcomers: bool) -> Vec<ReplicaId> {
         let votes = |replica: &ReplicaId| self.configuration.voters().any(|voter| voter == *replica);
         let counts = |replica: &ReplicaId| newcomers || self.configuration.member(*replica).is_some();
@@ -61,8 +62,8 @@ impl Replica {
         joining.filter(|replica| self.lag(*replica).is_none_or(|lag| lag > margin)).collect()
     }
 
-    /// How many entries this member lacks; none where that cannot be told, as before it has answered, or
-    /// while its state machine lags.
+    /// Returns a member's lag in entries. Returns `None` if the lag is unknown, such as before the member's
+    /// first response, or if its state machine is lagging.
     fn lag(&self, replica: ReplicaId) -> Option<u64> {
         let progress = self.follows(replica)?;
         let answers = progress.state == ProgressState::Replicate || progress.recent_active;
@@ -75,7 +76,8 @@ impl Replica {
         Refusal::NotCaughtUp { replica, lag_entries: self.lag(replica), lag_entries_max }
     }
 
-    /// Makes the change that waits, if those it waits for have caught up. Whether there was anything to do.
+    /// Proposes the deferred change if its new voters have caught up. Returns whether the change was proposed
+    /// or refused.
     pub(super) fn promote(&mut self, effects: &mut Vec<Effect>) -> bool {
         if self.promotion.is_none() || !self.is_leader() || self.check_change().is_err() {
             return false;
@@ -91,7 +93,7 @@ impl Replica {
         true
     }
 
-    /// Time passes: a change does not wait for ever for members that come no further.
+    /// Abandons a deferred change whose lagging members have stopped making progress.
     pub(super) fn tick_promotion(&mut self, effects: &mut Vec<Effect>) {
         let Some(promotion) = &self.promotion else { return };
         let next = Configuration::new(promotion.members.clone());

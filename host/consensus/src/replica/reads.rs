@@ -1,4 +1,4 @@
-//! Linearizable reads: asked for in batches, asked again when an answer is lost.
+//! Batches linearizable reads into ReadIndex rounds, and retries rounds whose response is lost.
 
 use crate::{Effect, Refusal, RequestId, replica::proposals::refuse};
 use bytes::Bytes;
@@ -6,23 +6,23 @@ use quorate_types::GroupId;
 use raft::eraftpb::Message;
 use std::{collections::VecDeque, mem};
 
-/// Questions on their way at once; reads that come meanwhile wait and ask together.
+/// The maximum number of ReadIndex rounds in flight. Further reads wait and share a later round.
 const ROUNDS_MAX: usize = 4;
-/// Reads of followers that a leader holds until it may answer.
+/// The maximum number of forwarded reads that a leader holds until it can confirm them.
 const FORWARDED_MAX: usize = 256;
 
-/// A round of messages for all the reads that waited when it began.
+/// One ReadIndex request, shared by all the reads that were waiting when it began.
 struct Round {
     number: u64,
     requests: Vec<RequestId>,
-    /// The last entry that this replica knew to be committed when the round began.
+    /// This replica's commit index when the round began.
     committed: u64,
     ticks: usize,
 }
 
 #[derive(Default)]
 pub(crate) struct Reads {
-    /// Distinguishes this run of this replica from all others that may still get an answer.
+    /// Distinguishes this incarnation of the replica from others whose responses may still be in flight.
     nonce: u64,
     next: u64,
     waiting: Vec<RequestId>,
@@ -58,7 +58,7 @@ impl Reads {
         Ok(())
     }
 
-    /// A read that a follower forwarded and that cannot be answered yet.
+    /// Holds a read that a follower forwarded and that cannot be confirmed yet.
     pub(crate) fn hold(&mut self, message: Message) {
         if self.forwarded.len() < FORWARDED_MAX {
             self.forwarded.push(message);
@@ -69,7 +69,7 @@ impl Reads {
         mem::take(&mut self.forwarded)
     }
 
-    /// Begins a round, if reads wait: the mark to ask with.
+    /// Starts a round if reads are waiting, and returns the context for its ReadIndex request.
     pub(crate) fn begin_round(&mut self, committed: u64) -> Option<Vec<u8>> {
         if self.waiting.is_empty() || self.rounds.len() >= ROUNDS_MAX {
             return None;
@@ -80,7 +80,8 @@ impl Reads {
         Some([self.nonce.to_be_bytes(), number.to_be_bytes()].concat())
     }
 
-    /// The answer to a round is good for those before it, too: they asked earlier.
+    /// Completes the round that `context` identifies, and all earlier rounds, for which its read index is
+    /// also valid.
     pub(crate) fn answered(&mut self, group: GroupId, mark: &Bytes, index: u64, effects: &mut Vec<Effect>) {
         let Some((nonce, number)) = mark.split_first_chunk::<8>() else { return };
         let Ok(number) = number.try_into().map(u64::from_be_bytes) else { return };
@@ -89,7 +90,8 @@ impl Reads {
             return;
         }
         while let Some(round) = self.rounds.pop_front_if(|round| round.number <= number) {
-            // What was committed before the question may have been answered to somebody: a read must see it.
+            // A read must see all entries committed before it began, because they may have been acknowledged
+            // to a client.
             let before = round.committed;
             assert!(
                 index >= before,
@@ -100,15 +102,15 @@ impl Reads {
         }
     }
 
-    /// Whoever was asked will not answer: ask again.
+    /// Requeues all rounds in flight, because their responses will not arrive.
     pub(crate) fn ask_again(&mut self) {
         let asked = self.rounds.drain(..).flat_map(|round| round.requests);
         self.waiting = asked.chain(mem::take(&mut self.waiting)).collect();
         self.forwarded.clear();
     }
 
-    /// Time passes: a round without an answer is asked again, and reads give up on a group that has no
-    /// leader.
+    /// Retries rounds that have timed out, and refuses the waiting reads if the group has had no leader for
+    /// two election timeouts.
     pub(crate) fn tick(
         &mut self,
         group: GroupId,
@@ -119,7 +121,7 @@ impl Reads {
         for round in &mut self.rounds {
             round.ticks += 1;
         }
-        // Half an election timeout: a leader that lives has answered many times over.
+        // A live leader responds in far less than half an election timeout.
         while let Some(round) = self.rounds.pop_front_if(|round| round.ticks > election_ticks.div_ceil(2)) {
             self.waiting.extend(round.requests);
         }

@@ -1,4 +1,4 @@
-//! Messages from peers, and entries from disk.
+//! Handles messages from peers, and the host's reports of applied and fetched entries.
 
 use super::{
     Replica, ReplicaFault,
@@ -12,11 +12,12 @@ use raft::{
 };
 use std::fmt::Display;
 
-/// Replicas outside of the configuration that are remembered. They are few: those being added or removed.
+/// The maximum number of addresses stored for non-members. Only replicas that are being added or removed need
+/// one.
 const ADDRESSES_MAX: usize = 32;
 
 impl Replica {
-    /// A message from a peer.
+    /// Processes a message from a peer, and reports a snapshot that came with it if it is not needed.
     pub(crate) fn receive(
         &mut self,
         message: RaftMessage,
@@ -31,13 +32,14 @@ impl Replica {
     }
 
     fn take_in(&mut self, message: RaftMessage, effects: &mut Vec<Effect>) -> Result<(), ReplicaFault> {
-        // A replica that was here before, or will be: its messages are not for this one.
+        // Ignore messages for an earlier or later replica of this group on this node, and messages from
+        // fenced members.
         if message.to_replica != self.replica.0 || !self.is_of_epoch(&message, effects)? {
             return Ok(());
         }
         let (from, node) = (ReplicaId(message.from_replica), NodeId(message.from_node));
         if message.r#type() == RaftMessageType::Wake {
-            // The message has woken this leader, if it hibernated.
+            // The message has already woken this leader if it was hibernating.
             self.note_activity();
             return Ok(());
         }
@@ -89,7 +91,7 @@ impl Replica {
         member.or_else(|| self.addresses.get(&replica).copied())
     }
 
-    /// The machine has applied the log up to here.
+    /// Records that the state machine has applied the log up to `index`, and resumes a deferred snapshot.
     pub(super) fn applied(&mut self, index: u64, effects: &mut Vec<Effect>) {
         self.applying.applied(index);
         self.proposals.backlog.applied(index);
@@ -108,10 +110,10 @@ impl Replica {
         }
         match message.get_msg_type() {
             MessageType::MsgSnapshot if self.restoring.is_some() => return,
-            // What apply has yet to do may need entries that the snapshot takes the place of: a memory
-            // machine that meets a trap is made again from the log.
+            // Apply may still need entries that the snapshot replaces: a memory machine that traps is rebuilt
+            // from the log.
             MessageType::MsgSnapshot if self.applying.applied < self.applying.handed => {
-                // The newer takes the place of one that waits.
+                // A newer snapshot replaces a deferred one.
                 let point = self.held_snapshot.replace(Box::new(message)).as_deref().map(snapshot_point);
                 effects.extend(point.map(|point| Effect::SnapshotUnused { group: self.group, point }));
                 return;
@@ -119,7 +121,7 @@ impl Replica {
             MessageType::MsgTimeoutNow if self.must_wait() || self.is_witness || self.must_never_lead() => {
                 return;
             }
-            // raft drops these without a word until the leader has committed an entry of its term.
+            // raft-rs silently drops these until the leader has committed an entry in its term.
             MessageType::MsgReadIndex if self.is_leader() && !self.may_confirm_reads() => {
                 self.reads.hold(message);
                 return;
@@ -127,15 +129,15 @@ impl Replica {
             _ => {}
         }
         self.learn_commit(&message);
-        // Errors are: from a replica that is no member, or a read that came where nobody leads. Neither is
-        // ours.
+        // This fails for a message from a non-member, or for a read while there is no leader. Neither is a
+        // local fault.
         let _ = self.raw.step(message);
     }
 
-    /// Votes and their answers tell how far the sender knows the log to be committed. raft does not listen
-    /// when they are of an earlier term; but it is as true. A voter that has not heard that a change of
-    /// members is committed may wait for votes of the former ones, who have, have longer logs, and refuse
-    /// them in their earlier term forever.
+    /// Adopts the commit index from a vote request or response of an earlier term, which raft-rs ignores
+    /// although it is still valid. Otherwise a voter that missed the commit of a membership change could wait
+    /// forever for votes of the former members, which have longer logs and keep rejecting it in their earlier
+    /// term.
     fn learn_commit(&mut self, message: &Message) {
         let raft = &mut self.raw.raft;
         let is_about_votes = matches!(
@@ -151,13 +153,13 @@ impl Replica {
         let learned =
             message.commit_term > 0 && raft.raft_log.maybe_commit(message.commit, message.commit_term);
         if learned && raft.state != StateRole::Follower {
-            // Others may vote from now on: begin again.
+            // The voters may have changed, so abandon the current campaign.
             let term = raft.term;
             raft.become_follower(term, raft::INVALID_ID);
         }
     }
 
-    /// Entries that were read from disk.
+    /// Passes entries that were read from disk to apply, and to the sends that were waiting for them.
     pub(super) fn fetched(&mut self, first: u64, entries: Vec<LogEntry>) -> Result<(), ReplicaFault> {
         let found = !entries.is_empty();
         let entries = self.raw.store().still_in_log(first, entries);

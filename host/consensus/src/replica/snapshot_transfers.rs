@@ -1,7 +1,7 @@
-//! The snapshots that a leader is sending: at most one to each follower.
+//! Tracks the snapshots that a leader is sending: at most one to each follower.
 //!
-//! A follower keeps only its newest incoming transfer. If two overlapped, the failure of the older one would make Raft
-//! start a third, which would displace the second, and so on forever.
+//! A follower keeps only its newest incoming transfer. If two overlapped, the failure of the older one would
+//! make Raft start a third, which would displace the second, and so on forever.
 
 use super::Replica;
 use crate::{Effect, RaftMessage, SnapshotTransferId};
@@ -16,7 +16,8 @@ pub(super) struct InFlight {
 }
 
 impl Replica {
-    /// Starts a transfer, unless one is in flight to that follower: its report then answers this request, too.
+    /// Starts a transfer, unless one is already in flight to that follower. In that case, its outcome also
+    /// answers this request.
     pub(super) fn send_snapshot(
         &mut self,
         to: ReplicaId,
@@ -34,7 +35,7 @@ impl Replica {
         effects.push(Effect::SendSnapshot { id, node, message });
     }
 
-    /// Passes the outcome of a transfer to Raft, unless the transfer was cancelled.
+    /// Passes the outcome of a transfer to Raft, unless the transfer was canceled.
     pub(super) fn snapshot_sent(&mut self, id: SnapshotTransferId, delivered: bool) {
         let Some(place) = self.snapshot_transfers.iter().position(|transfer| transfer.id == id) else {
             return;

@@ -11,7 +11,7 @@ pub const STALL_ELECTION_TIMEOUTS: u32 = 4;
 
 #[derive(Default)]
 pub(super) struct Stall {
-    /// Ticks since the replica led, advanced its commit index, or learned that it lacks no entry.
+    /// The ticks since the replica last led, advanced its commit index, or learned that it has the whole log.
     ticks: usize,
     commit: u64,
     is_reported: bool,
@@ -24,7 +24,8 @@ impl Stall {
 }
 
 impl Replica {
-    /// Records a message. A heartbeat carries the last index of its sender's log.
+    /// Resets the stall timer if a heartbeat shows that this replica has committed the leader's whole log. A
+    /// heartbeat carries its sender's last index.
     pub(super) fn note_leader_log(&mut self, kind: RaftMessageType, term: u64, last_index: u64) {
         let raft = &self.raw.raft;
         if kind == RaftMessageType::Heartbeat && term == raft.term && last_index <= raft.raft_log.committed {

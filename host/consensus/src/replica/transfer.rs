@@ -1,16 +1,16 @@
-//! Handing the leadership over to another voter (Raft thesis, section 3.10).
+//! Transfers leadership to another voter (Raft thesis, section 3.10).
 
 use super::{Replica, proposals::refuse};
 use crate::{Effect, Refusal, RequestId};
 use quorate_types::{Member, ReplicaId};
 use std::cmp::Reverse;
 
-/// A handover that is under way.
+/// A leadership transfer in progress.
 pub(super) struct Transfer {
-    /// The request to answer; none when this replica wants it for reasons of its own.
+    /// The request to answer, or `None` if this replica initiated the transfer itself.
     request: Option<RequestId>,
     to: ReplicaId,
-    /// Whether the request names the successor: then nobody else will do.
+    /// Whether the request named the target. If so, the election of any other voter is a failure.
     is_named: bool,
     ticks_left: usize,
 }
@@ -20,7 +20,7 @@ fn refused<T>(cause: &'static str) -> Result<T, Refusal> {
 }
 
 impl Replica {
-    /// Begins to hand the leadership over, to this voter or to the one that is most up to date.
+    /// Starts a leadership transfer to `to`, or by default to the most up-to-date voter.
     pub(super) fn transfer_leader(
         &mut self,
         request: RequestId,
@@ -65,8 +65,8 @@ impl Replica {
         self.raw.transfer_leader(to.0);
     }
 
-    /// The voter that can take the leadership soonest: of those that entries are sent to without a break, the
-    /// one whose log is longest, and of equals the first. A voter whose state machine lags is the last resort.
+    /// Returns the voter that can take over soonest: among those in steady replication, the one with the
+    /// longest log, with ties going to the lowest ID. A voter whose state machine lags is the last resort.
     pub(super) fn successor(&self) -> Option<ReplicaId> {
         let others = self
             .configuration
@@ -80,8 +80,8 @@ impl Replica {
         able.max().map(|(.., Reverse(voter))| voter)
     }
 
-    /// Time passes: a handover that takes longer than an election timeout is given up, and the group is
-    /// served again.
+    /// Aborts a transfer that has taken longer than an election timeout, so that the group resumes serving
+    /// requests.
     pub(super) fn tick_transfer(&mut self, effects: &mut Vec<Effect>) {
         let Some(transfer) = &mut self.transfer else { return };
         transfer.ticks_left = transfer.ticks_left.saturating_sub(1);
@@ -97,11 +97,11 @@ impl Replica {
         self.end_transfer(&Refusal::NotTransferred { cause }, effects);
     }
 
-    /// The leader, or its term, has changed.
+    /// Completes or fails the transfer in progress, depending on which replica is now the leader.
     pub(super) fn transfer_seen(&mut self, leader: Option<Member>, effects: &mut Vec<Effect>) {
         let Some(Transfer { request, to, is_named, .. }) = self.transfer else { return };
         match leader {
-            // Still under way.
+            // The transfer is still in progress.
             Some(leader) if leader.replica == self.replica && self.raw.raft.lead_transferee.is_some() => {}
             None => {}
             Some(leader) if leader.replica == to || (leader.replica != self.replica && !is_named) => {
@@ -121,7 +121,7 @@ impl Replica {
         }
     }
 
-    /// The member to ask instead of this replica, as far as a handover tells.
+    /// Returns the target of the transfer in progress, as a leader hint for clients.
     pub(super) fn transfers_to(&self) -> Option<Member> {
         let transfer = self.transfer.as_ref()?;
         self.configuration.member(transfer.to).copied()

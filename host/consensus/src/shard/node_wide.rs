@@ -1,4 +1,4 @@
-//! A shard's part in what concerns the whole node: its liveness, its wall clock and its disk.
+//! Handles a Raft worker's share of node-wide concerns: liveness, wall clock skew and disk stalls.
 
 use super::Shard;
 use crate::{
@@ -12,17 +12,17 @@ use crate::{
 use quorate_types::{GroupId, NodeId};
 use std::{mem, sync::Arc, time::Duration};
 
-/// A shard's copy of the node's state, and what the shard has yet to report.
+/// A Raft worker's copy of the shared node state, and the updates that it has yet to publish.
 pub(super) struct NodeView {
     shared: SharedNodeState,
-    /// Used only by the primary shard.
+    /// Compares the cluster's wall clocks. Used only by the primary worker.
     comparison: Clocks,
     pub(super) clocks: Arc<ClockReport>,
     pub(super) is_disk_stalled: bool,
     has_stuck_shard: bool,
     /// Whether a write has completed since the last report.
     pub(super) has_persisted: bool,
-    /// [`ShardReport::unwritten_ticks`] at the last tick.
+    /// The value of [`RaftWorkerReport::disk_wait_ticks`] at the last tick.
     pub(super) unwritten_ticks: usize,
     idle_until: Option<Duration>,
 }
@@ -43,14 +43,16 @@ impl NodeView {
 }
 
 impl Shard {
-    /// The monotonic time until which this shard needs no step unless it has input, at most an election timeout after
-    /// its last step. `None` if it needs every tick: it is the primary shard, or not all of its replicas hibernate.
+    /// Returns the monotonic time until which this worker needs no step unless it has input, at most an
+    /// election timeout after its last step. Returns `None` if it needs every tick, because it is the primary
+    /// worker or has awake replicas.
     #[must_use]
     pub fn idle_until(&self) -> Option<Duration> {
         self.node.idle_until
     }
 
-    /// Whether another shard of the node was more than an election timeout late at this shard's last tick.
+    /// Whether another Raft worker of the node was more than an election timeout overdue at this worker's
+    /// last tick.
     #[must_use]
     pub fn sees_stuck_shard(&self) -> bool {
         self.node.has_stuck_shard
@@ -64,7 +66,7 @@ impl Shard {
         !self.is_primary() && self.awake.len() == 0 && !self.peers.is_waking()
     }
 
-    /// Records a peer's beat for all shards.
+    /// Records a peer's beat (coalesced heartbeat) for all Raft workers.
     pub(super) fn note_beat(&mut self, beat: &RaftMessage, now: Duration) {
         let node = NodeId(beat.from_node);
         self.peers.heartbeat(node, beat.run, now);
@@ -72,7 +74,7 @@ impl Shard {
         self.node.shared.lock().contacts.entry(node).or_default().merge(self.peers.contact(node));
     }
 
-    /// Learns of the beats that other shards have received.
+    /// Merges the peer contacts that other Raft workers have recorded.
     pub(super) fn read_contacts(&mut self) {
         let contacts = self.node.shared.lock().contacts.clone();
         for (node, contact) in contacts {
@@ -80,7 +82,8 @@ impl Shard {
         }
     }
 
-    /// Finds the nodes whose wall clocks are wrong. Only the primary shard knows the catalog's nodes.
+    /// Detects the nodes whose wall clocks are wrong. Only the primary worker does this, because it knows the
+    /// catalog's nodes.
     pub(super) fn compare_clocks(&mut self, now: Now, effects: &mut Vec<Effect>) {
         if !self.is_primary() || !self.node.comparison.are_due(now.monotonic) {
             return;
@@ -98,7 +101,7 @@ impl Shard {
         }
     }
 
-    /// Exchanges state with the other shards after a tick, or when this shard becomes idle or active.
+    /// Exchanges state with the other Raft workers after a tick, or when this worker becomes idle or active.
     pub(super) fn report(&mut self, now: Duration, ticks: u32, effects: &mut Vec<Effect>) {
         if ticks == 0 && self.is_idle() == self.node.idle_until.is_some() {
             return;
@@ -135,11 +138,11 @@ impl Shard {
         self.node.idle_until = self.is_idle().then_some(idle_until);
     }
 
-    /// Coalesces the heartbeats in `effects[first..]` into beats. In a tick, the primary shard also sends empty beats
-    /// on behalf of all shards.
+    /// Coalesces the heartbeats in `effects[first..]` into beats. In a tick, the primary worker also sends
+    /// empty beats on behalf of all workers.
     pub(super) fn send_beats(&self, now: Now, ticks: u32, first: usize, effects: &mut Vec<Effect>) {
-        // A beat vouches for every hibernated leader on this node. Without beats, the followers of a stuck shard wake
-        // and elect new leaders, while active groups continue with individual heartbeats.
+        // A beat vouches for every hibernating leader on this node. Without beats, the followers of a stuck
+        // worker wake and elect new leaders, while active groups continue with individual heartbeats.
         if self.node.has_stuck_shard {
             return;
         }
@@ -157,20 +160,22 @@ impl Shard {
         );
     }
 
-    /// No replica leads on a node with a wrong clock if another one can.
+    /// Passes a new clock report to all replicas, so that leaders on a node with a wrong clock transfer
+    /// leadership.
     fn set_clocks(&mut self, report: Arc<ClockReport>) {
         if self.node.clocks == report {
             return;
         }
         self.running().for_each(|replica| replica.set_clocks(report.clone()));
-        // Leaders whose disk has stalled may have a successor now.
+        // A corrected clock may give the leaders on a node with a stalled disk an eligible successor.
         if report.is_wrong(self.config.node) || self.node.is_disk_stalled {
             self.peers.wake_led();
         }
         self.node.clocks = report;
     }
 
-    /// No replica leads on a node with a stalled disk if another one can.
+    /// Passes the disk's state to all replicas, so that leaders on a node with a stalled disk transfer
+    /// leadership.
     fn set_disk_stalled(&mut self, is_stalled: bool) {
         if mem::replace(&mut self.node.is_disk_stalled, is_stalled) == is_stalled {
             return;

@@ -1,4 +1,4 @@
-//! Commands share entries while the leader's apply trails its log.
+//! Tests that commands share entries while the leader's apply trails its log.
 
 use super::{
     cluster::GROUP,
@@ -8,7 +8,7 @@ use crate::{Command, EntryBody, GroupInput, Input, RequestId};
 use quorate_types::SessionId;
 use std::ops::Range;
 
-/// Delivers an input, commits at once, and returns the number of commands in each new entry.
+/// Delivers an input, commits immediately, and returns the number of commands in each new entry.
 fn step(leader: &mut Lone, input: Input) -> Vec<usize> {
     let mut effects = leader.step_and_persist(vec![input]);
     effects.extend(leader.acknowledge());
@@ -29,7 +29,7 @@ fn finish_applying(leader: &mut Lone) -> Vec<usize> {
     step(leader, Input::group(GROUP, GroupInput::Applied { index }))
 }
 
-/// A leader with 16 unapplied commands, and 4 in its queue.
+/// Returns a leader with 16 unapplied and 4 queued commands.
 fn backlogged() -> Lone {
     let mut leader = Lone::new(3);
     leader.lead();

@@ -1,4 +1,5 @@
-//! Everything at once, from a seed: see `cluster` for what can go wrong and `checks` for what may not.
+//! Seeded random tests that combine all faults. `cluster` injects the faults, and `checks` holds the
+//! invariants.
 
 use super::{
     checks::Answer,
@@ -16,7 +17,7 @@ struct Chaos {
     cluster: Cluster,
     next_replica: u64,
     written: u64,
-    /// Replicas that a configuration without them has made useless.
+    /// Whether the run includes membership changes, and destroys the removed replicas.
     changes_members: bool,
 }
 
@@ -48,7 +49,7 @@ impl Chaos {
         for id in 1..=NODES {
             let offset = i64::try_from(cluster.draw(4_000)).expect("small") - 2_000;
             cluster.wall_offset_ms.insert(NodeId(id), offset);
-            // Far worse than real clocks, and within what the lease's margin allows.
+            // This drift is far worse than that of real clocks, but within the lease margin.
             let rate = 970 + u32::try_from(cluster.draw(60)).expect("small");
             cluster.clock_per_mille.insert(NodeId(id), rate);
         }
@@ -110,7 +111,7 @@ impl Chaos {
         }
     }
 
-    /// Changes how much one member is preferred as leader.
+    /// Changes the leader priority of a random member.
     fn prefer(&mut self) {
         let Some(leader) = self.cluster.leader_of(GROUP) else { return };
         let members = self.configuration().members;
@@ -132,7 +133,7 @@ impl Chaos {
         newest.unwrap_or_else(|| crate::Configuration::new(voters(1..=NODES)))
     }
 
-    /// Asks for other members, some of them on nodes that hold no replica yet.
+    /// Requests a random set of members, some of them on nodes that have no replica yet.
     fn change_members(&mut self) {
         let Some(leader) = self.cluster.leader_of(GROUP) else { return };
         let current = self.configuration();
@@ -148,7 +149,7 @@ impl Chaos {
             let hosted = self.cluster.nodes[&node].groups.get(&GROUP);
             let hosted = hosted.map(|hosted| (hosted.disk.replica, hosted.machine.applied.index > 0));
             if hosted.is_some_and(|(replica, was_member)| was_member && current.member(replica).is_none()) {
-                // It is about to be destroyed.
+                // This removed replica is about to be destroyed.
                 continue;
             }
             let replica = hosted.map_or_else(
@@ -190,7 +191,7 @@ impl Chaos {
         for node in (1..=NODES).map(NodeId) {
             let Some(hosted) = self.cluster.nodes[&node].groups.get(&GROUP) else { continue };
             let replica = hosted.disk.replica;
-            // One that is to join is in no configuration yet.
+            // A joining replica is in no configuration yet, and must not be destroyed.
             let was_member = hosted.machine.applied.index > 0;
             if was_member && current.member(replica).is_none() && self.cluster.chance(100) {
                 self.cluster.destroy(node, GROUP);
@@ -198,7 +199,7 @@ impl Chaos {
         }
     }
 
-    /// Faults stop: the groups must become available, and all members the same.
+    /// Stops all faults, and checks that the groups become available and their members converge.
     fn recover(&mut self) {
         self.cluster.faults = Faults::NONE;
         self.cluster.heal();
@@ -273,14 +274,14 @@ fn run(seed: u64, changes_members: bool) -> Chaos {
     chaos
 }
 
-/// Seeds to run: more with `QUORATE_SEEDS=from..to`.
+/// Returns the seeds to run. `QUORATE_SEEDS=from..to` overrides the default range.
 fn seeds() -> std::ops::Range<u64> {
     let asked = std::env::var("QUORATE_SEEDS").ok();
     let range = asked.as_deref().and_then(|text| text.split_once(".."));
     range.map_or(0..6, |(from, to)| from.parse().expect("a number")..to.parse().expect("a number"))
 }
 
-/// Runs the seeds one after another; a failure names its own.
+/// Runs each seed in turn. A failure prints the command that reproduces it.
 fn run_seeds(test: &str, changes_members: bool) {
     for seed in seeds() {
         let run = std::panic::catch_unwind(|| run(seed, changes_members));
@@ -314,7 +315,7 @@ fn the_same_seed_runs_the_same_way() {
 
 #[test]
 fn chaos_gets_somewhere() {
-    // A simulation in which nothing is ever committed would find nothing.
+    // A simulation that never commits anything would find no bugs.
     let chaos = run(3, true);
     let answers = chaos.cluster.checks.answers.values();
     let (mut applied, mut reads, mut refused) = (0, 0, 0);

@@ -1,4 +1,4 @@
-//! Wall clocks that are wrong: who leads then, and who is told.
+//! Tests of how wrong wall clocks are reported, and how they affect leadership.
 
 use super::cluster::{Cluster, GROUP};
 use crate::{ClockReport, Effect};
@@ -6,7 +6,7 @@ use quorate_types::{NodeId, ReplicaId};
 
 const HOUR_MS: i64 = 3_600_000;
 
-/// What this node was last told of the clocks.
+/// Returns the last clock report that `node` emitted.
 fn told(cluster: &Cluster, node: u64) -> ClockReport {
     let reports = cluster.effects.iter().filter_map(|(of, effect)| match effect {
         Effect::ClocksJudged(report) if of.0 == node => Some(report),
@@ -17,7 +17,7 @@ fn told(cluster: &Cluster, node: u64) -> ClockReport {
 
 #[test]
 fn a_leader_whose_clock_is_wrong_hands_over_and_everybody_knows() {
-    // Once in a group that is awake, and once in one that hibernates.
+    // Run once with an awake group, and once with a hibernating group.
     for idle_ms in [1_000, 15_000] {
         let mut cluster = Cluster::new(3, 1);
         cluster.records = true;
@@ -85,7 +85,7 @@ fn a_hibernating_leader_whose_disk_has_stalled_hands_over_once_a_clock_is_right_
     );
     cluster.answer(id);
     cluster.run_ms(1_000);
-    // Another group finds out that the disk has stalled.
+    // A write of another group reveals that the disk has stalled.
     cluster.stuck_disks.insert(NodeId(leader));
     cluster.create(quorate_types::GroupId(99), &super::cluster::voters([leader]));
     cluster.run_ms(30_000);

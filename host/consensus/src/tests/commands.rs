@@ -1,4 +1,4 @@
-//! Commands: packed, bounded, stamped, answered once.
+//! Tests that commands are packed, limited, timestamped and answered exactly once.
 
 use super::{
     checks::Answer,
@@ -15,7 +15,7 @@ fn propose(request: u64, bytes: usize) -> Input {
     Input::command(GROUP, RequestId(request), Command::new(vec![7; bytes]))
 }
 
-/// How many commands each entry holds that is written.
+/// Returns the number of commands in each written entry.
 fn packed(effects: &[Effect]) -> Vec<usize> {
     let entries = persists(effects).flat_map(|persist| &persist.entries);
     let bodies = entries.map(|entry: &LogEntry| EntryBody::decode(&entry.data).expect("a body"));
@@ -33,7 +33,7 @@ fn propose_once(request: u64, bytes: usize) -> Input {
     Input::command(GROUP, RequestId(request), command)
 }
 
-/// The only replica of a group, leading, on a disk that the test plays.
+/// Returns the leader of a single-replica group, with a disk that the test controls.
 fn leader(change: impl FnOnce(&mut ShardConfig)) -> Lone {
     let mut config = config();
     change(&mut config);
@@ -171,7 +171,7 @@ fn beyond_what_may_wait_commands_are_refused_at_once() {
     assert_eq!(refused.len(), 20 - 10_000 / 1_064);
     assert!(matches!(refused[0].1, Refusal::Overloaded { waiting_bytes_max: 10_000, .. }));
     assert!(lone.status().waiting_bytes <= 10_000);
-    // What is committed makes room.
+    // Committing entries frees capacity.
     let number = persists(&effects).last().expect("a write").number;
     lone.step_and_persist(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
     assert_eq!(lone.status().waiting_bytes, 0);
@@ -284,7 +284,7 @@ fn commands_that_wait_when_the_leadership_is_lost_are_refused_as_not_appended() 
     assert_eq!(refused.iter().map(|(request, _)| *request).collect::<Vec<_>>(), [5, 6]);
     assert!(refused.iter().all(|(_, reason)| matches!(reason, Refusal::NotLeader { leader: Some(_) })));
 
-    // What was appended may still be committed; once it is replaced nobody here can tell any longer.
+    // Appended entries may still commit. Once they are overwritten, this replica cannot know their outcome.
     let status = lone.status();
     let before = LogPoint { index: 2, term: 2 };
     let other = append(2, term, before, &[EntryBody::Empty], 2);
@@ -300,7 +300,7 @@ fn commands_of_a_former_leader_that_are_committed_after_all_are_answered() {
     lone.step_and_persist(vec![propose(1, 1)]);
     let last = lone.status().last;
     let term = last.term + 1;
-    // Another leads and has the entry.
+    // The new leader has the entry.
     let more = append(2, term, last, &[EntryBody::Empty], last.index + 1);
     let effects = lone.step_and_persist(vec![Input::Message(more)]);
     let requests = effects.iter().filter_map(|effect| match effect {
@@ -316,7 +316,7 @@ fn commands_hidden_by_a_snapshot_are_refused_as_lost() {
     let mut lone = Lone::new(3);
     lone.lead();
     lone.step_and_persist(vec![propose(1, 1)]);
-    // Apply is done with what it was handed: the snapshot need not wait.
+    // Apply has finished its entries, so the snapshot is not deferred.
     lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 2 })]);
     let term = lone.status().term + 1;
     let point = LogPoint { index: 90, term };
@@ -336,7 +336,7 @@ fn closing_refuses_everything_and_tells_what_was_appended() {
     let expected = [(1, Refusal::Closed { appended: true }), (2, Refusal::Closed { appended: false })];
     assert_eq!(refused, expected);
     assert_eq!(lone.shard.status(GROUP), None);
-    // Late news of it is nothing to speak of.
+    // Late completions for a closed replica are ignored.
     effects = lone.step(vec![
         Input::group(GROUP, GroupInput::Persisted { number: 3 }),
         Input::group(GROUP, GroupInput::Applied { index: 3 }),
@@ -360,7 +360,7 @@ fn a_leader_that_was_restarted_stamps_no_earlier_than_before() {
     }
 }
 
-/// What a leader is asked to put into the log, and the entry that comes of it.
+/// Returns each input that asks a leader for a host-generated entry, with the expected entry.
 fn asked() -> [(Input, EntryBody); 6] {
     let own =
         |body: EntryBody| (Input::group(GROUP, GroupInput::ProposeEntry(body.clone())), body.stamped(1_000));
@@ -382,7 +382,7 @@ fn a_checkpoint_and_what_lets_timers_fire_go_into_the_log_once() {
         let bodies: Vec<_> = persists(&effects).flat_map(|persist| persist.entries.clone()).collect();
         assert_eq!(bodies.len(), 2, "that and a command");
         assert_eq!(EntryBody::decode(&bodies[0].data), Ok(entry));
-        // While it is under way another is not needed.
+        // No second entry is appended while the first is in flight.
         assert!(lone.step(vec![ask.clone()]).is_empty(), "{ask:?}");
         let number = persists(&effects).last().expect("a write").number;
         lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
@@ -412,7 +412,7 @@ fn commands_wait_while_the_leadership_is_handed_over() {
     assert_eq!(kinds(&effects), [RaftMessageType::TimeoutNow]);
     let effects = lone.step_and_persist(vec![propose(1, 1)]);
     assert!(effects.is_empty(), "{effects:?}");
-    // The other does not take it: after an election timeout this one goes on.
+    // The target does not take over, so this leader resumes after an election timeout.
     let mut effects = Vec::new();
     for _ in 0..12 {
         let heard = |replica| RaftMessage {

@@ -1,4 +1,4 @@
-//! What waits for the disk, and what does not.
+//! Tests of which actions wait for the log's disk, and of disk stalls.
 
 use super::{
     checks::Answer,
@@ -106,7 +106,8 @@ fn a_leader_commits_by_the_disks_of_others_and_applies_by_its_own() {
 
 #[test]
 fn a_leader_alone_with_learners_sends_nothing_before_its_term_is_on_disk() {
-    // It needs nobody's vote, so nothing else makes it wait; and a term it forgets it would lead in twice.
+    // A sole voter needs no votes, so nothing else delays it. If it forgot its term, it could lead in that
+    // term twice.
     let learner = Member { replica: ReplicaId(2), node: NodeId(2), role: MemberRole::Learner };
     let mut members = voters([1]);
     members.push(learner);
@@ -118,7 +119,7 @@ fn a_leader_alone_with_learners_sends_nothing_before_its_term_is_on_disk() {
     assert!(kinds(&effects).contains(&RaftMessageType::Append));
 }
 
-/// What the host is told of roles.
+/// Returns the role, term and leader of each reported role change.
 fn roles(effects: &[Effect]) -> Vec<(Role, u64, Option<ReplicaId>)> {
     let roles = effects.iter().filter_map(|effect| match effect {
         Effect::RoleChanged { role, term, leader, .. } => {
@@ -131,7 +132,8 @@ fn roles(effects: &[Effect]) -> Vec<(Role, u64, Option<ReplicaId>)> {
 
 #[test]
 fn nobody_hears_of_a_leader_whose_term_is_not_on_disk() {
-    // Should it go down now, the members to come might elect another in a term that it has forgotten.
+    // If the replica crashed now, future members could elect another leader in the term that it has
+    // forgotten.
     let mut lone = Lone::closed(config());
     let mut effects = lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), voters([1])));
     assert_eq!(roles(&effects), [(Role::Candidate, 2, None)]);
@@ -172,7 +174,8 @@ fn nobody_hears_of_a_leader_whose_term_is_not_on_disk() {
 
 #[test]
 fn a_former_candidate_that_is_left_alone_is_no_leader_before_its_term_is_on_disk() {
-    // It asks for votes of two, learns that it is the only voter, and so elects itself with the next answer.
+    // The replica campaigns in a group of two, learns from a response that it is the sole voter, and then
+    // elects itself.
     let mut lone = Lone::new(2);
     let alone = EntryBody::Configuration(crate::Configuration::new(voters([1])));
     lone.step_and_persist(vec![Input::Message(append(2, 2, BOOTSTRAP, &[alone], 1))]);
@@ -205,7 +208,7 @@ fn what_is_known_to_be_committed_is_not_written_for_its_own_sake() {
     let effects = lone.receive(heartbeat);
     assert_eq!(applied(&effects).len(), 1);
     assert_eq!(persists(&effects).count(), 0);
-    // It goes with the next write.
+    // The commit index is persisted with the next write.
     let effects = lone.receive(append(2, 2, LogPoint { index: 2, term: 2 }, &[EntryBody::Empty], 2));
     let hard_state = persists(&effects).next().expect("a write").hard_state;
     assert_eq!(hard_state.map(|state| state.commit), Some(2));
@@ -222,7 +225,8 @@ fn that_the_members_have_changed_is_written_for_its_own_sake() {
     assert_eq!(hard_state.map(|state| state.commit), Some(2));
 }
 
-/// Else replicas that were removed could be destroyed, and this one ask them for votes after a crash.
+/// Otherwise the removed replicas could be destroyed, and the follower would request their votes after a
+/// crash.
 #[test]
 fn a_follower_says_that_members_have_changed_once_it_cannot_forget_that() {
     let mut lone = Lone::new(3);
@@ -325,8 +329,8 @@ fn what_sleeps_is_handed_over_too_when_the_disk_stalls() {
 
 #[test]
 fn a_sole_voter_whose_log_is_not_on_disk_does_not_campaign() {
-    // It was a follower a moment ago: the change that made it the only voter is committed, what follows is
-    // not on disk. raft would make it leader on the spot, and panic.
+    // The replica was just a follower. The change that made it the sole voter is committed, but later entries
+    // are not on disk. raft-rs would make it the leader immediately, and panic.
     let mut lone = Lone::new(2);
     let alone = EntryBody::Configuration(crate::Configuration::new(voters([1])));
     lone.step_and_persist(vec![Input::Message(append(2, 2, BOOTSTRAP, &[alone], 2))]);

@@ -1,4 +1,4 @@
-//! The time of a group: what its entries are stamped with.
+//! Tests of a group's log time, with which entries are timestamped.
 
 use super::{
     cluster::{Cluster, GROUP},
@@ -9,10 +9,10 @@ use quorate_types::{NodeId, ReplicaId};
 use std::time::Duration;
 
 const HOUR_MS: i64 = 3_600_000;
-/// So much an entry takes, and a message that says the time.
+/// The tolerance for the latency of a commit and of a message that carries the log time.
 const LATE_MS: u64 = 100;
 
-/// Commits a command: its stamp, and the true time then, in milliseconds.
+/// Commits a command, and returns its timestamp and the simulated true time, both in milliseconds.
 fn stamped(cluster: &mut Cluster) -> (u64, u64) {
     let index = cluster.commit(b"what time is it");
     let (_, body) = &cluster.checks.committed[&GROUP][&index];
@@ -20,14 +20,14 @@ fn stamped(cluster: &mut Cluster) -> (u64, u64) {
     (body.time_ms().expect("a stamp"), now)
 }
 
-/// Asserts that as much time has passed for the group as for everybody else.
+/// Asserts that log time has advanced as much as true time between two samples.
 #[track_caller]
 fn assert_elapsed(before: (u64, u64), after: (u64, u64)) {
     let (stamps, elapsed) = (after.0 - before.0, after.1 - before.1);
     assert!(stamps.abs_diff(elapsed) <= LATE_MS, "{elapsed} ms have elapsed, and {stamps} for the group");
 }
 
-/// Hands the leadership to a node.
+/// Transfers leadership to `node`, retrying if necessary.
 fn lead_on(cluster: &mut Cluster, node: u64) {
     for _ in 0..20 {
         let leader = cluster.leader();
@@ -111,7 +111,7 @@ fn time_goes_on_beside_a_node_of_a_release_that_stamps_by_its_wall_clock() {
         cluster.run_ms(2_000);
         before = after;
     }
-    // Its clock is wrong, and it has just been started.
+    // Restart the node of the earlier release with a wrong clock.
     cluster.crash(NodeId(2));
     cluster.wall_offset_ms.insert(NodeId(2), HOUR_MS);
     cluster.start(NodeId(2));
@@ -127,7 +127,7 @@ fn time_goes_on_beside_a_node_of_a_release_that_stamps_by_its_wall_clock() {
     }
 }
 
-/// The stamp of what a leader appends now.
+/// Commits a command on the leader, and returns its timestamp.
 fn stamp_of_next(lone: &mut Lone) -> u64 {
     let command = Command::new("x");
     lone.step_and_persist(vec![Input::command(GROUP, RequestId(1), command)]);

@@ -1,4 +1,4 @@
-//! What ten thousand idle groups cost, counted in work and messages rather than in time.
+//! Tests of the cost of thousands of idle groups, measured in work and messages instead of time.
 
 use super::cluster::voters;
 use crate::{
@@ -10,12 +10,12 @@ use std::{mem, time::Duration};
 
 const NODES: u64 = 3;
 
-/// The number in a vector of the node of this number.
+/// Returns the vector index of the node with this ID.
 fn place_of(node: u64) -> usize {
     usize::try_from(node - 1).expect("a node")
 }
 
-/// Shards whose disks, machines and network take no time.
+/// A cluster with one Raft worker per node, whose disks, state machines and network have no latency.
 struct Instant {
     groups: usize,
     now: Duration,
@@ -45,7 +45,7 @@ impl Instant {
         Self { groups, now: Duration::ZERO, shards, inputs, coalesced: 0, messages: 0 }
     }
 
-    /// One tick, and all that comes of it.
+    /// Advances by one tick, and processes all resulting work.
     fn tick(&mut self) {
         self.now += Duration::from_millis(100);
         let mut due: Vec<usize> = (0..self.shards.len()).collect();
@@ -82,7 +82,7 @@ impl Instant {
         }
     }
 
-    /// Goes on until all groups hibernate.
+    /// Runs until all groups are hibernating.
     fn hibernate(&mut self) {
         let mut ticks = 0;
         while self.work().iter().any(|work| work.hibernating < self.groups) {
@@ -92,7 +92,7 @@ impl Instant {
         }
     }
 
-    /// A node begins anew with what its replicas had.
+    /// Restarts a node with the persistent state of its replicas.
     fn restart(&mut self, node: u64) {
         let old = mem::replace(&mut self.shards[place_of(node)], shard(node, node + 100));
         self.inputs[place_of(node)] = old
@@ -132,7 +132,7 @@ fn idle_groups_cost_a_beat_a_node_pair_and_nothing_else() {
     assert_eq!(cluster.messages, 0);
     assert_eq!(cluster.coalesced, TICKS * NODES * (NODES - 1), "one a node pair and direction, every tick");
 
-    // One that wakes costs what one costs.
+    // Waking one group causes work only for that group.
     let group = GroupId(1_000);
     let place = cluster
         .shards
@@ -156,7 +156,7 @@ fn a_node_that_begins_anew_does_not_wake_everything_at_once() {
         cluster.shards.iter().flat_map(Shard::statuses).map(|status| status.term).collect()
     };
     let leads = |status: crate::ReplicaStatus| usize::from(status.role == Role::Leader);
-    // One that leads nothing: nobody needs another leader.
+    // Restart a node that leads no group, so that no election is needed.
     let place = cluster.shards.iter().position(|shard| shard.statuses().map(leads).sum::<usize>() == 0);
     let node = u64::try_from(place.expect("such a node") + 1).expect("small");
     let before = terms(&cluster);

@@ -1,4 +1,4 @@
-//! Reads by the leader's lease, and the promises that it rests on.
+//! Tests of lease reads, and of the followers' promises not to vote on which they depend.
 
 use super::{
     checks::Answer,
@@ -16,14 +16,14 @@ fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
 }
 
-/// Whether a read by lease is answered at once.
+/// Submits a lease read, and returns whether it is answered in the same step.
 fn is_read(lone: &mut Lone, request: u64) -> bool {
     let request = RequestId(request);
     let effects = lone.step(vec![Input::request(GROUP, request, Request::Read(ReadMode::Lease))]);
     effects.iter().any(|effect| matches!(effect, Effect::ReadReady { request: read, .. } if *read == request))
 }
 
-/// A leader of three that has just sent heartbeats, and their stamp.
+/// Returns a leader of three voters that has just sent heartbeats, and their timestamp.
 fn leader() -> (Lone, u64) {
     let mut lone = Lone::new(3);
     lone.lead();
@@ -68,7 +68,7 @@ fn a_lease_begins_when_the_heartbeat_was_sent_and_not_when_it_was_answered() {
     assert!(is_read(&mut lone, 1));
     lone.now.monotonic += ms(10);
     assert!(!is_read(&mut lone, 2));
-    // Answered again, late.
+    // A late acknowledgment of the same heartbeat does not extend the lease.
     answer(&mut lone, 3, stamp);
     assert!(!is_read(&mut lone, 3));
     answer(&mut lone, 3, stamp + 500_000_000);
@@ -86,7 +86,7 @@ fn a_lease_is_no_longer_than_a_majority_promises() {
     assert!(!is_read(&mut lone, 2));
 }
 
-/// An operator gives the nodes a longer election timeout, and one of them leads with that already.
+/// An operator is increasing the election timeout, and only the leader has the new value so far.
 #[test]
 fn a_leader_with_a_longer_election_timeout_than_the_others_reads_nothing_old() {
     let mut cluster = Cluster::new(3, 1);
@@ -146,7 +146,7 @@ fn a_leader_that_called_a_successor_has_no_lease_in_that_term() {
         lone.tick();
     }
     assert_eq!(lone.status().role, Role::Leader, "it came to nothing");
-    // But the call may still arrive.
+    // The `TimeoutNow` message may still arrive, so new acknowledgments grant no lease.
     let stamp = u64::try_from(lone.now.monotonic.as_micros()).expect("small") + 1;
     answer(&mut lone, 2, stamp);
     assert!(!is_read(&mut lone, 3));
@@ -184,7 +184,7 @@ fn vote_request(term: u64) -> RaftMessage {
     }
 }
 
-/// Whether it votes for replica 3 in this term.
+/// Delivers replica 3's vote request for `term`, and returns whether the vote is granted.
 fn votes(lone: &mut Lone, term: u64) -> bool {
     let effects = lone.step_and_persist(vec![Input::Message(vote_request(term))]);
     sent(&effects).any(|message| message.r#type() == RaftMessageType::RequestVoteResponse && !message.reject)
@@ -207,7 +207,7 @@ fn a_follower_that_answers_a_heartbeat_votes_for_nobody_for_an_election_timeout(
 fn a_follower_whose_ticks_are_made_up_for_keeps_its_promise() {
     let mut lone = Lone::new(3);
     lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 2, 5))]);
-    // Kept from running: the heartbeat is taken in and ticks are made up for in the same step.
+    // The Raft worker was delayed, so it processes the heartbeat and catches up on ticks in the same step.
     lone.now.monotonic += ms(60_000);
     lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 2, 5))]);
     for _ in 0..9 {
@@ -253,13 +253,13 @@ fn a_leader_that_is_cut_off_stops_reading_before_another_is_elected() {
         cluster.run_ms(1_500);
         let leader = cluster.leader();
         for node in 1..=3 {
-            // The one that is cut off has the slowest clock, and the others the fastest.
+            // The isolated leader has the slowest clock, which is the worst case.
             cluster.clock_per_mille.insert(NodeId(node), if node == leader { 1_000 } else { 1_080 });
         }
         cluster.run_ms(1_500);
         cluster.isolate(&[leader]);
         let mut read = 0;
-        // Every read is checked against what was committed by anybody when it was asked.
+        // The cluster checks every read against the highest index committed before it began.
         for _ in 0..300 {
             cluster.run_ms(10);
             let request = cluster.read_by(leader, ReadMode::Lease);

@@ -1,4 +1,5 @@
-//! One shard, whose peers, disk and machine are played by the test.
+//! Provides a fixture with a single Raft worker, for which the test acts as the peers, the disk and the state
+//! machine.
 
 use super::cluster::{GROUP, voters};
 use crate::{
@@ -9,7 +10,7 @@ use quorate_proto::peer::v1::{RaftEntry, SnapshotPoint};
 use quorate_types::{Member, NodeId, ReplicaId};
 use std::time::Duration;
 
-/// Replica 1 of group 1 on node 1.
+/// A Raft worker on node 1 that runs replica 1 of group 1, driven directly by the test.
 pub(super) struct Lone {
     pub(super) shard: Shard,
     pub(super) now: Now,
@@ -20,7 +21,7 @@ pub(super) fn config() -> ShardConfig {
 }
 
 impl Lone {
-    /// Not open yet.
+    /// Creates the Raft worker without opening a replica.
     pub(super) fn closed(config: ShardConfig) -> Self {
         let mut lone = Self {
             shard: Shard::new(config).expect("a configuration that fits"),
@@ -30,7 +31,7 @@ impl Lone {
         lone
     }
 
-    /// Open in a new group of replicas 1 to `members`.
+    /// Opens replica 1 of a new group with the voters 1 to `members`.
     pub(super) fn new(members: u64) -> Self {
         let mut lone = Self::closed(config());
         lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=members)));
@@ -48,7 +49,7 @@ impl Lone {
         effects
     }
 
-    /// A step in which the disk finishes at once, as often as there is something to write.
+    /// Runs a step, and immediately completes its writes and any that follow from them.
     pub(super) fn step_and_persist(&mut self, inputs: Vec<Input>) -> Vec<Effect> {
         let mut effects = self.step(inputs);
         let mut seen = 0;
@@ -66,7 +67,7 @@ impl Lone {
         self.step(vec![Input::Message(message)])
     }
 
-    /// One heartbeat interval passes.
+    /// Advances the clocks by one heartbeat interval, and runs a step.
     pub(super) fn tick(&mut self) -> Vec<Effect> {
         self.now.monotonic += Duration::from_millis(100);
         self.now.wall_ms += 100;
@@ -86,7 +87,7 @@ impl Lone {
         self.shard.status(GROUP).expect("an open replica")
     }
 
-    /// Makes it leader by the votes of all others, and commits its first entry.
+    /// Elects the replica with the votes of all other members, and commits its first entry.
     pub(super) fn lead(&mut self) -> Vec<Effect> {
         let mut effects = self.campaign();
         let peers: Vec<Member> =
@@ -102,7 +103,7 @@ impl Lone {
         effects
     }
 
-    /// Lets time pass until it campaigns.
+    /// Ticks until the replica campaigns.
     pub(super) fn campaign(&mut self) -> Vec<Effect> {
         for _ in 0..20 {
             let effects = self.tick();
@@ -113,7 +114,7 @@ impl Lone {
         panic!("no campaign");
     }
 
-    /// All others have the log up to its end.
+    /// Delivers acknowledgments of the whole log from all other members.
     pub(super) fn acknowledge(&mut self) -> Vec<Effect> {
         let status = self.status();
         let acknowledge = |member: &Member| {
@@ -127,7 +128,7 @@ impl Lone {
     }
 }
 
-/// A message to replica 1 from another, whose node has the same number.
+/// Builds a message to replica 1 from replica `from`, whose node has the same ID.
 pub(super) fn message(kind: RaftMessageType, from: u64, term: u64) -> RaftMessage {
     let mut message = RaftMessage {
         group: GROUP.0,
@@ -142,7 +143,7 @@ pub(super) fn message(kind: RaftMessageType, from: u64, term: u64) -> RaftMessag
     message
 }
 
-/// An append of these bodies in the leader's term behind `before`.
+/// Builds an append of `bodies` in `term`, following the entry at `previous`.
 pub(super) fn append(
     from: u64,
     term: u64,
@@ -195,7 +196,7 @@ pub(super) fn persists(effects: &[Effect]) -> impl Iterator<Item = &Persist> {
     })
 }
 
-/// The bodies handed to apply.
+/// Returns the index and body of each entry dispatched to apply.
 pub(super) fn applied(effects: &[Effect]) -> Vec<(u64, EntryBody)> {
     let entries = effects.iter().filter_map(|effect| match effect {
         Effect::Apply { entries, .. } => Some(entries),
@@ -204,7 +205,7 @@ pub(super) fn applied(effects: &[Effect]) -> Vec<(u64, EntryBody)> {
     entries.flatten().map(|(entry, _)| (entry.index, entry.body.clone())).collect()
 }
 
-/// The reports of a machine that applies these effects at once.
+/// Returns the `Applied` inputs of a state machine that applies these effects immediately.
 pub(super) fn apply_reports(effects: &[Effect]) -> Vec<Input> {
     let reports = effects.iter().filter_map(|effect| match effect {
         Effect::Apply { group, entries, .. } => {
