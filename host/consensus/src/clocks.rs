@@ -121,7 +121,7 @@ mod tests {
     fn without_a_majority_nobody_is_known_to_be_wrong() {
         let report = ClockReport::of(&clocks(&[9_000, 99_000]), &ClockReport::default());
         assert!(report.is_undecided && !report.is_wrong(NodeId(1)) && !report.is_wrong(NodeId(2)));
-        assert_eq!(report.off_ms, BTreeMap::from([(NodeId(2), 90_000)]), "but somebody should look");
+        assert_eq!(report.off_ms, BTreeMap::from([(NodeId(2), 90_000)]), "the skew is still reported");
         assert_eq!(judged(&[1_000, 50_000, 99_000]), (false, vec![(1, -49_000), (3, 49_000)]));
     }
 

@@ -315,7 +315,7 @@ mod tests {
             woken.extend(now);
         }
         assert!(!peers.is_alive(NodeId(2)) && peers.is_alive(NodeId(3)));
-        assert_ne!(woken, (10..20).map(GroupId).collect::<Vec<_>>(), "in an order that is drawn");
+        assert_ne!(woken, (10..20).map(GroupId).collect::<Vec<_>>(), "groups wake in random order");
         woken.sort_unstable();
         assert_eq!(woken, (10..20).map(GroupId).collect::<Vec<_>>());
     }
@@ -367,14 +367,14 @@ mod tests {
         let mut peers = peers();
         peers.note_wall_clock(NodeId(2), 50_000, ms(1_000));
         peers.note_wall_clock(NodeId(2), 50_100, ms(1_300));
-        assert_eq!(peers.wall_clock(NodeId(2), ms(1_300)), Some(ms(50_300)), "this one was late");
+        assert_eq!(peers.wall_clock(NodeId(2), ms(1_300)), Some(ms(50_300)), "the delayed reading is ignored");
         peers.note_wall_clock(NodeId(2), 50_450, ms(1_400));
         assert_eq!(peers.wall_clock(NodeId(2), ms(1_400)), Some(ms(50_450)));
         peers.note_wall_clock(NodeId(2), 40_000, ms(11_300));
-        assert_eq!(peers.wall_clock(NodeId(2), ms(11_300)), Some(ms(60_350)), "it may be late again");
+        assert_eq!(peers.wall_clock(NodeId(2), ms(11_300)), Some(ms(60_350)), "the reading may be delayed, too");
         peers.note_wall_clock(NodeId(2), 40_100, ms(11_400));
-        assert_eq!(peers.wall_clock(NodeId(2), ms(11_400)), Some(ms(40_100)), "somebody has set it");
-        assert_eq!(peers.wall_clock(NodeId(2), ms(31_400)), None, "too long ago");
+        assert_eq!(peers.wall_clock(NodeId(2), ms(11_400)), Some(ms(40_100)), "the clock was set back");
+        assert_eq!(peers.wall_clock(NodeId(2), ms(31_400)), None, "the reading has expired");
         peers.note_wall_clock(NodeId(3), 0, ms(11_400));
         assert_eq!(peers.wall_clock(NodeId(3), ms(11_400)), None);
     }

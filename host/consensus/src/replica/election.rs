@@ -122,7 +122,7 @@ mod tests {
     fn what_it_takes_to_campaign_falls_until_all_may() {
         let ticks_until = |priority| {
             let mut election = Election::new(1, 1, 10, 100);
-            (0..1_000).find(|_| election.may_campaign(priority)).expect("in the end")
+            (0..1_000).find(|_| election.may_campaign(priority)).expect("the voter eventually campaigns")
         };
         assert_eq!(ticks_until(100), 0);
         // The threshold decays as follows: 100, 80, 64, 52, 42, 32, 22, 12, 2, 1, 0.

@@ -212,20 +212,20 @@ mod tests {
         assert_eq!(time.shown_ms(ms(500)), 0);
         time.learn(7_000, ms(1_000));
         time.learn(9_000, ms(1_000));
-        assert_eq!(time.shown_ms(ms(61_000)), 67_000, "the first voter that knows it is enough");
+        assert_eq!(time.shown_ms(ms(61_000)), 67_000, "the first voter's time is used");
         time.follow(66_000, ms(61_000));
-        assert_eq!(time.shown_ms(ms(61_500)), 66_500, "the leader knows better");
+        assert_eq!(time.shown_ms(ms(61_500)), 66_500, "the leader's time takes precedence");
     }
 
     #[test]
     fn wall_clocks_correct_a_time_that_nobody_knew_and_only_draw_it_later() {
         let mut time = begun(50_000);
         time.look(ms(50_105), ms(1_100));
-        assert_eq!(time.shown_ms(ms(1_100)), 50_100, "two clocks are never read at one moment");
+        assert_eq!(time.shown_ms(ms(1_100)), 50_100, "a small deviation is ignored");
         time.look(ms(90_000), ms(1_200));
-        assert_eq!(time.shown_ms(ms(2_000)), 90_800, "another voter was heard");
+        assert_eq!(time.shown_ms(ms(2_000)), 90_800, "another voter's clock steps the time");
         time.look(ms(10_000), ms(2_000));
-        assert_eq!(time.shown_ms(ms(2_000)), 90_800, "too late");
+        assert_eq!(time.shown_ms(ms(2_000)), 90_800, "the time is no longer provisional");
         assert!(!time.is_due(ms(2_199)) && time.is_due(ms(2_200)));
         time.look(ms(500_000), ms(12_000));
         assert_eq!(time.shown_ms(ms(12_000)), 100_805);
@@ -238,7 +238,7 @@ mod tests {
         let mut time = GroupTime::default();
         time.note_stamp(80_000, ms(400));
         time.begin(ms(50_000), ms(1_000), ms(2_000));
-        assert_eq!(time.shown_ms(ms(1_000)), 80_600, "so much has elapsed since the stamp was seen");
+        assert_eq!(time.shown_ms(ms(1_000)), 80_600, "the time is extrapolated from the latest timestamp");
         time.learn(95_000, ms(1_500));
         assert!(!time.is_due(ms(1_600)));
         assert_eq!(time.shown_ms(ms(1_600)), 95_100);
@@ -250,9 +250,9 @@ mod tests {
         time.note_stamp(60_000, ms(1_500));
         assert_eq!(time.shown_ms(ms(2_500)), 61_000);
         time.note_stamp(60_500, ms(2_500));
-        assert_eq!(time.shown_ms(ms(2_500)), 61_000, "this one is not");
+        assert_eq!(time.shown_ms(ms(2_500)), 61_000, "an earlier timestamp has no effect");
         time.follow(1_000, ms(3_000));
-        assert_eq!(time.shown_ms(ms(4_000)), 61_500, "its leader has not seen that stamp");
+        assert_eq!(time.shown_ms(ms(4_000)), 61_500, "the time does not follow a leader below the latest timestamp");
     }
 
     #[test]
@@ -269,6 +269,6 @@ mod tests {
             time.look(ms(1), ms(second * 1_000));
             time.is_told_otherwise(ms(second * 1_000))
         });
-        assert_eq!(seconds_until_told, Some(21), "half a millisecond a second");
+        assert_eq!(seconds_until_told, Some(21), "the slew rate is 0.5 ms per second");
     }
 }

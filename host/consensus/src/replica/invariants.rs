@@ -70,7 +70,7 @@ impl Replica {
             | MessageType::MsgSnapshot
             | MessageType::MsgTimeoutNow => {
                 let is_kept = self.disk.keeps_vote(hard_state(&raft.hard_state()));
-                assert!(is_kept, "its vote in term {} counts, and is not on its disk", raft.term);
+                assert!(is_kept, "a message relies on the vote in term {}, which is not yet on disk", raft.term);
             }
             _ => {}
         }
@@ -137,14 +137,14 @@ mod tests {
             message
         };
         let heartbeat = message(MessageType::MsgHeartbeat, 0);
-        assert!(stops(&mut replica, |replica| replica.check_promise(&heartbeat)), "its vote is not on disk");
+        assert!(stops(&mut replica, |replica| replica.check_promise(&heartbeat)), "the vote is not on disk");
         let vote = HardState { term: 2, vote: Some(ReplicaId(1)), commit: 1 };
         replica.disk.write(1, Some(2), vote);
         replica.disk.made(1);
-        assert!(stops(&mut replica, |replica| replica.check_promise(&heartbeat)), "it is being written");
+        assert!(stops(&mut replica, |replica| replica.check_promise(&heartbeat)), "the vote is still being written");
         let acknowledged = |index| message(MessageType::MsgAppendResponse, index);
         assert!(!stops(&mut replica, |replica| replica.check_promise(&acknowledged(1))));
-        assert!(stops(&mut replica, |replica| replica.check_promise(&acknowledged(2))), "so is its entry");
+        assert!(stops(&mut replica, |replica| replica.check_promise(&acknowledged(2))), "the entry is still being written");
         replica.disk.persisted(1);
         assert!(!stops(&mut replica, |replica| replica.check_promise(&heartbeat)));
         assert!(!stops(&mut replica, |replica| replica.check_promise(&acknowledged(2))));

@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn a_lease_ends_with_what_a_majority_has_promised() {
-        assert_eq!(until(&[], 1), Some(Duration::MAX), "nobody else could lead");
+        assert_eq!(until(&[], 1), Some(Duration::MAX), "a sole voter's lease never expires");
         assert_eq!(until(&[], 2), None);
         assert_eq!(until(&[(2, 70)], 2), Some(ms(70)));
         assert_eq!(until(&[(2, 70)], 3), Some(ms(70)));
@@ -207,7 +207,7 @@ mod tests {
         assert_eq!(until(&[(2, 70)], 4), None);
         assert_eq!(until(&[(2, 70), (3, 90)], 4), Some(ms(70)));
         assert_eq!(until(&[(2, 70), (5, 20), (3, 90)], 5), Some(ms(70)));
-        assert_eq!(until(&[(9, 500), (2, 70)], 3), Some(ms(70)), "no voter");
+        assert_eq!(until(&[(9, 500), (2, 70)], 3), Some(ms(70)), "a non-voter's promise is ignored");
     }
 
     #[test]

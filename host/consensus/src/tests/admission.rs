@@ -78,7 +78,7 @@ impl Leader {
 fn groups_that_give_way_append_in_turns_and_others_at_once() {
     let mut leader = Leader::new(1..=5, 1..=3);
     assert_eq!(leader.submit(1..=5), [4, 5, 1]);
-    assert_eq!(leader.submit([1, 4]), [4], "the first waits behind the others");
+    assert_eq!(leader.submit([1, 4]), [4], "group 1 is queued after the others");
     assert_eq!(leader.finish(FAST), [2, 3]);
     assert_eq!(leader.finish(FAST), [1]);
     assert_eq!(leader.finish(FAST), [0; 0]);
@@ -107,7 +107,7 @@ fn they_pause_where_one_at_a_time_is_late_until_enough_were_in_time() {
     while let Some(due) = leader.lone.shard.next_admission() {
         pauses.push(due - leader.lone.now.monotonic);
         leader.lone.now.monotonic = due;
-        let [group] = leader.step(Vec::new())[..] else { panic!("one has its turn") };
+        let [group] = leader.step(Vec::new())[..] else { panic!("exactly one group appends") };
         leader.submit([3 - group]);
         leader.finish(FAST);
     }
@@ -156,8 +156,8 @@ fn large_entries_that_are_all_slow_do_not_pass_for_fast_and_pause_by_their_size(
         leader.finish(SLOW);
         leader.lone.shard.next_admission().map(|due| due - leader.lone.now.monotonic)
     };
-    assert_eq!(pause(100), None, "nothing is known to be faster");
-    assert_eq!(pause(128 << 10), Some(pause(32 << 10).expect("it is late") * 4));
+    assert_eq!(pause(100), None, "the first small entry sets the baseline");
+    assert_eq!(pause(128 << 10), Some(pause(32 << 10).expect("the commit is slow") * 4));
 }
 
 #[test]

@@ -65,7 +65,7 @@ fn what_is_read_is_handed_over_at_once() {
     let context = sent(&asked)
         .find(|message| message.r#type() == RaftMessageType::ReadIndex)
         .map(|message| message.context.clone())
-        .expect("it asks the leader");
+        .expect("the follower requests a read index");
     let answer = message(RaftMessageType::ReadIndexResponse, 2, TERM);
     let effects = lone.receive(RaftMessage { context, index: last.index + 1, ..answer });
     assert_eq!(indexes(&effects), [last.index + 1]);

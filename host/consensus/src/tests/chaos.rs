@@ -225,7 +225,7 @@ impl Chaos {
     fn check_members(&self, group: GroupId) {
         let leader = self.cluster.leader_of(group).expect("a leader");
         let status = self.cluster.status_of(leader, group).expect("a status");
-        assert!(!status.configuration.is_joint(), "joint configurations are left");
+        assert!(!status.configuration.is_joint(), "the group has left the joint configuration");
         let machine = |node: NodeId| -> &Machine { &self.cluster.nodes[&node].groups[&group].machine };
         for member in &status.configuration.members {
             assert_eq!(machine(member.node), machine(leader), "group {group} on node {}", member.node);
@@ -287,7 +287,7 @@ fn run_seeds(test: &str, changes_members: bool) {
         let run = std::panic::catch_unwind(|| run(seed, changes_members));
         assert!(
             run.is_ok(),
-            "seed {seed} failed; again: QUORATE_SEEDS={seed}..{} cargo test {test}",
+            "seed {seed} failed; reproduce with: QUORATE_SEEDS={seed}..{} cargo test {test}",
             seed + 1
         );
     }
@@ -310,7 +310,7 @@ fn the_same_seed_runs_the_same_way() {
         (chaos.cluster.checks.committed, chaos.cluster.checks.answers, chaos.cluster.now)
     };
     assert!(trace(1) == trace(1), "a run depends on more than its seed");
-    assert!(trace(1) != trace(2), "a run depends on its seed");
+    assert!(trace(1) != trace(2), "different seeds produce different runs");
 }
 
 #[test]

@@ -40,13 +40,13 @@ impl Checks {
         entry: &CommittedEntry,
         requests: &[RequestId],
     ) {
-        assert_eq!(entry.index, applied + 1, "group {group}: applied in order and once");
+        assert_eq!(entry.index, applied + 1, "group {group}: entries are applied once and in order");
         let log = self.committed.entry(group).or_default();
         let known = log.entry(entry.index).or_insert_with(|| (entry.term, entry.body.clone()));
         assert_eq!(
             *known,
             (entry.term, entry.body.clone()),
-            "group {group}: entry {} was another",
+            "group {group}: replicas disagree on entry {}",
             entry.index
         );
         if let EntryBody::Commands { commands, .. } = &entry.body
@@ -54,7 +54,7 @@ impl Checks {
         {
             let expected: Vec<_> = requests.iter().map(|request| Some(&self.commands[request])).collect();
             let commands: Vec<_> = commands.iter().map(Command::bytes).collect();
-            assert_eq!(commands, expected, "requests stand beside their commands");
+            assert_eq!(commands, expected, "request IDs match their commands");
         }
         for request in requests {
             self.answered(*request, Answer::Applied { index: entry.index });
@@ -72,14 +72,14 @@ impl Checks {
 
     pub(super) fn asked(&mut self, group: GroupId, request: RequestId) {
         let floor = self.committed_up_to(group);
-        assert_eq!(self.waiting.insert(request, floor), None, "{request:?} is asked once");
+        assert_eq!(self.waiting.insert(request, floor), None, "{request:?} is submitted only once");
     }
 
     pub(super) fn answered(&mut self, request: RequestId, answer: Answer) {
         let floor =
-            self.waiting.remove(&request).unwrap_or_else(|| panic!("{request:?} was answered: {answer:?}"));
+            self.waiting.remove(&request).unwrap_or_else(|| panic!("{request:?} is not pending, but got an answer: {answer:?}"));
         if let Answer::Read { index } = answer {
-            assert!(index >= floor, "{request:?} read at {index} what was committed up to {floor} before");
+            assert!(index >= floor, "{request:?} got read index {index}, but index {floor} was already committed");
         }
         self.answers.insert(request, answer);
     }
@@ -99,7 +99,7 @@ impl Checks {
             let mut latest = 0;
             for (index, (_, body)) in log {
                 let Some(time_ms) = body.time_ms() else { continue };
-                assert!(time_ms >= latest, "group {group}: entry {index} is stamped before an earlier one");
+                assert!(time_ms >= latest, "group {group}: the timestamp decreases at entry {index}");
                 latest = time_ms;
             }
         }

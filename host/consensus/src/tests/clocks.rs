@@ -89,7 +89,7 @@ fn a_hibernating_leader_whose_disk_has_stalled_hands_over_once_a_clock_is_right_
     cluster.stuck_disks.insert(NodeId(leader));
     cluster.create(quorate_types::GroupId(99), &super::cluster::voters([leader]));
     cluster.run_ms(30_000);
-    assert_eq!(cluster.leader(), leader, "nobody else may lead");
+    assert_eq!(cluster.leader(), leader, "no other voter is eligible to lead");
     assert!(cluster.status(leader).is_hibernating, "{:?}", cluster.status(leader));
     cluster.wall_offset_ms.clear();
     cluster.run_ms(15_000);

@@ -222,7 +222,7 @@ impl Cluster {
         let entries_max = self.entries_on_start_max;
         let partition = Partition::new(self.shards.get(&id).copied().unwrap_or(1));
         let node = self.node(id);
-        node.shards = Shard::for_node(config, partition).expect("a configuration that fits");
+        node.shards = Shard::for_node(config, partition).expect("the configuration is valid");
         let mut inputs = Vec::new();
         for (group, hosted) in &mut node.groups {
             *hosted = Hosted::new(hosted.disk.clone());
@@ -421,7 +421,7 @@ impl Cluster {
             // is deleted.
             Effect::SnapshotUnused { .. } => {}
             Effect::Fetch { group, first, last, bytes_max } => {
-                assert!(first <= last, "something to fetch");
+                assert!(first <= last, "the range to fetch is not empty");
                 let delay = self.delay(self.faults.disk_delay_us_max);
                 self.schedule(delay, Event::Fetch { node: id, life, group, first, last, bytes_max });
             }
@@ -438,7 +438,7 @@ impl Cluster {
             }
             Effect::LeaderEstablished { group, term } => {
                 let log = &self.checks.committed[&group];
-                assert!(log.values().any(|(of, _)| *of == term), "something of term {term} is committed");
+                assert!(log.values().any(|(of, _)| *of == term), "an entry of term {term} is committed");
             }
             Effect::TimeSet { .. }
             | Effect::CancelSnapshot(_)
@@ -616,7 +616,7 @@ impl Cluster {
     pub(super) fn until(&mut self, what: &str, condition: impl Fn(&Self) -> bool) {
         let end = self.now + Duration::from_secs(60);
         while !condition(self) {
-            assert!(self.now < end && self.next_event(), "never: {what}\n{}", self.describe());
+            assert!(self.now < end && self.next_event(), "timed out waiting for: {what}\n{}", self.describe());
         }
     }
 

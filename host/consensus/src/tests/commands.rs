@@ -52,13 +52,13 @@ fn commands_that_come_together_are_answered_one_by_one() {
         Input::group(GROUP, GroupInput::Commands { first: RequestId(first), commands: commands.clone() })
     };
     let effects = lone.step_and_persist(vec![batch(5)]);
-    assert_eq!(refusals(&effects).len(), 1, "one is too large");
+    assert_eq!(refusals(&effects).len(), 1, "one command is too large");
     assert_eq!(packed(&effects), [2], "the others share an entry");
     let answered: Vec<u64> = effects.iter().flat_map(requests_applied).collect();
     assert_eq!(answered, [5, 7]);
 
     lone.step(vec![Input::Close { group: GROUP }]);
-    assert_eq!(refusals(&lone.step(vec![batch(8)])).len(), 3, "nobody is there to take them");
+    assert_eq!(refusals(&lone.step(vec![batch(8)])).len(), 3, "a closed replica refuses every command");
 }
 
 fn requests_applied(effect: &Effect) -> Vec<u64> {
@@ -100,7 +100,7 @@ fn commands_that_come_while_entries_are_under_way_wait_and_share_the_next() {
     for request in 1..=10 {
         effects.extend(lone.step(vec![propose(request, 10)]));
     }
-    assert_eq!(packed(&effects), [1, 1], "as many as may be under way");
+    assert_eq!(packed(&effects), [1, 1], "the limit on entries in flight is reached");
     let number = persists(&effects).last().expect("a write").number;
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
     assert_eq!(packed(&effects), [8]);
@@ -116,12 +116,12 @@ fn commands_wait_for_others_while_more_are_in_flight() {
     assert_eq!(packed(&lone.step(vec![propose(20, 10)])), [10]);
     assert_eq!(packed(&lone.step(vec![propose(21, 1_000)])), [0; 0]);
     let effects = lone.step(vec![propose(22, 900)]);
-    assert_eq!(packed(&effects), [2], "they fill an entry: it would not get any larger");
+    assert_eq!(packed(&effects), [2], "the commands fill an entry, so waiting would not help");
 
     lone.step(vec![propose(23, 10)]);
     let number = persists(&effects).last().expect("a write").number;
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
-    assert_eq!(packed(&effects), [1], "nothing is in flight any more");
+    assert_eq!(packed(&effects), [1], "no entry is in flight anymore");
 }
 
 #[test]
@@ -258,7 +258,7 @@ fn a_follower_refuses_commands_and_names_the_leader() {
     let follower = 1 + leader % 3;
     let request = cluster.propose(follower, b"here");
     let Answer::Refused(Refusal::NotLeader { leader: Some(member) }) = cluster.answer(request) else {
-        panic!("not refused");
+        panic!("the command was not refused");
     };
     assert_eq!(member.node, NodeId(leader));
 }
@@ -380,7 +380,7 @@ fn a_checkpoint_and_what_lets_timers_fire_go_into_the_log_once() {
         let mut lone = leader(|_| {});
         let effects = lone.step(vec![ask.clone(), ask.clone(), propose(1, 1), ask.clone()]);
         let bodies: Vec<_> = persists(&effects).flat_map(|persist| persist.entries.clone()).collect();
-        assert_eq!(bodies.len(), 2, "that and a command");
+        assert_eq!(bodies.len(), 2, "the host-generated entry and one command");
         assert_eq!(EntryBody::decode(&bodies[0].data), Ok(entry));
         // No second entry is appended while the first is in flight.
         assert!(lone.step(vec![ask.clone()]).is_empty(), "{ask:?}");
@@ -396,7 +396,7 @@ fn a_follower_proposes_neither() {
         let mut lone = Lone::new(3);
         assert!(lone.step(vec![ask]).is_empty());
         lone.lead();
-        assert_eq!(lone.status().last.index, 2, "nor does it when it leads later");
+        assert_eq!(lone.status().last.index, 2, "the proposal is not appended after a later election either");
     }
 }
 

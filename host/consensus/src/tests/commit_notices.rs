@@ -39,8 +39,8 @@ fn followers_are_told_of_a_commit_unless_entries_on_their_way_will_tell() {
     let mut lone = leader();
     let before = lone.status().last.index;
     (1..=3).for_each(|request| propose(&mut lone, request));
-    assert!(!tells(&acknowledge(&mut lone, before + 1)), "others are on their way");
-    assert!(tells(&acknowledge(&mut lone, before + 3)), "nothing else would tell");
+    assert!(!tells(&acknowledge(&mut lone, before + 1)), "other entries are in flight");
+    assert!(tells(&acknowledge(&mut lone, before + 3)), "no other message would carry the commit index");
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn followers_are_told_once_a_tick_or_when_one_of_them_reads() {
     propose(&mut lone, 2);
     assert!(!tells(&acknowledge(&mut lone, before + 2)));
     let effects = lone.tick();
-    assert!(!tells(&effects), "the heartbeat does");
+    assert!(!tells(&effects), "the heartbeat carries the commit index");
     assert!(sent(&effects).any(|message| message.to_replica == 2 && message.commit == before + 2));
 
     lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: before + 2 })]);
@@ -64,5 +64,5 @@ fn followers_are_told_once_a_tick_or_when_one_of_them_reads() {
 
     lone.tick();
     propose(&mut lone, 4);
-    assert!(tells(&acknowledge(&mut lone, before + 4)), "the last heartbeat had nothing new");
+    assert!(tells(&acknowledge(&mut lone, before + 4)), "the last heartbeat carried no new commit index");
 }

@@ -194,7 +194,7 @@ fn a_former_candidate_that_is_left_alone_is_no_leader_before_its_term_is_on_disk
     let unwritten = persists(&effects).filter(|persist| {
         persist.hard_state.is_some_and(|state| state.term == 3 && state.vote == Some(ReplicaId(1)))
     });
-    let number = unwritten.last().expect("it votes for itself").number;
+    let number = unwritten.last().expect("the replica votes for itself").number;
     assert!(!roles(&effects).iter().any(|(role, ..)| *role == Role::Leader), "{effects:?}");
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
     assert_eq!(roles(&effects), [(Role::Leader, 3, Some(ReplicaId(1)))]);
@@ -281,7 +281,7 @@ fn a_leader_whose_disk_stalls_hands_over_and_may_lead_again() {
 
     cluster.stuck_disks.clear();
     cluster.applied(1..=3, index);
-    assert!(matches!(cluster.answer(request), Answer::Applied { .. }), "it was never refused");
+    assert!(matches!(cluster.answer(request), Answer::Applied { .. }), "the command was never refused");
     cluster.run(cluster.config.election_timeout);
     let request = cluster.transfer(NodeId(next), Some(ReplicaId(leader)));
     assert_eq!(cluster.answer(request), Answer::Transferred { to: ReplicaId(leader) });
@@ -310,7 +310,7 @@ fn what_sleeps_is_handed_over_too_when_the_disk_stalls() {
     let asleep = GroupId(2);
     let mut cluster = Cluster::new(3, 4);
     cluster.create(asleep, &voters(1..=3));
-    cluster.until("one node leads both", |cluster| {
+    cluster.until("one node leads both groups", |cluster| {
         let leader = cluster.leader_of(asleep);
         leader.is_some() && cluster.leader_of(GROUP) == leader
     });
@@ -322,7 +322,7 @@ fn what_sleeps_is_handed_over_too_when_the_disk_stalls() {
     assert!(sleeps(&cluster));
     cluster.stuck_disks.insert(NodeId(leader));
     cluster.propose(leader, b"nothing is asked of the other group");
-    cluster.until("another leads it", |cluster| {
+    cluster.until("another node leads the hibernating group", |cluster| {
         cluster.leader_of(asleep).is_some_and(|next| next != NodeId(leader))
     });
 }
@@ -343,7 +343,7 @@ fn a_sole_voter_whose_log_is_not_on_disk_does_not_campaign() {
     assert_eq!(lone.status().failure, None);
     lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
     let effects = lone.ticks(30);
-    let number = persists(&effects).last().expect("its vote").number;
+    let number = persists(&effects).last().expect("a write with the vote").number;
     lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
     assert_eq!(lone.status().role, Role::Leader);
 }
@@ -357,5 +357,5 @@ fn step_answers_without_the_disk_however_much_waits_for_it() {
     }
     let effects =
         lone.step(vec![Input::request(GROUP, RequestId(999), Request::Read(ReadMode::Linearizable))]);
-    assert!(kinds(&effects).contains(&RaftMessageType::Heartbeat), "control is not behind the disk");
+    assert!(kinds(&effects).contains(&RaftMessageType::Heartbeat), "heartbeats do not wait for the disk");
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 fn a_group_of_one_leads_at_once() {
     let mut lone = Lone::closed(config());
     let effects = lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), voters([1])));
-    let number = persists(&effects).last().expect("it votes in the step that opens it").number;
+    let number = persists(&effects).last().expect("the replica votes in the step that opens it").number;
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
     assert_eq!(lone.status().role, Role::Leader);
     assert!(effects.contains(&Effect::LeaderEstablished { group: GROUP, term: 2 }), "{effects:?}");
@@ -28,7 +28,7 @@ fn a_group_of_one_leads_at_once_after_a_restart() {
     cluster.start(NodeId(1));
     let began = cluster.now;
     assert_eq!(cluster.leader(), 1);
-    assert!(cluster.now < began + Duration::from_millis(100), "without an election timeout");
+    assert!(cluster.now < began + Duration::from_millis(100), "the election does not wait for a timeout");
     let index = cluster.commit(b"after");
     cluster.applied([1], index);
     assert_eq!(cluster.machine(1).commands.len(), 11);
@@ -40,7 +40,7 @@ fn a_new_group_has_a_leader_within_a_few_heartbeats() {
         let mut cluster = Cluster::new(3, seed);
         cluster.leader();
         assert!(cluster.now < Duration::from_millis(250), "seed {seed}: {:?}", cluster.now);
-        assert_eq!(cluster.leader_of(GROUP), Some(NodeId(1)), "the voter with the lowest replica");
+        assert_eq!(cluster.leader_of(GROUP), Some(NodeId(1)), "the voter with the lowest replica ID leads");
     }
 }
 
@@ -98,7 +98,7 @@ fn a_replica_that_was_cut_off_comes_back_without_deposing_the_leader() {
     cluster.isolate(&[away]);
     cluster.run_ms(10_000);
     let term = cluster.status(leader).term;
-    assert_eq!(cluster.status(away).term, term, "asking in advance costs no terms");
+    assert_eq!(cluster.status(away).term, term, "pre-votes do not increase the term");
     cluster.heal();
     cluster.run_ms(5_000);
     assert_eq!((cluster.leader_of(GROUP), cluster.status(leader).term), (Some(NodeId(leader)), term));
@@ -165,7 +165,7 @@ fn a_candidate_asks_in_advance_first() {
     let mut lone = Lone::new(3);
     let effects = lone.campaign();
     assert!(kinds(&effects).iter().all(|kind| *kind == RaftMessageType::RequestPreVote));
-    assert_eq!(lone.status().term, 1, "no term is spent");
+    assert_eq!(lone.status().term, 1, "the term is unchanged");
     let granted = message(RaftMessageType::RequestPreVoteResponse, 2, 2);
     let effects = lone.step_and_persist(vec![Input::Message(granted)]);
     assert_eq!(kinds(&effects), [RaftMessageType::RequestVote; 2]);

@@ -17,14 +17,14 @@ fn stamped(cluster: &mut Cluster) -> (u64, u64) {
     let index = cluster.commit(b"what time is it");
     let (_, body) = &cluster.checks.committed[&GROUP][&index];
     let now = u64::try_from(cluster.now.as_millis()).expect("milliseconds");
-    (body.time_ms().expect("a stamp"), now)
+    (body.time_ms().expect("a timestamp"), now)
 }
 
 /// Asserts that log time has advanced as much as true time between two samples.
 #[track_caller]
 fn assert_elapsed(before: (u64, u64), after: (u64, u64)) {
     let (stamps, elapsed) = (after.0 - before.0, after.1 - before.1);
-    assert!(stamps.abs_diff(elapsed) <= LATE_MS, "{elapsed} ms have elapsed, and {stamps} for the group");
+    assert!(stamps.abs_diff(elapsed) <= LATE_MS, "true time advanced by {elapsed} ms, but log time by {stamps} ms");
 }
 
 /// Transfers leadership to `node`, retrying if necessary.
@@ -37,7 +37,7 @@ fn lead_on(cluster: &mut Cluster, node: u64) {
         let request = cluster.transfer(NodeId(leader), Some(ReplicaId(node)));
         cluster.answer(request);
     }
-    panic!("node {node} does not take the leadership");
+    panic!("node {node} did not become the leader");
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn time_goes_on_beside_a_node_of_a_release_that_stamps_by_its_wall_clock() {
     cluster.run_ms(3_000);
     lead_on(&mut cluster, 2);
     let ahead = stamped(&mut cluster);
-    assert!(ahead.0 - before.0 >= HOUR_MS.unsigned_abs(), "{before:?} {ahead:?}: nobody can help that");
+    assert!(ahead.0 - before.0 >= HOUR_MS.unsigned_abs(), "{before:?} {ahead:?}: the earlier release uses its wrong wall clock");
     for node in [3, 1] {
         lead_on(&mut cluster, node);
         cluster.run_ms(2_000);
@@ -132,7 +132,7 @@ fn stamp_of_next(lone: &mut Lone) -> u64 {
     let command = Command::new("x");
     lone.step_and_persist(vec![Input::command(GROUP, RequestId(1), command)]);
     let effects = lone.acknowledge();
-    applied(&effects).last().and_then(|(_, body)| body.time_ms()).expect("a stamp")
+    applied(&effects).last().and_then(|(_, body)| body.time_ms()).expect("a timestamp")
 }
 
 #[test]

@@ -38,14 +38,14 @@ fn an_idle_group_hibernates_on_all_nodes() {
     cluster.records = true;
     cluster.run_ms(60_000);
     for (node, before) in cluster.nodes.values().zip(before) {
-        assert_eq!(node.shards[0].work(), before, "nothing is done for it");
+        assert_eq!(node.shards[0].work(), before, "a hibernating group causes no work");
     }
     let is_empty = |effect: &Effect| match effect {
         Effect::Send(message) => message.r#type() == RaftMessageType::Beat && message.merged.is_empty(),
         _ => false,
     };
     let other = cluster.effects.iter().find(|(_, effect)| !is_empty(effect));
-    assert_eq!(other, None, "and nothing is sent but empty heartbeats");
+    assert_eq!(other, None, "only empty beats are sent");
 }
 
 #[test]
@@ -62,7 +62,7 @@ fn a_leader_says_once_that_its_group_will_hibernate_and_what_is_done_then_comes_
         cluster.effects.clear();
         cluster.records = true;
         cluster.until("said", |cluster| !soon(cluster).is_empty());
-        assert_eq!(hibernating(&cluster, leader), 0, "there is time left");
+        assert_eq!(hibernating(&cluster, leader), 0, "the leader is still awake");
         let body = EntryBody::ComputeDigest { time_ms: 0 };
         cluster.input(NodeId(leader), Input::group(GROUP, GroupInput::ProposeEntry(body)));
         hibernate(&mut cluster, &[1, 2, 3]);
@@ -70,7 +70,7 @@ fn a_leader_says_once_that_its_group_will_hibernate_and_what_is_done_then_comes_
         // hibernation.
         assert_eq!(soon(&cluster), [NodeId(leader); 2]);
         cluster.run_ms(60_000);
-        assert_eq!(soon(&cluster).len(), 2, "one that hibernates says nothing");
+        assert_eq!(soon(&cluster).len(), 2, "a hibernating leader announces nothing");
         cluster.records = false;
     }
 }
@@ -101,10 +101,10 @@ fn a_command_wakes_a_group_at_once_and_then_it_hibernates_again() {
         hibernate(&mut cluster, &[1, 2, 3]);
         let (term, before) = (cluster.status(leader).term, cluster.now);
         let request = cluster.propose(leader, b"wake");
-        let Answer::Applied { index } = cluster.answer(request) else { panic!("not applied") };
+        let Answer::Applied { index } = cluster.answer(request) else { panic!("the command was not applied") };
         assert!(cluster.now - before < Duration::from_millis(50), "{:?}", cluster.now - before);
         cluster.applied(1..=3, index);
-        assert_eq!(cluster.status(leader).term, term, "nobody needs an election");
+        assert_eq!(cluster.status(leader).term, term, "waking needs no election");
     }
 }
 
@@ -116,7 +116,7 @@ fn a_read_wakes_a_group_on_any_replica() {
         for node in 1..=3 {
             hibernate(&mut cluster, &[1, 2, 3]);
             let request = cluster.read_by(node, mode);
-            assert!(cluster.checks.is_waiting(request), "a leader that hibernates has no lease");
+            assert!(cluster.checks.is_waiting(request), "a hibernating leader has no lease");
             assert!(matches!(cluster.answer(request), Answer::Read { .. }));
         }
         assert_eq!(cluster.status(1).term, term);
@@ -206,7 +206,7 @@ fn a_hibernating_leader_that_is_cut_off_gives_way() {
     // The old leader is still hibernating, and must not serve a read from its stale state.
     let read = cluster.read_by(leader, ReadMode::Lease);
     cluster.run_ms(3_000);
-    assert_ne!(cluster.status(leader).role, Role::Leader, "awake, it finds that it is alone");
+    assert_ne!(cluster.status(leader).role, Role::Leader, "the woken leader has no quorum and steps down");
     cluster.heal();
     let answer = cluster.answer(read);
     assert!(matches!(answer, Answer::Read { .. } | Answer::Refused(_)), "{answer:?}");

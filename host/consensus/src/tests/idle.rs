@@ -28,7 +28,7 @@ struct Instant {
 fn shard(node: u64, seed: u64) -> Shard {
     let mut config = ShardConfig::new(NodeId(node), seed);
     config.hibernate_after = Some(Duration::from_millis(300));
-    Shard::new(config).expect("a configuration that fits")
+    Shard::new(config).expect("the configuration is valid")
 }
 
 impl Instant {
@@ -88,7 +88,7 @@ impl Instant {
         while self.work().iter().any(|work| work.hibernating < self.groups) {
             self.tick();
             ticks += 1;
-            assert!(ticks < 300, "they never hibernate: {:?}", self.work());
+            assert!(ticks < 300, "the groups did not hibernate: {:?}", self.work());
         }
     }
 
@@ -120,7 +120,7 @@ fn idle_groups_cost_a_beat_a_node_pair_and_nothing_else() {
     cluster.hibernate();
     let leads = |status: crate::ReplicaStatus| usize::from(status.role == Role::Leader);
     let leaders: usize = cluster.shards.iter().flat_map(Shard::statuses).map(leads).sum();
-    assert_eq!(leaders, groups, "each has a leader");
+    assert_eq!(leaders, groups, "every group has a leader");
 
     let before = cluster.work();
     (cluster.coalesced, cluster.messages) = (0, 0);
@@ -128,9 +128,9 @@ fn idle_groups_cost_a_beat_a_node_pair_and_nothing_else() {
     for _ in 0..TICKS {
         cluster.tick();
     }
-    assert_eq!(cluster.work(), before, "no replica is ticked or looked at");
+    assert_eq!(cluster.work(), before, "no replica is ticked or polled");
     assert_eq!(cluster.messages, 0);
-    assert_eq!(cluster.coalesced, TICKS * NODES * (NODES - 1), "one a node pair and direction, every tick");
+    assert_eq!(cluster.coalesced, TICKS * NODES * (NODES - 1), "one beat per tick, node pair and direction");
 
     // Waking one group causes work only for that group.
     let group = GroupId(1_000);
@@ -158,7 +158,7 @@ fn a_node_that_begins_anew_does_not_wake_everything_at_once() {
     let leads = |status: crate::ReplicaStatus| usize::from(status.role == Role::Leader);
     // Restart a node that leads no group, so that no election is needed.
     let place = cluster.shards.iter().position(|shard| shard.statuses().map(leads).sum::<usize>() == 0);
-    let node = u64::try_from(place.expect("such a node") + 1).expect("small");
+    let node = u64::try_from(place.expect("a node without leaders") + 1).expect("small");
     let before = terms(&cluster);
     cluster.restart(node);
     let mut awake_max = 0;
@@ -166,7 +166,7 @@ fn a_node_that_begins_anew_does_not_wake_everything_at_once() {
         cluster.tick();
         awake_max = cluster.work().iter().map(|work| work.awake).max().unwrap_or(0).max(awake_max);
     }
-    assert!((1..cluster.groups / 2).contains(&awake_max), "{awake_max} awake at once");
+    assert!((1..cluster.groups / 2).contains(&awake_max), "{awake_max} groups were awake at the same time");
     cluster.hibernate();
-    assert_eq!(terms(&cluster), before, "and nobody campaigns");
+    assert_eq!(terms(&cluster), before, "no election took place");
 }

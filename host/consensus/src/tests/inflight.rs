@@ -52,7 +52,7 @@ fn with_a_dead_follower(change: impl FnOnce(&mut ShardConfig)) -> Vec<RaftMessag
 fn a_dead_follower_is_sent_no_more_than_the_window_has_bytes() {
     let sent = with_a_dead_follower(|config| config.inflight_bytes_max = 80 * KIB);
     let total: usize = sent.iter().map(bytes).sum();
-    assert_eq!(sent.len(), 10, "as many as fit if each had 8 KiB");
+    assert_eq!(sent.len(), 10, "the window assumes 8 KiB per message");
     assert!(total <= 80 * KIB, "{total} bytes");
 }
 

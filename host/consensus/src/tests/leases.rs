@@ -45,7 +45,7 @@ fn answer(lone: &mut Lone, from: u64, stamp: u64) {
 #[test]
 fn a_leader_whose_heartbeats_a_majority_answers_reads_at_once() {
     let (mut lone, stamp) = leader();
-    assert!(!is_read(&mut lone, 1), "nobody has answered");
+    assert!(!is_read(&mut lone, 1), "no follower has acknowledged a heartbeat");
     answer(&mut lone, 3, stamp);
     assert!(is_read(&mut lone, 2));
 }
@@ -72,7 +72,7 @@ fn a_lease_begins_when_the_heartbeat_was_sent_and_not_when_it_was_answered() {
     answer(&mut lone, 3, stamp);
     assert!(!is_read(&mut lone, 3));
     answer(&mut lone, 3, stamp + 500_000_000);
-    assert!(!is_read(&mut lone, 4), "a stamp that no heartbeat had");
+    assert!(!is_read(&mut lone, 4), "a timestamp in the future is ignored");
 }
 
 #[test]
@@ -104,9 +104,9 @@ fn a_leader_with_a_longer_election_timeout_than_the_others_reads_nothing_old() {
     let other = cluster.leader_among(&[1]);
     let request = cluster.propose(other, b"after");
     assert!(matches!(cluster.answer(request), Answer::Applied { .. }));
-    assert_eq!(cluster.status(1).role, Role::Leader, "as far as it knows");
+    assert_eq!(cluster.status(1).role, Role::Leader, "the old leader has not stepped down yet");
     let read = cluster.read_by(1, ReadMode::Lease);
-    assert!(cluster.checks.is_waiting(read), "it has to ask the others");
+    assert!(cluster.checks.is_waiting(read), "the read needs a quorum");
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn a_leader_has_no_lease_before_its_first_commit_nor_in_another_term() {
     lone.now.monotonic += ms(1_000);
     lone.lead();
     assert_eq!(lone.status().role, Role::Leader);
-    assert!(!is_read(&mut lone, 2), "the answers were to its earlier term");
+    assert!(!is_read(&mut lone, 2), "the acknowledgments belong to an earlier term");
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn a_leader_that_called_a_successor_has_no_lease_in_that_term() {
         answer(&mut lone, 2, stamp);
         lone.tick();
     }
-    assert_eq!(lone.status().role, Role::Leader, "it came to nothing");
+    assert_eq!(lone.status().role, Role::Leader, "the transfer has failed");
     // The `TimeoutNow` message may still arrive, so new acknowledgments grant no lease.
     let stamp = u64::try_from(lone.now.monotonic.as_micros()).expect("small") + 1;
     answer(&mut lone, 2, stamp);
@@ -227,10 +227,10 @@ fn a_restarted_voter_votes_for_nobody_for_an_election_timeout() {
     };
     let mut lone = restarted(5);
     lone.now.monotonic += ms(999);
-    assert!(!votes(&mut lone, 6), "it may have answered a heartbeat before");
+    assert!(!votes(&mut lone, 6), "the replica may have acknowledged a heartbeat before its restart");
     lone.now.monotonic += ms(1);
     assert!(votes(&mut lone, 6));
-    assert!(votes(&mut restarted(1), 2), "a new one has not");
+    assert!(votes(&mut restarted(1), 2), "a new replica has made no promise");
 }
 
 #[test]

@@ -24,7 +24,7 @@ impl Lone {
     /// Creates the Raft worker without opening a replica.
     pub(super) fn closed(config: ShardConfig) -> Self {
         let mut lone = Self {
-            shard: Shard::new(config).expect("a configuration that fits"),
+            shard: Shard::new(config).expect("the configuration is valid"),
             now: Now { monotonic: Duration::ZERO, wall_ms: 1_000 },
         };
         lone.step(vec![]);
@@ -45,7 +45,7 @@ impl Lone {
     pub(super) fn step(&mut self, mut inputs: Vec<Input>) -> Vec<Effect> {
         let mut effects = Vec::new();
         self.shard.step(self.now, &mut inputs, &mut effects);
-        assert!(inputs.is_empty(), "all inputs are taken in");
+        assert!(inputs.is_empty(), "the step consumes all inputs");
         effects
     }
 
@@ -111,7 +111,7 @@ impl Lone {
                 return effects;
             }
         }
-        panic!("no campaign");
+        panic!("the replica did not campaign");
     }
 
     /// Delivers acknowledgments of the whole log from all other members.

@@ -77,7 +77,7 @@ fn several_replicas_are_exchanged_at_once_by_way_of_a_joint_configuration() {
     let mut cluster = with_two_to_join(3);
     change(&mut cluster, voters([1, 4, 5]));
     let configurations = configurations(&cluster);
-    assert!(configurations[0].is_joint() && !configurations[1].is_joint(), "entered and left");
+    assert!(configurations[0].is_joint() && !configurations[1].is_joint(), "the joint configuration is entered and left");
     assert_eq!(configurations[0].outgoing, voters(1..=3));
     let index = cluster.commit(b"to the new");
     cluster.applied([1, 4, 5], index);
