@@ -1,12 +1,12 @@
-//! Whom a node hears. A node is its number with its data folder, and belongs to one cluster; where it is
-//! reached proves nothing.
+//! Decides which peers a node accepts. A node is identified by its node ID and data directory ID, and belongs
+//! to one cluster. Its address proves nothing.
 
 use crate::planted::planted;
 use quorate_catalog::CatalogState;
 use quorate_types::{Acquaintance, Admission, ClusterIdentity, FolderId, Greeting, Level, NodeId};
 
-/// What a cluster knows of the node of this number in this data folder. `own`: the cluster, as the folder of
-/// the node that is asked has it.
+/// Looks up what the cluster knows about `node` with this data directory. `local_cluster` is the cluster
+/// identity stored in the local data directory.
 #[must_use]
 pub fn acquaintance(
     catalog: &CatalogState,
@@ -17,7 +17,7 @@ pub fn acquaintance(
     if catalog.was_removed(node) && !planted!(HearRemoved) {
         return Acquaintance::Removed;
     }
-    // Founders are known before they are registered, and while the catalog has yet to be read.
+    // The initial nodes are known before they are registered, and before the catalog has been read.
     let founder = || own.and_then(|own| own.founders.get(&node).copied());
     match catalog.node(node).map(|known| known.folder).or_else(founder) {
         None => Acquaintance::None,
@@ -26,23 +26,25 @@ pub fn acquaintance(
     }
 }
 
-/// Whether a node that greets so is heard.
+/// Decides whether to accept a peer that sent this handshake.
 #[must_use]
 pub fn admission(catalog: &CatalogState, own: Option<&ClusterIdentity>, greeting: &Greeting) -> Admission {
     let Greeting { node, folder, cluster, reads, .. } = *greeting;
     if own.is_some_and(|own| cluster.is_some_and(|other| other != own.id)) {
         return Admission::OtherCluster;
     }
-    // A cluster has an id only where all nodes read that. The folder says so before the catalog has been read.
+    // A cluster has an ID only if all its nodes support `Level::NAMED`. The data directory shows this before
+    // the catalog has been read.
     let level = if own.is_some() { catalog.level().max(Level::NAMED) } else { catalog.level() };
-    // First, as an older node that is told of its folder takes no part any more, also when it is a stranger.
+    // Checked first, because an older node that is refused for its data directory stops participating, even
+    // if it belongs to another cluster.
     if reads < level {
         return Admission::Behind { level };
     }
     match acquaintance(catalog, own, node, folder) {
         Acquaintance::OtherFolder => Admission::OtherFolder,
         Acquaintance::Removed => Admission::Removed,
-        // Whoever joins takes over the id first.
+        // A joining node must adopt the cluster ID first.
         Acquaintance::None if own.is_some() && cluster.is_none() => Admission::Unknown,
         Acquaintance::None | Acquaintance::Known => Admission::Welcome,
     }
@@ -59,7 +61,7 @@ mod tests {
         FolderId(node + 100)
     }
 
-    /// The cluster of nodes 1 and 2.
+    /// Returns the identity of a cluster with the initial nodes 1 and 2.
     fn own() -> ClusterIdentity {
         let founders: BTreeMap<_, _> = [1, 2].map(|node| (NodeId(node), folder(node))).into();
         ClusterIdentity { id: ClusterId::of("blue", &founders), founders }

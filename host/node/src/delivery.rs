@@ -1,41 +1,40 @@
-//! Who gets what other nodes send to the replicas of this one.
+//! Routes the Raft messages and snapshots that other nodes send to this node's replicas.
 
 use crate::{applying::ApplyInput, planted::planted};
 use quorate_consensus::{RaftMessage, RaftMessageType, RequestId, answer_for_stopped};
 use quorate_types::{GroupId, ReplicaId};
 
-/// The replicas and witnesses on a node's disk.
+/// Looks up the replicas and witnesses on a node's disk.
 pub trait HeldReplicas {
-    /// Whether this one has been opened since the node was started.
+    /// Returns whether the replica has been opened since the node started.
     fn is_open(&self, group: GroupId, replica: ReplicaId) -> bool;
 
-    /// Whether this one has stopped, and will not run before the node is restarted, if ever.
+    /// Returns whether the replica has stopped, and will not run again before the node restarts, if ever.
     fn has_stopped(&self, group: GroupId, replica: ReplicaId) -> bool;
 
-    /// The last entry that this one has applied; none if it is not open, or a witness.
+    /// Returns the replica's applied index, or `None` if it is not open or is a witness.
     fn applied(&self, group: GroupId, replica: ReplicaId) -> Option<u64>;
 }
 
-/// Who gets a raft message.
+/// The destination of an incoming Raft message.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Delivery {
-    /// The shard.
+    /// Pass the message to the Raft worker.
     Shard {
-        /// The message.
         message: RaftMessage,
-        /// The index of the snapshot that came before the message. If the message is lost on its way to the
-        /// shard, raft will not say what it thinks of that snapshot: then it is
+        /// The index of the snapshot that preceded the message. If the message is dropped before it reaches
+        /// the Raft worker, Raft never decides on that snapshot, so it must be reported as
         /// [unused](ApplyInput::SnapshotUnused).
         snapshot: Option<u64>,
     },
-    /// Nobody. Its sender is answered for a replica that has stopped: it would take that for alive, and
-    /// refuse to recover the group without it.
+    /// Send this reply on behalf of a stopped replica. Otherwise, the sender would consider the replica
+    /// alive, and refuse to recover the group without it.
     Answer(RaftMessage),
-    /// Nobody: the replica is not here yet, or not any more.
+    /// Drop the message, because the replica is not on this node yet, or no longer is.
     Nobody,
 }
 
-/// Finds out who gets a message.
+/// Decides how to deliver an incoming message.
 pub fn deliver(message: RaftMessage, held: &impl HeldReplicas) -> Delivery {
     let (group, replica) = (GroupId(message.group), ReplicaId(message.to_replica));
     if let Some(answer) = answer_for_stopped(&message)
@@ -44,7 +43,7 @@ pub fn deliver(message: RaftMessage, held: &impl HeldReplicas) -> Delivery {
     {
         return Delivery::Answer(answer);
     }
-    // Coalesced heartbeats are of no group: the shard looks at what is in them.
+    // Coalesced heartbeats belong to no single group. The Raft worker unpacks them.
     if message.r#type() == RaftMessageType::Beat || held.is_open(group, replica) {
         let snapshot = message.snapshot.as_ref().map(|point| point.index);
         return Delivery::Shard { message, snapshot };
@@ -52,8 +51,9 @@ pub fn deliver(message: RaftMessage, held: &impl HeldReplicas) -> Delivery {
     Delivery::Nobody
 }
 
-/// The requests that wait for work which raft hands to a replica that has just left this node. Their callers
-/// are to hear that nobody knows what becomes of them, and not to wait for their deadlines.
+/// Returns the requests that wait for `work`, which Raft emitted for a replica that has just left this node.
+/// Their callers should be told immediately that the outcome is unknown, instead of waiting for their
+/// deadlines.
 #[must_use]
 pub fn requests_of<W>(work: ApplyInput<W>) -> Vec<RequestId> {
     match work {
@@ -62,19 +62,20 @@ pub fn requests_of<W>(work: ApplyInput<W>) -> Vec<RequestId> {
     }
 }
 
-/// What is done with a snapshot that another node offers.
+/// The decision on a snapshot that another node offers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Receipt {
-    /// The snapshot is put on disk, and then its message is delivered.
+    /// Store the snapshot on disk, and then deliver its message.
     Stored,
-    /// The replica has come further. The snapshot passes for received, and its message is delivered all the
-    /// same: raft answers how far the replica is, and its leader would else send this again and again.
+    /// The replica has already applied the snapshot's index. Acknowledge the snapshot and deliver its message
+    /// anyway, so that Raft reports the replica's progress. Otherwise, the leader would keep resending the
+    /// snapshot.
     Needless,
-    /// The snapshot is refused for this reason.
+    /// Refuse the snapshot for this reason.
     Refused(&'static str),
 }
 
-/// Decides on a snapshot of the entries up to `index` that is offered to a replica.
+/// Decides whether to accept a snapshot at `index` that is offered to a replica.
 pub fn receive_snapshot(group: GroupId, replica: ReplicaId, index: u64, held: &impl HeldReplicas) -> Receipt {
     match held.applied(group, replica) {
         None => Receipt::Refused("no such replica runs on this node"),
@@ -93,7 +94,7 @@ mod tests {
     const GROUP: GroupId = GroupId(7);
     const OPEN: ReplicaId = ReplicaId(1);
     const STOPPED: ReplicaId = ReplicaId(2);
-    /// Damaged, so that it was never opened.
+    /// A replica that was never opened, because its data is damaged.
     const DAMAGED: ReplicaId = ReplicaId(3);
 
     struct Held;

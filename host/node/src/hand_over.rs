@@ -1,11 +1,11 @@
-//! Who leads a group in the place of a node that is about to stop.
+//! Chooses the new leader of a group whose current leader's node is about to stop.
 
 use crate::planted::planted;
 use quorate_consensus::{ClockReport, Configuration};
 use quorate_types::{Member, MemberRole, NodeId};
 
-/// The voter to hand a group to that this node leads: one that may lead, and whose node is heard. One whose
-/// wall clock is wrong only if there is no other.
+/// Returns the voter that should take over a group that this node leads. It must be reachable, and have a
+/// nonzero priority. A voter with a wrong wall clock is chosen only as a last resort.
 #[must_use]
 pub fn successor_at_stop(
     configuration: &Configuration,

@@ -17,7 +17,7 @@ impl Isolation {
         self.since = if has_leader { None } else { self.since.or(Some(now)) };
     }
 
-    /// Whether the node has had no leader for the whole grace period.
+    /// Returns whether the node has had no catalog leader for the whole grace period.
     #[must_use]
     pub fn exceeds(&self, now: Duration, grace: Duration, election_timeout: Duration) -> bool {
         let grace = grace.max(election_timeout * GRACE_ELECTIONS_MIN);

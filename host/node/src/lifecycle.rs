@@ -1,38 +1,34 @@
-//! From what raft says of roles to what a plugin is told of its replica's life.
+//! Derives a plugin's lifecycle callbacks from its replica's Raft role changes.
 
 use quorate_consensus::Role;
 use quorate_replica::ports::LifecycleEvent;
 use quorate_types::{Member, NodeId, ReplicaId};
 use std::collections::VecDeque;
 
-/// Changes of leader that are remembered of each replica.
+/// The number of leader changes that are retained per replica.
 const LEADERS_SEEN_MAX: usize = 32;
 
-/// What raft last said of a replica.
+/// A replica's new role, as reported by Raft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RoleChange {
-    /// The replica's role.
     pub role: Role,
-    /// The term in which it has that role.
     pub term: u64,
-    /// The leader of that term, when the replica knows it.
+    /// The leader of `term`, if the replica knows it.
     pub leader: Option<Member>,
 }
 
-/// A term and the node that led in it.
+/// A term and the node that was its leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TermOfLeader {
-    /// The term.
     pub term: u64,
-    /// The node that led.
     pub node: NodeId,
 }
 
-/// Follows a replica's roles and derives its callbacks: every start has its stop, and a leader starts only
-/// once it has applied everything from before its term.
+/// Tracks a replica's role, and derives its lifecycle events. Every start event gets a matching stop event,
+/// and `LeaderStart` is emitted only once all entries of earlier terms are applied.
 #[derive(Debug, Default)]
 pub struct LifecycleTracker {
-    /// As raft last said.
+    /// The leader that Raft last reported.
     leader: Option<Member>,
     leading: Option<u64>,
     following: Option<(ReplicaId, u64)>,
@@ -40,31 +36,31 @@ pub struct LifecycleTracker {
 }
 
 impl LifecycleTracker {
-    /// Whether the plugin has been told that it leads, and not yet that it does no longer.
+    /// Returns whether `LeaderStart` has been emitted without a matching `LeaderStop`.
     #[must_use]
     pub fn leads(&self) -> bool {
         self.leading.is_some()
     }
 
-    /// The term in which the plugin has been told that it leads.
+    /// Returns the term of the `LeaderStart` that is in effect, if any.
     #[must_use]
     pub fn leading(&self) -> Option<u64> {
         self.leading
     }
 
-    /// The leader of the group, as raft last said.
+    /// Returns the leader that Raft last reported.
     #[must_use]
     pub fn leader(&self) -> Option<Member> {
         self.leader
     }
 
-    /// The changes of leader the plugin was told of, the newest last.
+    /// Returns the recent leader changes that the plugin was notified of, oldest first.
     #[must_use]
     pub fn leaders_seen(&self) -> Vec<TermOfLeader> {
         self.leaders_seen.iter().copied().collect()
     }
 
-    /// The role, the term or the leader is another.
+    /// Records a change of the role, term or leader, and returns the resulting events.
     pub fn role_changed(&mut self, change: RoleChange) -> Vec<LifecycleEvent> {
         let mut events = Vec::new();
         let RoleChange { role, term, leader } = change;
@@ -93,7 +89,8 @@ impl LifecycleTracker {
         events
     }
 
-    /// The replica leads, and everything from before the term is applied.
+    /// Records that this replica is the leader, and has applied all entries of earlier terms. Returns
+    /// `LeaderStart` once per term.
     pub fn established(&mut self, term: u64, own: Member) -> Option<LifecycleEvent> {
         if self.leading == Some(term) {
             return None;

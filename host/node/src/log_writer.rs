@@ -1,5 +1,5 @@
-//! What the one writer of a node's log writes and acknowledges. Whatever waits, of all groups, goes into one
-//! synced write.
+//! Decides what a node's single log writer writes and acknowledges. The pending work of all groups goes into
+//! one synced write.
 
 use crate::planted::planted;
 use quorate_consensus::{Configuration, GroupInput, Input, LogPoint, Persist};
@@ -9,68 +9,65 @@ use std::{
     mem,
 };
 
-/// Work for the writer of the log. The order within a group is kept. `W` is whoever waits for a removal.
+/// A work item for the log writer. Order is preserved within a group. `W` identifies a caller that waits for
+/// a removal.
 #[derive(Clone, Debug)]
 pub enum LogWork<W> {
-    /// Raft wants this on disk.
+    /// Persist Raft entries or hard state.
     Persist(Persist),
-    /// A snapshot covers the log of a group.
+    /// Compact a group's log up to a point that a snapshot covers.
     Cut {
-        /// The group.
         group: GroupId,
-        /// The last entry that it covers.
+        /// The last entry that the snapshot covers.
         truncated: LogPoint,
-        /// The members there.
+        /// The group's members as of that entry.
         configuration: Configuration,
     },
-    /// A replica leaves this node for ever, behind all that it still had to write.
+    /// Permanently remove a replica's log, after all its earlier writes.
     Remove {
-        /// The group.
         group: GroupId,
-        /// The number of the replica.
         replica: ReplicaId,
-        /// Who waits until the log holds nothing of it.
+        /// The caller that waits until the replica's log is gone.
         who: W,
     },
 }
 
-/// Why a group's part of a write was left out. The parts of the others were written.
+/// The reason why one group's part of a write was skipped. The parts of the other groups were written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RefusedWrite {
-    /// The log holds no replica of the group any more.
+    /// The group's replica has been removed from the log.
     ReplicaGone,
-    /// What the replica wants to write does not fit its log.
+    /// The write is inconsistent with the replica's log, for example because it would leave a gap.
     Unfit {
-        /// The reason.
         why: String,
     },
 }
 
-/// What follows from a write.
+/// The consequences of a completed write.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct WriteOutcome {
-    /// What the shard is to hear.
+    /// The inputs for the Raft workers.
     pub inputs: Vec<Input>,
-    /// Groups whose replicas here cannot go on, and why. Others go on.
+    /// The groups whose local replicas must stop, each with the reason. Other groups are unaffected.
     pub stopped: Vec<(GroupId, String)>,
 }
 
-/// Decides for the writer of the log. Each write [begins](Self::begin), and ends as [written](Self::written)
-/// or [failed](Self::failed).
+/// The I/O-free logic of the log writer. Each write starts with [`begin`](Self::begin), and ends with
+/// [`on_written`](Self::on_written) or [`on_failed`](Self::on_failed).
 #[derive(Debug, Default)]
 pub struct LogWriter {
-    /// The last number of each group in the write that is under way.
+    /// The last persist number of each group in the current write.
     writing: BTreeMap<GroupId, u64>,
-    /// Groups whose replicas that write removes.
+    /// The groups whose replicas the current write removes.
     removing: BTreeSet<GroupId>,
-    /// Groups of which a write was refused. To acknowledge what comes behind it would acknowledge what was
-    /// refused, too.
+    /// The groups with a refused write. Their later writes are dropped, because acknowledging one would also
+    /// acknowledge the refused write.
     refused: BTreeSet<GroupId>,
     has_stopped: bool,
 }
 
 impl LogWriter {
-    /// Begins a write of this work. Gives what is to be written of it, in order.
+    /// Starts a write, and returns the items of `work` that must be written, in order.
     pub fn begin<W>(&mut self, mut work: Vec<LogWork<W>>) -> Vec<LogWork<W>> {
         self.writing.clear();
         self.removing.clear();
@@ -81,7 +78,7 @@ impl LogWriter {
             LogWork::Remove { group, .. } => {
                 self.writing.remove(group);
                 self.removing.insert(*group);
-                // The next replica of the group has a log of its own.
+                // The group's next replica starts with a new log.
                 self.refused.remove(group);
                 true
             }
@@ -95,7 +92,7 @@ impl LogWriter {
         work
     }
 
-    /// The write is on disk, but for the parts of these groups.
+    /// Ends a write that is durable, except for the parts of the `refused` groups.
     pub fn written(&mut self, refused: impl IntoIterator<Item = (GroupId, RefusedWrite)>) -> WriteOutcome {
         let mut outcome = WriteOutcome::default();
         for (group, refusal) in refused {
@@ -116,14 +113,14 @@ impl LogWriter {
         outcome
     }
 
-    /// The write failed, and nobody knows what of it is on disk. `held` are the groups with replicas on this
-    /// node: they go on without it until it is restarted.
+    /// Ends a write that failed with an unknown result on disk, and stops the writer. Closes the replicas of
+    /// the `held` groups, which continue without this node until it restarts.
     pub fn failed(&mut self, held: impl IntoIterator<Item = GroupId>) -> Vec<Input> {
         self.stop();
         held.into_iter().map(|group| Input::Close { group }).collect()
     }
 
-    /// Nothing is written any more, and so nothing acknowledged.
+    /// Stops the writer: nothing more is written or acknowledged.
     pub fn stop(&mut self) {
         self.has_stopped = true;
     }

@@ -1,5 +1,4 @@
-//! How a replica is brought from a node's disk to work: wherever the process ended before, it goes on from
-//! there.
+//! Opens a replica from a node's disk, so that it resumes wherever the previous process stopped.
 
 use crate::{applying::BlockedOn, planted::planted};
 use quorate_catalog::Group;
@@ -15,70 +14,70 @@ use quorate_types::{
 };
 use std::{cmp::Ordering, sync::Arc};
 
-/// What a node's disk holds of a replica beside its log.
+/// A replica's storage on a node's disk, other than its Raft state.
 pub trait ReplicaDisk {
-    /// The state of a store machine.
+    /// Returns the store that holds a store machine's state.
     fn state(&self) -> Arc<dyn StateStore>;
 
-    /// The snapshots.
+    /// Returns the replica's snapshot store.
     fn snapshots(&self) -> Arc<dyn Snapshots>;
 
-    /// The committed part of the log.
+    /// Returns a reader for the committed part of the log.
     fn history(&self) -> Arc<dyn History>;
 
-    /// Removes the snapshots whose last entries do not belong to the log. Gives the indexes of these entries.
+    /// Removes the snapshots whose last entry does not belong to the log, and returns their indexes.
     fn remove_foreign(&self, belongs: &dyn Fn(LogPoint) -> bool) -> Result<Vec<u64>, HostFault>;
 }
 
-/// What a replica is made of, as the catalog says; of the catalog itself, as the node knows.
+/// The settings and plugins with which a replica is opened. They come from the catalog or, for the catalog
+/// group itself, from the node.
 #[derive(Clone)]
 pub struct ReplicaSpec {
-    /// The group.
     pub info: GroupInfo,
-    /// The settings that the group was created with. Its state names any later ones.
+    /// The settings that the group was created with. Any later settings are recorded in its state.
     pub initial_settings: Arc<GroupSettings>,
-    /// How the replica proposes checkpoints while it leads.
+    /// The kind of checkpoint that the replica proposes as the leader.
     pub checkpoint_mode: CheckpointMode,
-    /// The plugin that the state on disk is of, as far as that is known.
+    /// The plugin that the state on disk requires, as far as that is known.
     pub plugin: Arc<dyn Plugin>,
-    /// The digest of that plugin.
+    /// The digest of `plugin`.
     pub plugin_digest: PluginDigest,
-    /// The plugin that the group began with.
+    /// The plugin that the group was created with.
     pub initial_plugin: PluginDigest,
-    /// The other plugins that are compiled on the node.
+    /// Looks up the other plugins that are compiled on the node.
     pub plugins: Arc<dyn Plugins>,
-    /// The policy on traps that the group began with; 0: it never freezes.
+    /// The group's initial number of consecutive traps after which it freezes. 0 means never.
     pub freeze_after_traps: u32,
-    /// The state that the group began with, if it began as a range.
+    /// The group's initial range state, if it was created as a range.
     pub range: Option<Arc<RangeState>>,
 }
 
-/// A replica that is ready to work.
+/// A replica that has been opened, and is ready to run.
 pub struct OpenedReplica {
-    /// The replica.
     pub replica: Replica,
-    /// What the shard is to hear, as soon as the replica can take what that leads to.
+    /// The inputs for the Raft worker. Send them only once the replica is ready to receive the resulting
+    /// work.
     pub inputs: Vec<Input>,
-    /// The indexes of snapshots that were removed, because they do not belong to the log.
+    /// The indexes of the snapshots that were removed because they do not belong to the log.
     pub foreign: Vec<u64>,
 }
 
-/// Why a replica does not work yet.
+/// The reason why a replica could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum NotOpened {
-    /// This plugin has to be compiled on the node first.
+    /// The replica needs this plugin, which must first be compiled on the node.
     #[error("it needs the plugin {0}, which is not compiled on this node yet")]
     Lacks(CodeId),
-    /// The engine does not take its plugin, for this reason.
+    /// The engine refused the replica's plugin, with this message.
     #[error("{0}")]
     Refused(String),
-    /// The node has no room for another instance.
+    /// The node has no capacity for another plugin instance.
     #[error("{}", BlockedOn::Room)]
     NoRoom,
-    /// A fault that another attempt may not meet.
+    /// A fault that a retry may avoid.
     #[error("{0}")]
     Later(ReplicaFault),
-    /// A fault that every attempt would meet: another replica has to take the place of this one.
+    /// A fault that every attempt would hit, so the replica must be replaced.
     #[error("{0}")]
     Never(ReplicaFault),
 }
@@ -95,17 +94,17 @@ impl From<ReplicaFault> for NotOpened {
 }
 
 impl ReplicaSpec {
-    /// Whether there is room for the replica on the node. To be asked before anything is read from disk.
+    /// Checks that the node has instance capacity for the replica. Call it before reading anything from disk.
     pub fn check_room(&self) -> Result<(), NotOpened> {
         let has_room = self.plugin.kind() == MachineKind::Store || self.plugin.has_room();
         if has_room { Ok(()) } else { Err(NotOpened::NoRoom) }
     }
 }
 
-/// The log with which a new replica of a group is created.
+/// Returns the initial log of a new replica of `group`.
 ///
-/// The first replica of an imported group begins after the uploaded snapshot. If that snapshot is missing, the replica
-/// fails to open, rather than starting empty.
+/// The first replica of an imported group starts after the uploaded snapshot. If that snapshot is missing,
+/// the replica fails to open, rather than starting empty.
 #[must_use]
 pub fn new_log(group: &Group, replica: ReplicaId) -> RaftState {
     if !group.is_founder(replica) {
@@ -122,8 +121,8 @@ pub fn new_log(group: &Group, replica: ReplicaId) -> RaftState {
     }
 }
 
-/// Opens a replica with this log: from its state or its newest snapshot, whichever has come further and fits
-/// the log. What the plugin logs as its state is saved, loaded or migrated goes to `log_sink`.
+/// Opens a replica with this log, from its state or its newest snapshot, whichever is more recent and matches
+/// the log. The plugin's log output during a save, load or migration goes to `log_sink`.
 pub fn open(
     log: RaftState,
     disk: &impl ReplicaDisk,
@@ -131,8 +130,8 @@ pub fn open(
     checkpoints: CheckpointPolicy,
     log_sink: Arc<dyn LogSink>,
 ) -> Result<OpenedReplica, NotOpened> {
-    // Snapshots that were received when the node went down before its log was told: what that holds may be
-    // something else.
+    // The node may have crashed after it received a snapshot, but before the log recorded that. The log may
+    // then conflict with the snapshot.
     let foreign = disk
         .remove_foreign(&|point| continues(&log, point))
         .map_err(|fault| ReplicaFault::Host { doing: "removing snapshots of other logs", fault })?;
@@ -161,14 +160,15 @@ pub fn open(
     Ok(OpenedReplica { replica, inputs, foreign })
 }
 
-/// What the shard is to hear of a witness with this log. It has no state that could be behind.
+/// Returns the Raft worker input that opens a witness with this log. A witness has no state that could lag
+/// behind the log.
 #[must_use]
 pub fn open_witness(log: RaftState) -> Input {
     Input::Open(Box::new(RaftState { is_witness: true, applied: log.truncated.index, ..log }))
 }
 
-/// Where the replica with this log began: with what its group was founded with, or with nothing, if it has
-/// joined later.
+/// Returns the replica's starting point: the group's initial state for an initial member, or an empty point
+/// for a replica that joined later.
 fn beginning(log: &RaftState, freeze_after_traps: u32, range: Option<Arc<RangeState>>) -> AppliedPoint {
     if log.truncated != RaftState::BOOTSTRAP && !planted!(JoinsAsFounder) {
         return AppliedPoint::joining();
@@ -177,8 +177,9 @@ fn beginning(log: &RaftState, freeze_after_traps: u32, range: Option<Arc<RangeSt
     AppliedPoint { poison, range, ..AppliedPoint::initial(log.configuration.clone()) }
 }
 
-/// Whether the log goes on from this point: it begins behind it or later, or holds this very entry. What is
-/// not in the log any more was committed, and so was every point of a snapshot.
+/// Returns whether the log is consistent with a snapshot at `point`: the log starts at or after the point, or
+/// contains that exact entry. Compacted entries and snapshot points are both committed, so they cannot
+/// conflict.
 fn continues(log: &RaftState, point: LogPoint) -> bool {
     match point.index.cmp(&log.truncated.index) {
         Ordering::Less => true,

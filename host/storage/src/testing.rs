@@ -1,4 +1,4 @@
-//! What the tests of this crate share.
+//! Shared test fixtures: temporary disks, simulated crashes, sync failures and file corruption.
 
 use crate::{DataFolder, NodeIdentity, StorageError, StorageOptions};
 use quorate_consensus::Configuration;
@@ -21,19 +21,19 @@ pub(crate) fn identity() -> NodeIdentity {
     NodeIdentity { cluster: "test".into(), node: NodeId(1) }
 }
 
-/// A cluster that nodes 1 and 2 have founded.
+/// Returns the identity of a cluster that nodes 1 and 2 bootstrapped.
 pub(crate) fn founded() -> ClusterIdentity {
     let founders = BTreeMap::from([(NodeId(1), FolderId(7)), (NodeId(2), FolderId(u64::MAX))]);
     ClusterIdentity { id: ClusterId::of("test", &founders), founders }
 }
 
-/// How often a disk is copied anew because something changed meanwhile.
+/// The maximum number of attempts to copy a disk whose files keep changing.
 const ATTEMPTS_MAX: u32 = 1_000;
 
-/// The disks on which a sync is to fail, and how many succeed before.
+/// The paths under which a sync will fail, each with the number of syncs that succeed first.
 static FAILING_SYNCS: Mutex<BTreeMap<PathBuf, u32>> = Mutex::new(BTreeMap::new());
 
-/// Fails if a test wants this sync to.
+/// Returns an error if a test has injected a failure for this sync.
 pub(crate) fn sync_may_fail(file: &File) -> io::Result<()> {
     let path = fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd()))?;
     let mut failing = FAILING_SYNCS.lock().unwrap_or_else(PoisonError::into_inner);
@@ -49,7 +49,7 @@ pub(crate) fn sync_may_fail(file: &File) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::StorageFull, "a test has this sync fail"))
 }
 
-/// A place for a data folder, removed at the end of the test.
+/// A temporary location for a data directory, removed at the end of the test.
 pub(crate) struct Disk {
     root: TempDir,
 }
@@ -72,21 +72,21 @@ impl Disk {
         DataFolder::open_with(self.path(), identity(), &options)
     }
 
-    /// Has one sync of something on this disk fail, behind so many that succeed.
+    /// Makes one sync of any file on this disk fail, after `successes` syncs have succeeded.
     pub(crate) fn fail_sync(&self, succeed: u32) {
         let disk = self.root.path().to_owned();
         FAILING_SYNCS.lock().unwrap_or_else(PoisonError::into_inner).insert(disk, succeed);
     }
 
-    /// Has the next sync of this file fail.
+    /// Makes the next sync of this file fail.
     pub(crate) fn fail_sync_of(file: PathBuf) {
         FAILING_SYNCS.lock().unwrap_or_else(PoisonError::into_inner).insert(file, 0);
     }
 
-    /// The disk as a process that is killed now would leave it.
+    /// Returns a copy of the disk as it would be if the process were killed now.
     pub(crate) fn crash(&self) -> Self {
-        // RocksDB removes files in the background: a copy is of one moment only if nothing came or went
-        // meanwhile.
+        // RocksDB deletes files in the background, so a copy is consistent only if no file changed while it
+        // was made.
         for _ in 0..ATTEMPTS_MAX {
             let before = listing(&self.path()).ok();
             let copy = Self::new();
@@ -101,7 +101,7 @@ impl Disk {
     }
 }
 
-/// Every file below a folder with its size, in order; none while files come and go.
+/// Lists all files under a directory with their sizes, sorted. Can fail if files are deleted concurrently.
 fn listing(folder: &Path) -> io::Result<Vec<(PathBuf, u64)>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder)? {
@@ -130,7 +130,7 @@ fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// The files in a folder whose names end like this, in order.
+/// Returns the sorted paths of the files in a directory whose names end with `suffix`.
 pub(crate) fn files(folder: &Path, ending: &str) -> Vec<PathBuf> {
     let mut files: Vec<_> = fs::read_dir(folder)
         .unwrap()
@@ -154,7 +154,7 @@ pub(crate) fn clear(path: &Path, from: u64, to: u64) {
     file.write_all_at(&vec![0; usize::try_from(to - from).unwrap()], from).unwrap();
 }
 
-/// The length of the whole records with which a write-ahead file begins.
+/// Returns the length of the intact records at the start of a write-ahead file.
 pub(crate) fn records_bytes(path: &Path) -> u64 {
     let broken = crate::log_file::LogFile::read(path).unwrap().broken;
     broken.map_or_else(|| fs::metadata(path).unwrap().len(), |broken| broken.offset)
@@ -182,12 +182,12 @@ pub(crate) fn point(index: u64) -> AppliedPoint {
     }
 }
 
-/// Numbers that look random and are the same every time.
+/// A deterministic pseudorandom number generator.
 pub(crate) struct Numbers(pub(crate) u64);
 
 impl Numbers {
     pub(crate) fn below(&mut self, end: u64) -> u64 {
-        // xorshift64*
+        // The xorshift64* algorithm.
         self.0 ^= self.0 >> 12;
         self.0 ^= self.0 << 25;
         self.0 ^= self.0 >> 27;

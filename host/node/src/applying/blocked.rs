@@ -1,4 +1,5 @@
-//! What a replica cannot go on without: its group goes on, and what it has to apply is kept in order.
+//! Tracks the resource that a blocked replica waits for. The group continues meanwhile, and the replica's
+//! committed entries stay queued in order.
 
 use super::{ApplyEffect, Notice, Wake, checkpoints::Checkpoints, effect::Effects};
 use quorate_consensus::EntryBody;
@@ -6,14 +7,14 @@ use quorate_replica::Replica;
 use quorate_types::CodeId;
 use std::{fmt, time::Duration};
 
-/// What a replica waits for.
+/// The reason why a replica cannot apply its next entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BlockedOn {
-    /// A plugin that is not compiled here yet.
+    /// The plugin has not been compiled on this node yet.
     Plugin(CodeId),
-    /// Room for its instance.
+    /// The node has no capacity for another plugin instance.
     Room,
-    /// The checkpoint at this entry, which is being prepared, and whose successor is to take over now.
+    /// The next entry switches to the checkpoint at this index, which is still being prepared.
     Preparation(u64),
 }
 
@@ -35,7 +36,7 @@ impl fmt::Display for BlockedOn {
 }
 
 impl BlockedOn {
-    /// What the replica lacks to apply this entry.
+    /// Returns the reason why the replica cannot apply this entry yet, if any.
     pub(super) fn for_entry(replica: &Replica, checkpoints: &Checkpoints, body: &EntryBody) -> Option<Self> {
         if let Some(plugin) = replica.lacks_for(body) {
             return Some(Self::Plugin(plugin));
@@ -52,10 +53,10 @@ impl BlockedOn {
     }
 }
 
-/// What a replica waits for now, if anything.
+/// Tracks whether a replica is blocked, and why.
 pub(super) struct Blocked {
     on: Option<BlockedOn>,
-    /// The pause between looks for room for another instance.
+    /// The interval between checks for free instance capacity.
     room_pause: Duration,
 }
 
@@ -68,19 +69,19 @@ impl Blocked {
         self.on
     }
 
-    /// Nothing is applied until the replica has what it lacks. It loses nothing.
+    /// Suspends applying until the resource is available. No entry is lost.
     pub(super) fn block<W>(&mut self, on: BlockedOn, effects: &mut Effects<W>) {
         self.on = Some(on);
         match on {
             BlockedOn::Plugin(code) => effects.push(ApplyEffect::Compile(code)),
             BlockedOn::Room => self.look_later(effects),
-            // A moment, and nothing that anybody could do something about.
+            // This wait is brief and needs no operator action, so it is not reported.
             BlockedOn::Preparation(_) => return,
         }
         effects.extend([ApplyEffect::Notice(Notice::Blocked(on)), ApplyEffect::Changed]);
     }
 
-    /// The replica has this now, if it waited for it.
+    /// Resumes applying if the replica was blocked for this reason.
     pub(super) fn unblock<W>(&mut self, on: BlockedOn, effects: &mut Effects<W>) {
         if self.on != Some(on) {
             return;

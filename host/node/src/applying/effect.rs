@@ -1,3 +1,6 @@
+//! Defines the effects that an `Applier` asks its host to execute, and the errors and notices that they
+//! carry.
+
 use super::{AppliedEntry, BlockedOn, Wake, answers::Answer};
 use crate::TermOfLeader;
 use quorate_consensus::{GroupInput, RequestId};
@@ -10,19 +13,18 @@ use std::time::Duration;
 
 pub(super) type Effects<W> = Vec<ApplyEffect<W>>;
 
-/// What is to be done for a replica, in this order.
-#[allow(clippy::large_enum_variant)] // One or two an entry, and carried out at once.
+/// An action that the host must execute for a replica. Effects must be executed in order.
+#[allow(clippy::large_enum_variant)] // There are one or two per entry, and they are executed immediately.
 pub enum ApplyEffect<W> {
-    /// The shard is to hear this of the group.
+    /// Pass this input to the group's Raft worker.
     Tell(GroupInput),
-    /// The shard is to drive the replica no longer.
+    /// Remove the replica from its Raft worker.
     Close,
-    /// What can be seen of the replica has changed: whoever asks for it is to see it before anybody is
-    /// answered.
+    /// Publish the replica's changed status. It must be visible before any later effect answers a request.
     Changed,
-    /// The changes of leader that the plugin was told of, the newest last.
+    /// The leader changes that the plugin has been notified of, oldest first.
     LeadersSeen(Vec<TermOfLeader>),
-    /// An entry was applied: the plugin's output goes where it belongs, and those who wait are answered.
+    /// An entry was applied: deliver the plugin's output, and answer the waiting requests.
     Applied(AppliedEntry),
     /// A snapshot has replaced entries, whose events this replica never sees. Watchers must be notified.
     EventsSkipped,
@@ -31,134 +33,120 @@ pub enum ApplyEffect<W> {
     BufferWrites,
     /// The state must write its buffered commits, and stop buffering.
     FlushWrites,
-    /// These requests are answered.
+    /// Answer these requests.
     Answered(Vec<(RequestId, Answer)>),
-    /// The plugin is to be asked by an observer, as of this moment.
+    /// Run a query on an observer.
     Query {
-        /// The moment.
+        /// The state that the query reads.
         point: ReadPoint,
-        /// Who waits for the answer.
+        /// The caller that waits for the answer.
         who: W,
     },
-    /// The state is as new as somebody waited for.
+    /// The replica has applied the index that this caller waited for.
     Reached(W),
-    /// Somebody will not get what was asked for.
+    /// Fail a caller's request.
     Refused {
-        /// Who waits.
         who: W,
-        /// The reason.
         why: NotServed,
     },
-    /// The plugin is to be told something by an observer, behind all callbacks before.
+    /// Run a lifecycle callback on an observer, after all earlier callbacks.
     Callback {
-        /// The moment at which it happened.
+        /// The state at the time of the event.
         point: ReadPoint,
-        /// What happened.
         event: LifecycleEvent,
     },
-    /// The callbacks that could not be made as of their own moment can be as of this one.
+    /// Run the callbacks whose own read point was no longer reachable at this newer point.
     Moment(ReadPoint),
-    /// An observer in the place of one that met a fault.
+    /// Replace an observer that has failed.
     Renew {
-        /// Which of the replica's observers.
+        /// The index among the replica's observers.
         number: usize,
-        /// The new one.
+        /// The replacement.
         observer: Observer,
     },
-    /// Observers are to hold nothing that can be made again.
+    /// Make the observers release their instances, which can be recreated on demand.
     ReleaseObservers,
-    /// This snapshot is to be written, and made as durable as the state. Answered by
+    /// Write this snapshot, and make it as durable as the state. Answered by
     /// [`SnapshotWritten`](super::ApplyInput::SnapshotWritten).
     Save(StoreSnapshot),
     /// Run this sync in the background. Answered by [`StateSynced`](super::ApplyInput::StateSynced).
     Sync(StateSync),
     /// Measure this state in the background. Answered by [`StateMeasured`](super::ApplyInput::StateMeasured).
     Measure(StoreSnapshot),
-    /// There is a new snapshot on disk.
+    /// A new snapshot is on disk.
     Saved(SnapshotInfo),
-    /// Somebody who asked for a snapshot has it.
+    /// Answer a caller that requested a snapshot.
     SnapshotTaken {
-        /// Who asked.
         who: W,
-        /// The snapshot.
         taken: SnapshotTaken,
     },
-    /// The state that somebody asked for.
+    /// Answer a caller that requested the current state.
     State {
-        /// Who asked.
         who: W,
-        /// The state.
         state: StoreSnapshot,
     },
-    /// A snapshot that was received cannot be used.
+    /// Delete a received snapshot that will not be used.
     RemoveSnapshot {
-        /// Its index.
         index: u64,
     },
-    /// This work is to be done while the replica goes on. Answered by
+    /// Prepare this checkpoint in the background. Answered by
     /// [`CheckpointPrepared`](super::ApplyInput::CheckpointPrepared).
     PrepareCheckpoint(BackgroundCheckpoint),
-    /// The replica cannot go on without this plugin. Answered by
-    /// [`PluginReady`](super::ApplyInput::PluginReady), however long that takes.
+    /// Fetch and compile this plugin, which blocks the replica. Answered by
+    /// [`PluginReady`](super::ApplyInput::PluginReady), without a timeout.
     Compile(CodeId),
-    /// Answered by [`Woken`](super::ApplyInput::Woken) after this time. A newer one of the same kind takes
-    /// its place.
+    /// Set a timer, which replaces any pending timer of the same kind. Answered by
+    /// [`Woken`](super::ApplyInput::Woken).
     WakeAfter {
-        /// Why.
         wake: Wake,
-        /// The time.
         after: Duration,
     },
-    /// The leader on this node is to hear what the replica has noted. May be lost.
+    /// Send the replica's digest to the leader. Delivery is best effort.
     Attest {
-        /// The node.
+        /// The leader's node.
         to: NodeId,
-        /// What was noted.
         attestation: Attestation,
     },
-    /// The replica is broken, and another is to take its place.
+    /// Discard the permanently broken replica, so that a new one replaces it.
     GiveUp {
-        /// What the replica had, to be kept for whoever looks into it.
+        /// The broken replica, whose state is preserved for diagnosis.
         replica: Box<Replica>,
-        /// Why it is broken.
         fault: ReplicaFault,
     },
-    /// The replica has met a disk without room, for this reason: the whole node is to promise nothing more.
+    /// A write failed with this error because the disk is full. The whole node must stop acknowledging
+    /// writes.
     DiskFull(String),
-    /// Something that an operator may want to know.
+    /// Report an event to the operator.
     Notice(Notice),
 }
 
-/// Why somebody will not get what was asked of a replica.
+/// The reason why a replica cannot serve a read, snapshot or state request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NotServed {
     /// The replica has stopped.
     Stopped {
-        /// Why.
         why: String,
     },
     /// The replica was closed.
     Closed,
-    /// Only a leader can do it, and this replica does not lead, or leads no longer.
+    /// The request needs the leader, and this replica is not, or is no longer, the leader.
     NotLeader,
     /// The state cannot be read.
     Unreadable {
-        /// The fault.
         why: String,
     },
-    /// The snapshot was not taken.
+    /// The snapshot failed.
     NotSaved {
-        /// The fault.
         why: String,
     },
 }
 
-/// A snapshot that was taken.
+/// The result of a successful snapshot request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotTaken {
-    /// The last entry whose changes it holds.
+    /// The index of the last entry that the snapshot includes.
     pub index: u64,
-    /// Its size on disk.
+    /// The snapshot's size on disk.
     pub bytes: u64,
 }
 
@@ -168,47 +156,46 @@ impl From<&SnapshotInfo> for SnapshotTaken {
     }
 }
 
-/// Something that an operator may want to know, in words.
+/// An event in a replica's life that is logged for the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// The replica applies nothing until it has what it waits for.
+    /// The replica has suspended applying until a resource is available.
     Blocked(BlockedOn),
-    /// The replica goes on.
+    /// The replica has resumed applying.
     Unblocked(BlockedOn),
-    /// A snapshot of another node is the state now.
+    /// A snapshot from another node has replaced the state.
     Restored {
-        /// Its index.
+        /// The snapshot's index.
         index: u64,
     },
-    /// All replicas have the same state.
+    /// All replicas have the same digest.
     Agreed {
-        /// The entry at which they were compared.
+        /// The index at which the digests were compared.
         index: u64,
     },
-    /// A replica differs from most of its group.
+    /// A replica has diverged from the majority of its group.
     Differs {
-        /// The entry at which they were compared.
+        /// The index at which the digests were compared.
         index: u64,
-        /// The last entry at which all agreed; 0: not known.
+        /// The last index at which all digests matched, or 0 if unknown.
         agreed: u64,
     },
-    /// The replicas differ, and no majority agrees.
+    /// The replicas' digests differ, and no digest has a majority.
     Undecided {
-        /// The entry at which they were compared.
+        /// The index at which the digests were compared.
         index: u64,
-        /// The last entry at which all agreed; 0: not known.
+        /// The last index at which all digests matched, or 0 if unknown.
         agreed: u64,
     },
-    /// The group runs another plugin.
+    /// The group has switched to another plugin.
     Activated {
-        /// The plugin.
         plugin: PluginDigest,
     },
-    /// The group goes on with the plugin that it ran.
+    /// An upgrade failed, and the group keeps its current plugin.
     NotActivated {
-        /// The plugin that it was to run.
+        /// The plugin that failed to activate.
         plugin: PluginDigest,
-        /// What went wrong.
+        /// The error message.
         why: String,
     },
     /// A reconfiguration was applied, or has failed.
@@ -220,7 +207,7 @@ pub enum Notice {
     },
     /// The plugin could not be checkpointed.
     NotCheckpointed {
-        /// What the plugin said.
+        /// The failure that the plugin's call returned.
         failure: CallFailure,
     },
     /// The state is durable without a snapshot.
@@ -232,17 +219,17 @@ pub enum Notice {
     Measured(StateSize),
     /// The state could not be read.
     NotMeasured {
-        /// The fault.
+        /// The error message.
         why: String,
     },
     /// A snapshot could not be written, or the state could not be synced.
     NotSaved {
-        /// The fault.
+        /// The error message.
         why: String,
     },
     /// The replica has stopped.
     Stopped {
-        /// Why.
+        /// The error message.
         why: String,
     },
 }

@@ -1,3 +1,5 @@
+//! Defines the inputs of an `Applier`.
+
 use super::LocalSnapshotPolicy;
 use crate::RoleChange;
 use quorate_consensus::{CommittedEntry, LogPoint, RequestId};
@@ -8,52 +10,48 @@ use quorate_replica::{
 use quorate_types::{Attestation, CheckpointMode, CodeId};
 use std::time::Duration;
 
-/// What a replica's applier is told.
-#[allow(clippy::large_enum_variant)] // Handed over one by one, never kept.
+/// An event or request for a replica's applier.
+#[allow(clippy::large_enum_variant)] // Inputs are passed one at a time, and never stored.
 pub enum ApplyInput<W> {
-    /// Raft has committed these entries, the next ones without gaps, each with the requests of this node that
-    /// it answers.
+    /// The next consecutive entries that Raft has committed, each with the local requests that it answers.
     Entries(Vec<(CommittedEntry, Vec<RequestId>)>),
-    /// The snapshot that was received for this point is to replace the state.
+    /// Replace the state with the snapshot that was received for this point.
     Restore(LogPoint),
-    /// Raft says what the replica is.
+    /// The replica's Raft role has changed.
     Role(RoleChange),
-    /// Raft says the time of the group, which this replica leads. It advances by what elapses.
+    /// Raft has set the log time of a group that this replica leads. From then on, it advances with the
+    /// monotonic clock.
     TimeSet {
-        /// The time, in milliseconds since the Unix epoch.
+        /// The log time, in milliseconds since the Unix epoch.
         time_ms: u64,
-        /// When it was that, by the monotonic clock.
+        /// The monotonic time at which `time_ms` was read.
         at: Duration,
     },
-    /// The replica leads, and everything from before this term has been handed over.
+    /// The replica is the leader, and Raft has delivered all entries of earlier terms.
     Established {
-        /// The term.
         term: u64,
     },
-    /// The group sleeps.
+    /// The group has started hibernating.
     FellAsleep,
-    /// Somebody may see the state as soon as `index` is applied.
+    /// A read that can be served once `index` is applied.
     Read {
-        /// The index.
         index: u64,
-        /// Who waits.
         who: W,
-        /// Whether the plugin is to be asked; else it is enough that the state is so new.
+        /// Whether to run a query. If `false`, the caller only waits for `index` to be applied.
         wants_state: bool,
     },
-    /// Somebody wants a snapshot to be taken. Answered by
-    /// [`SnapshotTaken`](super::ApplyEffect::SnapshotTaken) or [`Refused`](super::ApplyEffect::Refused).
+    /// A caller requests a snapshot. Answered by [`SnapshotTaken`](super::ApplyEffect::SnapshotTaken) or
+    /// [`Refused`](super::ApplyEffect::Refused).
     SnapshotAsked(W),
-    /// So much time has passed that a snapshot should be taken, if there is enough that is new.
+    /// The snapshot interval has elapsed. A snapshot is taken if enough has changed.
     SnapshotDue,
     /// A follower needs a snapshot of `index_min` or later.
     SnapshotWanted {
-        /// The least index of use.
         index_min: u64,
     },
-    /// Somebody sends the state of a store machine as it is now to another node.
+    /// A caller requests the current state of a store machine, to send it to another node.
     StateAsked(W),
-    /// What came of [`Save`](super::ApplyEffect::Save).
+    /// The outcome of [`SaveSnapshot`](super::ApplyEffect::SaveSnapshot).
     SnapshotWritten(Result<Box<SnapshotInfo>, String>),
     /// The outcome of [`Sync`](super::ApplyEffect::Sync).
     StateSynced(Result<(), String>),
@@ -63,63 +61,60 @@ pub enum ApplyInput<W> {
     MeasurementDue,
     /// The node's policy, after the replica is opened and whenever it changes.
     LocalSnapshots(LocalSnapshotPolicy),
-    /// Raft has no use for the snapshot that was received for this index.
+    /// Raft does not need the snapshot that was received for this index.
     SnapshotUnused {
-        /// The index.
         index: u64,
     },
-    /// How the replica proposes checkpoints while it leads.
+    /// Sets the kind of checkpoint that the replica proposes as the leader.
     CheckpointMode(CheckpointMode),
-    /// Whether the group is paused: its timers wait then.
+    /// Whether the group is paused. The timers of a paused group do not fire.
     Paused(bool),
-    /// Whether the group's tenant has stored all that it may: then a store machine takes only what leaves it
-    /// no fuller.
+    /// Whether the tenant's storage quota is exhausted. If so, a store machine accepts only commands that do
+    /// not grow its state.
     Full(bool),
-    /// What came of [`PrepareCheckpoint`](super::ApplyEffect::PrepareCheckpoint).
+    /// The outcome of [`PrepareCheckpoint`](super::ApplyEffect::PrepareCheckpoint).
     CheckpointPrepared {
-        /// The index of the checkpoint.
+        /// The checkpoint's log index.
         index: u64,
-        /// What came of it.
         prepared: Result<PreparedCheckpoint, ReplicaFault>,
     },
-    /// The replicas should be compared, if there is anything new.
+    /// The comparison interval has elapsed. Digests are compared if anything has changed.
     ComparisonDue,
-    /// A replica on another node has noted its digest.
+    /// A replica on another node has reported its digest.
     Attested(Attestation),
-    /// A plugin that a replica may have to wait for is compiled here.
+    /// This plugin has been compiled on this node, which may unblock the replica.
     PluginReady(CodeId),
-    /// What [`WakeAfter`](super::ApplyEffect::WakeAfter) asked for.
+    /// A timer set by [`WakeAfter`](super::ApplyEffect::WakeAfter) has fired.
     Woken(Wake),
-    /// The observer could not reach the moment of a callback any more. Answered by
-    /// [`Moment`](super::ApplyEffect::Moment).
+    /// The observer can no longer reach a callback's read point. Answered by
+    /// [`CallbackReadPoint`](super::ApplyEffect::CallbackReadPoint).
     MomentMissed,
-    /// An observer met a fault, and is made anew.
+    /// An observer has failed, and must be replaced.
     ObserverFailed {
-        /// Which of the replica's observers.
+        /// The index among the replica's observers.
         number: usize,
-        /// What it met.
         fault: ReplicaFault,
     },
-    /// Raft, or the writer of the log, cannot go on with the replica.
+    /// Raft or the log writer has hit a fatal error for this replica.
     Failed(String),
-    /// The last call panicked with this message.
+    /// The previous call to the applier panicked with this message.
     Panicked(String),
-    /// The node shuts down.
+    /// The node is shutting down.
     ShutDown,
-    /// The replica leaves this node, or is opened anew.
+    /// The replica is being removed from this node, or reopened.
     Close,
 }
 
-/// Why an applier asked to be woken.
+/// The purpose of an applier's timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Wake {
     /// A timer of the plugin may be due.
     Timers,
-    /// There may be room for another instance.
+    /// Check whether there is capacity for another plugin instance.
     Room,
-    /// There may be room to prepare a checkpoint.
+    /// Retry the preparation of a checkpoint.
     Preparation,
-    /// The other replicas have had time to prepare a checkpoint.
+    /// The followers have had time to prepare the checkpoint, so propose the takeover.
     TakeOver,
     /// Commits have been buffered for long enough.
     FlushWrites,

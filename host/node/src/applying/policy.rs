@@ -1,16 +1,18 @@
+//! Defines the intervals and timeouts of an `Applier`.
+
 use std::time::Duration;
 
-/// The numbers by which an applier decides.
+/// The tuning parameters of an applier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ApplyPolicy {
-    /// The replicas are compared once so many entries have asked something of the machine.
+    /// The number of entries that must call the state machine between two digest comparisons.
     pub entries_between_comparisons: u64,
-    /// After a snapshot that failed, so many entries are applied before the next attempt.
+    /// The number of entries to apply after a failed snapshot before the next attempt.
     pub snapshot_retry_entries: u64,
-    /// The pause between looks for room for another instance.
+    /// The interval between checks for free instance capacity.
     pub room_pause: Duration,
-    /// The longest that a leader whose checkpoint is prepared waits for the others. One that is not ready by
-    /// then does the rest when its successor takes over.
+    /// The maximum time that the leader waits for its followers after its own checkpoint is prepared. A
+    /// follower that is not ready by then finishes its preparation at the takeover entry.
     pub take_over_patience_max: Duration,
 }
 

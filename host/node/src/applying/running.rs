@@ -1,5 +1,4 @@
-//! A replica that applies, with all that it has under way: it hands each input to the part that decides about
-//! it.
+//! Holds the state of a running replica, and dispatches each input to the component that handles it.
 
 use super::{
     ApplyEffect, ApplyInput, ApplyPolicy, BlockedOn, NotServed, ReplicaPlace, Wake, answers,
@@ -18,13 +17,13 @@ use quorate_consensus::{Now, RequestId};
 use quorate_replica::{PreparedCheckpoint, ReadPoint, Replica, ReplicaFault, ports::LifecycleEvent};
 use std::collections::VecDeque;
 
-/// Why a replica does not go on.
+/// The reason why a replica stops.
 pub(super) enum Stop {
-    /// A fault of the replica.
+    /// The replica itself has failed.
     Fault(ReplicaFault),
-    /// What somebody else met.
+    /// A failure reported from outside, such as a Raft error or a panic.
     Told(String),
-    /// The replica leaves this node, or is opened anew.
+    /// The replica is being removed from this node, or reopened.
     Closed,
 }
 
@@ -37,9 +36,9 @@ impl From<ReplicaFault> for Stop {
 pub(super) struct RunningReplica<W> {
     pub(super) place: ReplicaPlace,
     pub(super) replica: Replica,
-    /// What is done in the order in which it came.
+    /// The queued work, which runs in arrival order.
     pub(super) steps: VecDeque<Step>,
-    /// The requests of the entry that is being applied: refused should that panic.
+    /// The requests of the entry being applied, kept here so that they can be answered after a panic.
     pub(super) applying: Vec<RequestId>,
     pub(super) blocked: Blocked,
     pub(super) lifecycle: LifecycleTracker,
@@ -150,11 +149,11 @@ impl<W> RunningReplica<W> {
             ApplyInput::Woken(Wake::Room) => self.blocked.look_for_room(&self.replica, effects),
             ApplyInput::Woken(Wake::Preparation) => self.checkpoints.hand_out_again(effects),
             ApplyInput::Woken(Wake::TakeOver) => propose_take_over(&self.replica, leads, effects),
-            // The applier has handled it.
+            // `Applier` has already handled this timer.
             ApplyInput::Woken(Wake::FlushWrites) => {}
             ApplyInput::MomentMissed => effects.extend(self.moment().map(ApplyEffect::Moment)),
             ApplyInput::ObserverFailed { number, fault } => {
-                // What an observer finds wrong with the state on this disk is wrong for the replica, too.
+                // A permanent fault that an observer finds in the local state affects the whole replica.
                 if fault.lasts() {
                     return Err(fault.into());
                 }
@@ -170,17 +169,17 @@ impl<W> RunningReplica<W> {
         Ok(())
     }
 
-    /// Holds nothing that can be made again: the group sleeps.
+    /// Releases all instances that can be recreated, because the group is hibernating.
     fn release(&mut self, effects: &mut Effects<W>) {
-        // The node reads the instance of the catalog, which is not made again by and by.
+        // The catalog is exempt: the node reads its instance directly, and it is not recreated on demand.
         if !self.place.group.is_catalog() {
             self.replica.rest();
             effects.push(ApplyEffect::ReleaseObservers);
         }
     }
 
-    /// Takes what was prepared in the background. The leader then waits for the others as long as it took
-    /// itself.
+    /// Handles the result of a background checkpoint preparation. The leader then waits for its followers for
+    /// as long as its own preparation took.
     fn checkpoint_prepared(
         &mut self,
         now: Now,
@@ -198,10 +197,10 @@ impl<W> RunningReplica<W> {
         self.blocked.unblock(awaited, effects);
         match prepared {
             Ok(prepared) => self.replica.checkpoint_prepared(prepared)?,
-            // The replica does the work itself when the successor takes over.
+            // The replica prepares the checkpoint inline, at the takeover entry.
             Err(_) if lacks_room => return Ok(()),
             Err(fault) if self.replica.checkpoint_under_way().is_some() => return Err(fault.into()),
-            // Another snapshot has taken the place of this checkpoint.
+            // Another snapshot has superseded this checkpoint.
             Err(_) => return Ok(()),
         }
         if self.lifecycle.leads() {
@@ -210,7 +209,8 @@ impl<W> RunningReplica<W> {
         Ok(())
     }
 
-    /// This moment of the replica, when its plugin wants to be told of its life.
+    /// Returns the current read point for a lifecycle callback, or `None` if the plugin has no callback or
+    /// the state is unreadable.
     fn moment(&self) -> Option<ReadPoint> {
         if !self.replica.plugin().has_lifecycle() {
             return None;
@@ -222,7 +222,7 @@ impl<W> RunningReplica<W> {
         effects.extend(self.moment().map(|point| ApplyEffect::Callback { point, event }));
     }
 
-    /// Tells all who wait that nothing more will come, and hands back what the replica had.
+    /// Fails all pending requests, and returns the replica.
     pub(super) fn let_go(self, why: &NotServed, effects: &mut Effects<W>) -> Replica {
         let Self { replica, steps, mut applying, mut reads, mut snapshots, .. } = self;
         for step in steps {

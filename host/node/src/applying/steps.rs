@@ -1,5 +1,5 @@
-//! What is done in the order in which raft says it: entries are applied, states of other nodes taken in their
-//! place, and the replica takes and loses the lead.
+//! Runs the work that must follow Raft's order: applying entries, restoring received snapshots, and handling
+//! role changes.
 
 use super::{
     AppliedEntry, ApplyEffect, BlockedOn, Notice,
@@ -16,7 +16,7 @@ use quorate_replica::{
 use quorate_types::MachineKind;
 use std::{collections::VecDeque, mem};
 
-/// One thing that has its turn.
+/// A queued unit of work.
 pub(super) enum Step {
     Entries(VecDeque<(CommittedEntry, Vec<RequestId>)>),
     Restore(LogPoint),
@@ -25,7 +25,7 @@ pub(super) enum Step {
 }
 
 impl<W> RunningReplica<W> {
-    /// Does the next thing whose turn it is. Whether there may be more to do.
+    /// Runs the next queued step. Returns whether there may be more work.
     pub(super) fn advance(&mut self, now: Now, effects: &mut Effects<W>) -> Result<bool, Stop> {
         if self.blocked.on().is_some() {
             return Ok(false);
@@ -84,7 +84,7 @@ impl<W> RunningReplica<W> {
                 self.snapshots.take_if(has_crossed, &mut self.replica, self.lifecycle.leads(), effects)?;
                 Ok(())
             }
-            // Nothing was done, and all of it is done later.
+            // The entry had no effect, and is retried once there is capacity.
             Err(fault) if fault.is_no_room() => {
                 let requests = mem::take(&mut self.applying);
                 self.put_back(entry, requests);
@@ -101,7 +101,7 @@ impl<W> RunningReplica<W> {
         }
     }
 
-    /// Tells everybody what came of an entry.
+    /// Emits the effects of an applied entry: answers, callbacks, notices and digest reports.
     fn applied(&mut self, applied: AppliedEntry, effects: &mut Effects<W>) {
         let EntryResult { index, checkpoint, activation, configuration, .. } = &applied.result;
         let (index, checkpoint, activation) = (*index, checkpoint.clone(), activation.clone());
@@ -128,7 +128,7 @@ impl<W> RunningReplica<W> {
         }
     }
 
-    /// The group was to run another plugin, or under other settings, from here on.
+    /// Reports the outcome of an entry that changes the group's plugin or settings.
     fn activated(&mut self, record: &ActivationRecord, effects: &mut Effects<W>) {
         if let Some(edit) = record.edit.clone() {
             effects.push(ApplyEffect::Notice(Notice::Reconfigured { edit, failure: record.failure.clone() }));
@@ -141,12 +141,12 @@ impl<W> RunningReplica<W> {
         }
         effects.push(ApplyEffect::Notice(Notice::Activated { plugin }));
         if let Some(term) = self.lifecycle.leading() {
-            // The plugin before was told, and this one was not.
+            // Only the previous plugin has been notified of the leadership, so notify the new one.
             self.tell_plugin(LifecycleEvent::LeaderStart { term }, effects);
         }
     }
 
-    /// All entries that were handed over together are applied: looks what that makes due.
+    /// Runs the work that may have become due after a batch of entries has been applied.
     fn settle(&mut self, now: Now, effects: &mut Effects<W>) -> Result<(), Stop> {
         let leads = self.lifecycle.leads();
         let index = self.replica.applied().index;
@@ -161,7 +161,7 @@ impl<W> RunningReplica<W> {
         Ok(())
     }
 
-    /// A snapshot that another node sent takes the place of the state.
+    /// Replaces the state with a snapshot received from another node.
     fn restore(&mut self, point: LogPoint, effects: &mut Effects<W>) -> Result<(), Stop> {
         if let Some(lacks) = self.replica.lacks_for_snapshot(point.index)? {
             self.blocked.block(BlockedOn::Plugin(lacks), effects);
@@ -199,7 +199,7 @@ impl<W> RunningReplica<W> {
         }
     }
 
-    /// The replica leads, and everything from before its term is applied.
+    /// Handles the point at which a new leader has applied all entries of earlier terms.
     fn established(&mut self, now: Now, term: u64, effects: &mut Effects<W>) -> Result<(), Stop> {
         let own = self.place.member(&self.replica.applied().configuration);
         if let Some(event) = self.lifecycle.established(term, own) {

@@ -1,4 +1,5 @@
-//! Timers: the leader sleeps until the first is due, and proposes the entry at which all that are due fire.
+//! Schedules plugin timers. The leader sleeps until the earliest timer is due, and then proposes an entry
+//! that fires all due timers.
 
 use super::{ApplyEffect, Wake, effect::Effects};
 use crate::planted::planted;
@@ -6,51 +7,50 @@ use quorate_consensus::{ClockReading, GroupInput, Now};
 use quorate_replica::Replica;
 use std::{mem, time::Duration};
 
-/// The longest sleep: so long a timer is late at most when the time of the group and the clock of sleeps
-/// part.
+/// The maximum sleep. It bounds how late a timer fires if the log time and the monotonic clock drift apart.
 const SLEEP_MAX: Duration = Duration::from_secs(30);
-/// Timers that are due gather for at most so long behind those that fired last.
+/// The maximum time after the last firing for which due timers are delayed, so that they share one entry.
 const GATHERING_MS_MAX: u64 = 10;
 
-/// What is to be done about the timers of a group now.
+/// The next action for a group's timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum TimerStep {
-    /// Nothing: none is set, or all is under way.
+    /// No timer is set, or a sleep or proposal is already pending.
     Nothing,
-    /// Look again after so long.
+    /// Check again after this delay.
     Sleep(Duration),
-    /// Propose the entry at which they fire.
+    /// Propose the entry that fires the due timers.
     Propose,
 }
 
-/// When the leader wakes up for the timers of its group.
+/// Decides when the leader wakes up to fire its group's timers.
 #[derive(Debug, Default)]
 pub(super) struct Timers {
     wake_up: WakeUp,
-    /// The time of the group, as raft last said it.
+    /// The group's log time, as last reported by Raft.
     time: ClockReading,
-    /// The time of the group at which timers were last proposed to fire.
+    /// The log time at which the last timer entry was proposed.
     proposed_ms: u64,
-    /// The time of the group at which timers last fired.
+    /// The log time at which timers last fired.
     fired_ms: u64,
-    /// Whether they wait, as the group is paused.
+    /// Whether the group is paused, in which case no timer fires.
     is_paused: bool,
 }
 
-/// The next wake-up, without asking for more of them than there are timers to come.
+/// The state of the next wake-up, tracked to avoid redundant sleeps and proposals.
 #[derive(Debug, Default, PartialEq, Eq)]
 enum WakeUp {
-    /// Nothing is under way.
+    /// No sleep or proposal is pending.
     #[default]
     Idle,
-    /// A sleep is, until this time, in milliseconds since the Unix epoch.
+    /// A sleep is pending until this log time, in milliseconds since the Unix epoch.
     Asleep { until_ms: u64 },
-    /// An entry is proposed, and will be applied unless this replica loses the lead.
+    /// A timer entry has been proposed, and will be applied unless this replica loses its leadership.
     Proposed,
 }
 
 impl Timers {
-    /// Decides anew: whenever what is applied, or who leads, has changed.
+    /// Schedules the next wake-up or proposal. Call it whenever the applied state or the leadership changes.
     pub(super) fn watch<W>(&mut self, now: Now, replica: &Replica, leads: bool, effects: &mut Effects<W>) {
         let applied = replica.applied();
         if !leads || self.is_paused || applied.holds_timers(replica.limits()) {
@@ -59,7 +59,7 @@ impl Timers {
             }
             return;
         }
-        // No entry is stamped earlier than the last one.
+        // An entry's timestamp is never earlier than that of the previous entry.
         let now_ms = self.time.milliseconds_at(now.monotonic).max(applied.time_ms);
         let next_ms = applied.timers.next_ms();
         let next_ms = next_ms.map(|due_ms| self.fires_ms(due_ms, replica.limits().timer_delay_ms_min));
@@ -73,18 +73,18 @@ impl Timers {
         }
     }
 
-    /// When a timer is to fire that is due at this time. As often as one that sets itself again and again, and not
-    /// more often: each time costs an entry on every replica, however many fire.
+    /// Returns when a timer that is due at `due_ms` should fire. Each firing costs an entry on every replica,
+    /// however many timers it covers, so firings are no more frequent than those of a timer that keeps
+    /// rearming itself.
     fn fires_ms(&self, due_ms: u64, delay_ms_min: u64) -> u64 {
         due_ms.max(self.fired_ms.saturating_add(delay_ms_min.min(GATHERING_MS_MAX)))
     }
 
-    /// Has them wait, or go on.
     pub(super) fn pause(&mut self, is_paused: bool) {
         self.is_paused = is_paused;
     }
 
-    /// Raft has said the time of the group.
+    /// Sets the group's log time, as reported by Raft.
     pub(super) fn set_time(&mut self, time_ms: u64, at: Duration) {
         self.time = ClockReading::new(Duration::from_millis(time_ms), at);
         if !planted!(WakeUpNotReset) {
@@ -92,8 +92,9 @@ impl Timers {
         }
     }
 
-    /// An entry of this stamp, at which timers fire, was applied. No entry is stamped before it is proposed:
-    /// if this one seems to be, the time that is counted here has come to be ahead of raft's.
+    /// Handles an applied timer entry with this timestamp. An entry is never stamped before it is proposed,
+    /// so an earlier timestamp means that the local estimate of the log time is ahead of Raft's, and must be
+    /// corrected.
     pub(super) fn fired(&mut self, time_ms: u64) {
         self.reset();
         self.fired_ms = time_ms;
@@ -101,14 +102,14 @@ impl Timers {
         self.time = self.time.behind_by(Duration::from_millis(ahead_ms));
     }
 
-    /// The sleep has ended, or the lead is lost or new.
+    /// Clears the pending wake-up, after the sleep has ended or the leadership has changed.
     pub(super) fn reset(&mut self) {
         self.wake_up = WakeUp::Idle;
     }
 }
 
 impl WakeUp {
-    /// Looks at the timer that is due first, at this time of the group.
+    /// Returns the next action, given the earliest timer's deadline and the current log time.
     fn turn(&mut self, next_ms: Option<u64>, now_ms: u64) -> TimerStep {
         let Some(next_ms) = next_ms else {
             if *self != Self::Proposed {
@@ -118,8 +119,8 @@ impl WakeUp {
         };
         match *self {
             Self::Proposed => TimerStep::Nothing,
-            // A sleep that ends too early is followed by another: cheaper than to replace it whenever a timer
-            // is put off.
+            // Let a sleep end too early and sleep again. That is cheaper than replacing it whenever a timer
+            // is postponed.
             Self::Asleep { until_ms } if until_ms <= next_ms && now_ms < until_ms => TimerStep::Nothing,
             _ if next_ms <= now_ms => {
                 *self = Self::Proposed;

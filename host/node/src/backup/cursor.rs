@@ -1,4 +1,4 @@
-//! Decides whether a replica can continue a follower's copy of the log.
+//! Decides whether a replica can continue a backup client's copy of the log.
 
 use crate::planted::planted;
 use quorate_consensus::LogPoint;
@@ -10,9 +10,7 @@ use std::{cmp::Ordering, ops::RangeInclusive};
 pub struct Cursor {
     /// The number of recoveries from quorum loss. A recovery reuses indexes.
     pub epoch: u64,
-    /// The entry's index.
     pub index: u64,
-    /// The entry's term.
     pub term: u64,
 }
 
@@ -33,7 +31,7 @@ pub enum Gap {
     HistoryChanged,
 }
 
-/// What a replica has after a cursor.
+/// The part of a replica's log that follows a cursor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Continuation {
     /// The replica has applied nothing after the cursor.

@@ -5,7 +5,7 @@ use quorate_types::TenantName;
 /// All tenants together may run as many transfers as this many tenants at their own limit.
 const TENANT_SHARES_MAX: usize = 2;
 
-/// What a transfer carries. Each kind has its own limit, so that long exports do not block log archiving.
+/// The content of a transfer. Each kind has its own limit, so that long exports do not block log archiving.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransferKind {
     /// A group's state.

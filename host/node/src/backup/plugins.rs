@@ -6,9 +6,8 @@ use quorate_types::{PluginDigest, PluginReference, TenantName};
 /// A plugin's digest, and the name under which a group ran it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PluginIdentity {
-    /// The digest.
     pub digest: PluginDigest,
-    /// The name; none if the group's record does not have it.
+    /// The plugin's name, or `None` if the group's record does not have it.
     pub reference: Option<PluginReference>,
 }
 
@@ -24,7 +23,7 @@ impl PluginIdentity {
     }
 }
 
-/// Whether the plugin is visible to the tenant, or is part of the history of one of its groups.
+/// Returns whether the plugin is visible to the tenant, or is part of the history of one of its groups.
 #[must_use]
 pub fn may_download(state: &CatalogState, tenant: &TenantName, digest: PluginDigest) -> bool {
     let has_run = |group: &Group| {

@@ -1,3 +1,5 @@
+//! Tests of bootstrapping and joining a cluster, including a randomized simulation with wiped disks.
+
 use super::*;
 
 fn nodes(numbers: &[u64]) -> BTreeSet<NodeId> {
@@ -8,12 +10,12 @@ fn folder(node: u64) -> FolderId {
     FolderId(node + 100)
 }
 
-/// A node of 1, 2 and 3.
+/// Returns the bootstrap state of a node whose configuration lists nodes 1, 2 and 3.
 fn bootstrap(node: u64) -> Bootstrap {
     Bootstrap::new("blue".to_owned(), NodeId(node), folder(node), nodes(&[1, 2, 3]))
 }
 
-/// The answer of a node that belongs to no cluster.
+/// Returns the response of a node that belongs to no cluster.
 fn new(node: u64) -> Met {
     let (is_member, cluster, knows) = (false, None, Acquaintance::None);
     Met { folder: folder(node), listed: nodes(&[1, 2, 3]), is_member, cluster, knows }
@@ -24,7 +26,7 @@ fn cluster(founders: &[u64]) -> ClusterIdentity {
     ClusterIdentity { id: ClusterId::of("blue", &founders), founders }
 }
 
-/// The answer of a node of this cluster.
+/// Returns the response of a node that belongs to `cluster`.
 fn member(node: u64, cluster: Option<ClusterIdentity>) -> Met {
     Met { is_member: true, cluster, ..new(node) }
 }
@@ -75,7 +77,7 @@ fn nobody_founds_while_one_is_missing_older_or_lists_others() {
     let other = Met { listed: nodes(&[1, 3]), ..new(3) };
     let wait = waits(&mut bootstrap, Ok(other));
     assert!(wait.to_string().contains("lists 1, 3 on node 3, but 1, 2, 3 on this node"), "{wait}");
-    // What was heard before that is too old.
+    // The waits have invalidated the earlier round.
     assert_eq!(bootstrap.hear(&answers([(2, Ok(new(2))), (3, Ok(new(3)))])), BootstrapStep::AskAgain);
 }
 
@@ -120,11 +122,11 @@ fn a_node_that_is_not_listed_never_founds() {
     }
 }
 
-/// A node of a cluster that is being founded, whose disk may be emptied at any time.
+/// A simulated node in a bootstrap, whose disk may be wiped at any time.
 struct Simulated {
     bootstrap: Bootstrap,
     belongs: Option<ClusterIdentity>,
-    /// Who has answered since the last step.
+    /// The responses received since the last step.
     answers: Answers,
 }
 
@@ -145,7 +147,8 @@ impl Simulated {
     }
 }
 
-/// The clusters that a majority of their founders belong to, with the folders of then.
+/// Returns the clusters to which a majority of their initial nodes belong, with their original data
+/// directories.
 fn with_majority(all: &[Simulated]) -> Vec<ClusterId> {
     let has_majority = |cluster: &&ClusterIdentity| {
         let belongs = |node: &&Simulated| {
@@ -158,13 +161,13 @@ fn with_majority(all: &[Simulated]) -> Vec<ClusterId> {
     clusters.filter(has_majority).map(|cluster| cluster.id).collect()
 }
 
-/// Founds a cluster of three in an order that the seed decides, and empties disks meanwhile. Gives the
-/// clusters that a majority of their founders belong to, with the folders of then. With `asks_once`, nodes
-/// have the bug that they take the first answers for the second ones, too.
+/// Bootstraps three nodes in an order that the seed determines, and wipes up to `wipes_max` disks meanwhile.
+/// Returns the clusters that ever had a majority of their initial nodes. `skips_second_round` injects a bug:
+/// nodes reuse the first round of responses as the second.
 fn founded(seed: u64, emptied_max: u64, asks_once: bool) -> BTreeSet<ClusterId> {
     let mut state = seed;
     let mut below = |end: u64| {
-        // xorshift64*
+        // The xorshift64* algorithm.
         state ^= state >> 12;
         state ^= state << 25;
         state ^= state >> 27;
@@ -174,7 +177,7 @@ fn founded(seed: u64, emptied_max: u64, asks_once: bool) -> BTreeSet<ClusterId> 
     let (mut emptied, mut alive) = (0, BTreeSet::new());
     for step in 0..400 {
         if emptied == emptied_max && all.iter().all(|node| node.belongs.is_some()) {
-            // Nothing changes any more.
+            // The state is final.
             break;
         }
         let (one, other) = (below(3), below(3));
@@ -195,7 +198,7 @@ fn founded(seed: u64, emptied_max: u64, asks_once: bool) -> BTreeSet<ClusterId> 
                 }
                 if let BootstrapStep::Belong(cluster) = step {
                     node.belongs = cluster;
-                    // Only here can one get a majority.
+                    // A cluster can gain a majority only at this point.
                     alive.extend(with_majority(&all));
                 }
             }

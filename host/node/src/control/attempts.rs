@@ -1,21 +1,23 @@
+//! Tracks the controller's operations in flight, and the backoff after their failures.
+
 use std::{collections::BTreeMap, time::Duration};
 
-/// A pause that grows is at most so many times the first one.
+/// The maximum backoff, as a multiple of the initial one.
 const PAUSE_GROWTH_MAX: u32 = 64;
 
-/// What is being tried, each once at a time, and not again at once when it failed.
+/// Allows one attempt at a time per key, and delays the retry of a failed attempt.
 #[derive(Debug)]
 pub(super) struct Attempts<K> {
-    /// Since when what failed may be tried again; none: it is under way.
+    /// The earliest retry time of each failed attempt. `None` means that the attempt is in flight.
     retry_at: BTreeMap<K, Option<Duration>>,
-    /// The last pause of what fails again and again.
+    /// The current backoff of each key that keeps failing.
     pauses: BTreeMap<K, GrowingPause>,
 }
 
 #[derive(Debug)]
 struct GrowingPause {
     length: Duration,
-    /// What nobody has tried again by then begins with the first pause.
+    /// If no retry has started by this time, the backoff is reset to its initial value.
     forgotten_at: Duration,
 }
 
@@ -26,7 +28,7 @@ impl<K> Default for Attempts<K> {
 }
 
 impl<K: Copy + Ord> Attempts<K> {
-    /// Whether this is not under way, and did not fail just now.
+    /// Returns whether `key` is neither in flight nor waiting for its retry time.
     pub(super) fn may_begin(&self, what: K) -> bool {
         !self.retry_at.contains_key(&what)
     }
@@ -39,7 +41,7 @@ impl<K: Copy + Ord> Attempts<K> {
         self.retry_at.insert(what, None);
     }
 
-    /// An attempt has ended. `retry_at`: when what failed may be tried again.
+    /// Ends an attempt. `retry_at` is the earliest retry time after a failure, or `None` after a success.
     pub(super) fn end(&mut self, what: K, retry_at: Option<Duration>) {
         match retry_at {
             Some(at) => {
@@ -52,8 +54,8 @@ impl<K: Copy + Ord> Attempts<K> {
         }
     }
 
-    /// An attempt has failed that costs much and may fail for ever: the pause before the next one is twice
-    /// the last. Returns when that is.
+    /// Ends a failed attempt with exponential backoff, for expensive operations that may never succeed.
+    /// Returns the earliest retry time.
     pub(super) fn fail(&mut self, what: K, now: Duration, first_pause: Duration) -> Duration {
         let last = self.pauses.get(&what).map(|pause| pause.length);
         let length = last.map_or(first_pause, |last| (last * 2).min(first_pause * PAUSE_GROWTH_MAX));
@@ -63,14 +65,14 @@ impl<K: Copy + Ord> Attempts<K> {
         retry_at
     }
 
-    /// Forgets what may be tried again.
+    /// Drops the retry delays and backoffs that have expired.
     pub(super) fn forget_until(&mut self, now: Duration) {
         self.retry_at.retain(|_, retry_at| retry_at.is_none_or(|at| at > now));
         let retry_at = &self.retry_at;
         self.pauses.retain(|what, pause| retry_at.contains_key(what) || pause.forgotten_at > now);
     }
 
-    /// When the next thing that failed may be tried again.
+    /// Returns the earliest retry time of any failed attempt.
     pub(super) fn next_retry(&self) -> Option<Duration> {
         self.retry_at.values().flatten().min().copied()
     }

@@ -1,177 +1,161 @@
+//! Defines the effects that the `Controller` asks its node to execute.
+
 use quorate_catalog::{Change, Group, Renewal};
 use quorate_consensus::Request;
 use quorate_types::{ClusterId, CodeId, GroupId, Level, Member, NodeId, PluginDigest, ReplicaId};
 use std::collections::BTreeSet;
 
-/// What is to be done for a node.
+/// An action that the node must execute for its controller.
 #[derive(Clone, Debug, PartialEq)]
-#[allow(clippy::large_enum_variant)] // A handful at a time, carried out at once.
+#[allow(clippy::large_enum_variant)] // There are only a few at a time, and they are executed immediately.
 pub enum ControlEffect {
-    /// The node is to learn how the catalog is now. Answered by a [`decide`](super::Controller::decide) with
-    /// a fresh [`View`](super::View), or by [`NotRefreshed`](super::ControlInput::NotRefreshed).
+    /// Bring the local copy of the catalog up to date. Answered by a call to
+    /// [`decide`](super::Controller::decide) with a fresh [`View`](super::View), or by
+    /// [`RefreshFailed`](super::ControlInput::RefreshFailed).
     Refresh {
         /// The groups whose Raft status the fresh view must have.
         statuses: BTreeSet<GroupId>,
     },
-    /// The catalog is to be changed. Answered by [`Changed`](super::ControlInput::Changed).
+    /// Propose a catalog change. Answered by [`ChangeFinished`](super::ControlInput::ChangeFinished).
     Change {
-        /// Which change it is.
+        /// Identifies the change in the answer.
         id: ChangeId,
-        /// The change.
         change: Change,
     },
-    /// Raft is asked for this. What comes of it the next looks tell.
+    /// Submit a request to Raft. There is no answer: later passes observe the result.
     Request {
-        /// The group, which this node leads.
+        /// A group that this node leads.
         group: GroupId,
-        /// The request.
         request: Request,
     },
-    /// Raft is asked to change the members of a group that this node leads. Answered by
+    /// Propose a membership change in a group that this node leads. Answered by
     /// [`MembersAnswered`](super::ControlInput::MembersAnswered).
     ProposeMembers {
-        /// The group.
         group: GroupId,
-        /// Which change of its members this is a step of.
+        /// The number of the catalog's membership change that this step belongs to.
         number: u64,
-        /// The members from then on.
+        /// The new members.
         members: Vec<Member>,
         /// The node whose replica is being replaced, and whose priority the group must keep.
         replacing: Option<NodeId>,
     },
-    /// The cluster has this id: it is to be on disk, and in what the node says to others. Answered by
-    /// [`ClusterKept`](super::ControlInput::ClusterKept).
+    /// Store the cluster ID in the data directory, and use it in handshakes. Answered by
+    /// [`ClusterStored`](super::ControlInput::ClusterStored).
     KeepCluster(ClusterId),
-    /// The cluster is finalized at this level: the data directory must refuse releases that do not support it. Answered
-    /// by [`ClusterKept`](super::ControlInput::ClusterKept).
+    /// Store the finalized level in the data directory, which then refuses releases that do not support it.
+    /// Answered by [`ClusterStored`](super::ControlInput::ClusterStored).
     KeepLevel(Level),
-    /// A replica is to be created on disk. Answered by [`Created`](super::ControlInput::Created).
+    /// Create a replica on disk. Answered by [`Created`](super::ControlInput::Created).
     Create {
-        /// The group, as the catalog has it.
+        /// The group's record in the catalog.
         group: Group,
-        /// The replica.
         replica: ReplicaId,
     },
-    /// A replica that is on disk is to take part in its group. Answered by
+    /// Open a replica that is on disk, so that it participates in its group. Answered by
     /// [`Opened`](super::ControlInput::Opened).
     Open {
-        /// The group, as the catalog has it.
+        /// The group's record in the catalog.
         group: Group,
-        /// The replica.
         replica: ReplicaId,
-        /// The plugin that it runs; none: it is a witness.
+        /// The plugin that the replica runs, or `None` for a witness.
         plugin: Option<CodeId>,
     },
-    /// A replica is to be removed for ever, running or not: out of raft, then off the disk. Answered by
-    /// [`Removed`](super::ControlInput::Removed).
+    /// Permanently remove a replica, whether or not it is running: first from Raft, then from the disk.
+    /// Answered by [`Removed`](super::ControlInput::Removed).
     Remove {
-        /// The group.
         group: GroupId,
-        /// The replica.
         replica: ReplicaId,
     },
-    /// The bytes of a plugin are to be fetched. Answered by [`Fetched`](super::ControlInput::Fetched).
+    /// Fetch a plugin's file from another node. Answered by [`Fetched`](super::ControlInput::Fetched).
     Fetch {
-        /// The plugin.
         plugin: PluginDigest,
-        /// The nodes that should have it, the likeliest first.
+        /// The nodes that should have the plugin, most likely first.
         from: Vec<NodeId>,
     },
-    /// A plugin is to be compiled, and kept. Answered by [`Compiled`](super::ControlInput::Compiled).
+    /// Compile a plugin, and cache the result. Answered by [`Compiled`](super::ControlInput::Compiled).
     Compile(CodeId),
-    /// A compiled plugin, or the refusal of one, is to be kept no longer.
+    /// Evict a compiled plugin, or its compilation error, from the cache.
     Release(CodeId),
-    /// Nothing refers to these plugins. Those are to be removed from the disk that nobody runs or has asked for lately:
-    /// an upload brings the bytes before the catalog knows of them.
+    /// Delete these unreferenced plugins from the disk, unless they are running or were used recently. An
+    /// upload stores a plugin's file before the catalog refers to it.
     RemovePlugins(BTreeSet<PluginDigest>),
-    /// A replica that was [`Blocked`](super::ControlInput::Blocked) gets what it waits for.
+    /// Pass a compiled plugin to a replica that is [`Blocked`](super::ControlInput::Blocked) on it.
     Provide {
-        /// The group.
         group: GroupId,
-        /// The plugin.
         plugin: CodeId,
     },
-    /// What a broken replica had is to be moved aside, before its node removes it. Answered by
-    /// [`EvidenceKept`](super::ControlInput::EvidenceKept).
+    /// Quarantine a broken replica's data for diagnosis, before the replica is removed. Answered by
+    /// [`EvidencePreserved`](super::ControlInput::EvidencePreserved).
     KeepEvidence {
-        /// The group.
         group: GroupId,
-        /// The replica.
         replica: ReplicaId,
-        /// What is wrong with it.
+        /// The fault that broke the replica.
         why: String,
     },
-    /// Something that an operator may want to know.
+    /// Report an event to the operator.
     Notice(Notice),
 }
 
-/// Which change of the catalog a node asks for. At most one of each is under way.
+/// Identifies a catalog change that a node proposes. At most one change per ID is in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ChangeId {
-    /// The node is to be known as it is.
+    /// Registers the node, or updates its address or engine fingerprint.
     Registration,
     /// The labels in the node's configuration have changed.
     Labels,
-    /// All nodes read more than is made use of.
+    /// Raises the cluster's level, because all nodes support a higher one.
     Level,
-    /// Nodes that were added to the configuration are to vote in the catalog.
+    /// Makes newly configured nodes voters of the catalog.
     OwnVoters,
     /// Deleted groups or stalled imports have expired.
     Expiry,
-    /// This node has compiled the version that this group is to run, or cannot.
+    /// Reports whether this node could compile the plugin of the group's pending upgrade.
     Prepared(GroupId),
-    /// The replica of this group on this node is broken.
+    /// Reports that the group's replica on this node is broken.
     Broken(GroupId),
-    /// This group runs another version, or could not.
+    /// Reports whether the group has switched to another plugin version.
     Activation(GroupId),
-    /// This group was recovered after it had lost a majority of its voters.
+    /// Reports that the group was recovered from quorum loss.
     Recovery(GroupId),
-    /// This group has the members that were wanted.
+    /// Reports that the group's membership change is complete.
     Members(GroupId),
 }
 
-/// Something that an operator may want to know of a group.
+/// A controller event that is logged for the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// The catalog is told of a replica that is broken.
+    /// A broken replica is being reported to the catalog.
     Broken {
-        /// The group.
         group: GroupId,
-        /// The replica.
         replica: ReplicaId,
-        /// What is wrong with it.
+        /// The fault that broke the replica.
         why: String,
-        /// What becomes of it.
+        /// Whether and when the group can replace the replica.
         renewal: Renewal,
-        /// Whether this node takes a new one.
+        /// Whether this node will host the replacement.
         renew: bool,
     },
-    /// The replicas of a group on this node break again and again: this one is not replaced.
+    /// The group's replicas keep breaking on this node, so this replica is not replaced.
     BreaksAgain {
-        /// The group.
         group: GroupId,
-        /// The replica.
         replica: ReplicaId,
     },
-    /// The members of a group are being changed.
+    /// A membership change has been proposed.
     ChangesMembers {
-        /// The group.
         group: GroupId,
-        /// The members from then on.
+        /// The new members.
         members: Vec<Member>,
     },
-    /// Raft did not take a step towards the members that are wanted. It is tried again.
+    /// Raft refused a step of a membership change. The step will be retried.
     MembersRefused {
-        /// The group.
         group: GroupId,
-        /// The reason.
+        /// Raft's reason for the refusal.
         why: String,
     },
-    /// A group is about to run another version.
+    /// A group is about to switch to another plugin version or new settings.
     Activates {
-        /// The group.
         group: GroupId,
-        /// Which upgrade of it.
+        /// The upgrade's sequence number within the group.
         number: u64,
         /// The plugin version or the new settings.
         target: String,

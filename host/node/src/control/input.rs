@@ -1,133 +1,121 @@
+//! Defines the inputs of the `Controller`, and the node and replica descriptions that it starts with.
+
 use super::ChangeId;
 use crate::opening::NotOpened;
 use quorate_types::{CodeId, FolderId, GroupId, Labels, NodeId, PluginDigest, ReplicaId};
 use std::collections::BTreeSet;
 
-/// What a controller is told.
+/// An event for the controller, usually the outcome of one of its effects.
 #[derive(Debug)]
 pub enum ControlInput {
-    /// Nobody could say how the catalog is. Answers [`Refresh`](super::ControlEffect::Refresh), in the place
-    /// of a fresh [`View`](super::View).
+    /// The catalog could not be refreshed. Answers [`Refresh`](super::ControlEffect::Refresh) instead of a
+    /// fresh [`View`](super::View).
     NotRefreshed,
-    /// What came of [`Change`](super::ControlEffect::Change).
+    /// The outcome of [`Change`](super::ControlEffect::Change).
     Changed {
-        /// The change.
         change: ChangeId,
-        /// Whether the catalog has certainly made it.
+        /// Whether the catalog is known to have applied the change.
         is_made: bool,
     },
-    /// What came of [`ProposeMembers`](super::ControlEffect::ProposeMembers).
+    /// The outcome of [`ProposeMembers`](super::ControlEffect::ProposeMembers).
     MembersAnswered {
-        /// The group.
         group: GroupId,
-        /// Which change of its members.
+        /// The number of the catalog's membership change that the step belongs to.
         number: u64,
-        /// Why raft did not take the step, if it did not.
+        /// Raft's reason for refusing the step, or `None` if the step was accepted.
         refused: Option<String>,
     },
-    /// The result of [`KeepCluster`](super::ControlEffect::KeepCluster) or [`KeepLevel`](super::ControlEffect::KeepLevel).
+    /// The outcome of [`StoreClusterId`](super::ControlEffect::StoreClusterId) or
+    /// [`StoreLevel`](super::ControlEffect::StoreLevel).
     ClusterKept {
-        /// Whether it is on disk.
+        /// Whether the write succeeded.
         is_kept: bool,
     },
-    /// What came of [`Create`](super::ControlEffect::Create).
+    /// The outcome of [`Create`](super::ControlEffect::Create).
     Created {
-        /// The group.
         group: GroupId,
-        /// The replica, or why there is none.
+        /// The new replica's ID, or the error message.
         created: Result<ReplicaId, String>,
     },
-    /// What came of [`Open`](super::ControlEffect::Open).
+    /// The outcome of [`Open`](super::ControlEffect::Open).
     Opened {
-        /// The group.
         group: GroupId,
-        /// What came of it.
         opened: Result<(), NotOpened>,
     },
-    /// What came of [`Remove`](super::ControlEffect::Remove).
+    /// The outcome of [`Remove`](super::ControlEffect::Remove).
     Removed {
-        /// The group.
         group: GroupId,
-        /// What came of it.
         removed: Result<(), String>,
     },
-    /// What came of [`Fetch`](super::ControlEffect::Fetch).
+    /// The outcome of [`Fetch`](super::ControlEffect::Fetch).
     Fetched {
-        /// The plugin.
         plugin: PluginDigest,
-        /// Whether its bytes are on this node's disk now.
+        /// Whether the plugin's file is now on this node's disk.
         is_here: bool,
     },
-    /// What came of [`Compile`](super::ControlEffect::Compile).
+    /// The outcome of [`Compile`](super::ControlEffect::Compile).
     Compiled {
-        /// The plugin.
         plugin: CodeId,
-        /// What came of it.
         compiled: Result<(), NotCompiled>,
     },
-    /// The replica of a group applies nothing before it has this plugin. Answered by
-    /// [`Provide`](super::ControlEffect::Provide).
+    /// The group's replica cannot apply entries until it has this plugin. Answered by
+    /// [`ProvidePlugin`](super::ControlEffect::ProvidePlugin).
     Blocked {
-        /// The group.
         group: GroupId,
-        /// The plugin.
         plugin: CodeId,
     },
     /// The leading replica of this group has applied a new term, configuration or activation.
     LeaderAdvanced(GroupId),
-    /// A replica on this node is broken.
+    /// A replica on this node is permanently broken.
     GivenUp(BrokenReplica),
-    /// What came of [`KeepEvidence`](super::ControlEffect::KeepEvidence), well or not.
+    /// [`PreserveEvidence`](super::ControlEffect::PreserveEvidence) has finished, successfully or not.
     EvidenceKept(GroupId),
 }
 
-/// A replica that is broken: its state is not that of the others, or what it has on disk is
-/// damaged.
+/// A replica that must be replaced, because its state has diverged or its data on disk is corrupt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokenReplica {
-    /// The group.
     pub group: GroupId,
-    /// The number of the replica; none: its records are damaged so that nobody can tell.
+    /// The replica's ID, or `None` if it cannot be read from the damaged records.
     pub replica: Option<ReplicaId>,
-    /// What is wrong with it.
+    /// The fault that broke the replica.
     pub why: String,
-    /// Whether it has anything that somebody may want to look into.
+    /// Whether the replica has data that is worth preserving for diagnosis.
     pub has_evidence: bool,
 }
 
-/// A node, as the catalog is to know it.
+/// The description of a node that is registered in the catalog.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeIdentity {
-    /// The number of the node.
     pub node: NodeId,
-    /// Where it is reached.
+    /// The address at which peers reach the node.
     pub address: String,
-    /// What its engine is and how that is set.
+    /// Identifies the node's WebAssembly engine and its settings.
     pub engine_fingerprint: String,
-    /// The data folder it lives in.
+    /// The ID of the node's data directory.
     pub folder: FolderId,
     /// The name of the cluster.
     pub cluster: String,
-    /// The nodes that the configuration lists.
+    /// The nodes in this node's configuration.
     pub listed: BTreeSet<NodeId>,
-    /// The labels in its configuration.
+    /// The labels in this node's configuration.
     pub labels: Labels,
 }
 
-/// A replica that was on a node's disk when it started.
+/// A replica that was found on the node's disk at startup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeldReplica {
-    /// The number of the replica; none: its records are damaged so that nobody can tell.
+    /// The replica's ID, or `None` if it cannot be read from the damaged records.
     pub replica: Option<ReplicaId>,
-    /// What is wrong with its records, if anything is.
+    /// A description of the damage to the replica's records, if any.
     pub damage: Option<String>,
 }
 
-/// Why a plugin was not compiled.
+/// The reason why a plugin was not compiled.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NotCompiled {
-    /// Its bytes cannot be read just now.
+    /// The plugin's file is temporarily unreadable.
     Later,
-    /// The engine does not take it, for this reason.
+    /// The engine refused the plugin, with this message.
     Refused(String),
 }

@@ -1,6 +1,6 @@
-//! Changes of the members of groups, that of the catalog among them. The catalog says which are wanted, and
-//! the node that leads a group brings them about, step by step, from what it finds: whoever leads after a
-//! crash goes on.
+//! Drives membership changes, including those of the catalog group. The catalog records the desired members,
+//! and the group's leader moves toward them step by step. Each step is derived from the current state, so a
+//! new leader can resume after a crash.
 
 use super::{ChangeId, ControlEffect, LeadingReplica, Look, Notice, View};
 use crate::planted::planted;
@@ -14,7 +14,7 @@ use std::{
     fmt, mem,
 };
 
-/// The changes that a node is bringing about.
+/// Tracks the membership changes of the groups that this node leads.
 #[derive(Debug, Default)]
 pub(super) struct Members {
     under_way: BTreeMap<GroupId, UnderWay>,
@@ -22,27 +22,28 @@ pub(super) struct Members {
 
 #[derive(Debug, Default)]
 struct UnderWay {
-    /// Which change of the group.
+    /// The change's sequence number within the group.
     number: u64,
     waits_for: Option<ChangeWait>,
-    /// Why raft did not take the last step.
+    /// Raft's reason for refusing the last step.
     refused: Option<String>,
-    /// Whether an operator has yet to be told of that.
+    /// Whether that refusal has not been reported to the operator yet.
     is_refusal_new: bool,
-    /// Everything up to here was committed when the members were found to be those that are wanted.
+    /// The commit index when the group was first seen to have the desired members.
     done_at: Option<u64>,
 }
 
-/// What a change of members waits for.
+/// The condition that a membership change is waiting for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum ChangeWait {
-    /// Nothing can be done before this is so.
+    /// A precondition of the next step.
     Placement(MembersWait),
-    /// The replica is to lead in place of this node.
+    /// The transfer of leadership to this replica, away from this node.
     Successor(ReplicaId, NodeId),
-    /// Raft was asked for other members.
+    /// The commit of a proposed step.
     Committed,
-    /// The members are those that are wanted, and not all that vote know.
+    /// The group has the desired members, but a majority of voters has yet to learn that the change is
+    /// committed.
     Known,
 }
 
@@ -59,17 +60,17 @@ impl fmt::Display for ChangeWait {
     }
 }
 
-/// The members that the catalog wants of a group.
+/// The members that a group should have, according to the catalog.
 struct Wanted<'a> {
-    /// Which change of the group that is.
+    /// The change's sequence number within the group.
     number: u64,
     members: Cow<'a, [Member]>,
-    /// Whether the catalog waits to hear that the group has them.
+    /// Whether the catalog is waiting for a report that the change is complete.
     is_announced: bool,
 }
 
 impl<'a> Wanted<'a> {
-    /// `now`: the members that the group has.
+    /// `current` lists the group's current members.
     fn of(catalog: &'a CatalogState, group: GroupId, now: &[Member]) -> Option<Self> {
         if group.is_catalog() {
             let (number, members) = (catalog.own_members().changes, catalog.own_wanted(now));
@@ -93,7 +94,7 @@ impl Members {
         })
     }
 
-    /// Raft has answered a step of this change.
+    /// Records Raft's answer to a step of this change.
     pub(super) fn answered(&mut self, group: GroupId, number: u64, refused: Option<String>) {
         if let Some(under_way) = self.under_way.get_mut(&group).filter(|change| change.number == number) {
             under_way.is_refusal_new |= refused.is_some() && under_way.refused != refused;
@@ -107,8 +108,8 @@ impl Members {
         self.under_way.retain(|group, _| pending.contains(group));
         look.unsettled.extend(&pending);
         for group in pending {
-            // Until the catalog knows who is lost it wants them still, and raft knows of a recovery before it
-            // is applied.
+            // Skip a group whose recovery the catalog has not recorded yet, because the catalog still lists
+            // the lost members. Check Raft's epoch, which changes before the recovery is applied.
             let known = view.catalog.epoch_of(group);
             let leads = |status: &&ReplicaStatus| {
                 status.role == Role::Leader && Some(status.configuration.epoch) == known
@@ -119,7 +120,7 @@ impl Members {
         }
     }
 
-    /// Takes the next step towards the members that are wanted.
+    /// Takes the next step toward the desired members.
     fn step(&mut self, view: &View<'_>, status: &ReplicaStatus, look: &mut Look<'_>) {
         let (group, configuration) = (status.group, &status.configuration);
         let Some(wanted) = Wanted::of(view.catalog, group, &configuration.members) else { return };
@@ -165,8 +166,9 @@ impl Members {
 }
 
 impl UnderWay {
-    /// The members are those that are wanted. Tells the catalog, whereupon the others are destroyed, once
-    /// most voters know that the change is committed: until then they may need the vote of one that left.
+    /// Reports the finished change to the catalog, which causes the departed replicas to be destroyed. First
+    /// waits until a majority of voters knows that the change is committed, because until then they may need
+    /// the vote of a departed member.
     fn complete(&mut self, status: &ReplicaStatus, look: &mut Look<'_>) {
         let (group, number) = (status.group, self.number);
         let index = *self.done_at.get_or_insert(status.commit);
@@ -178,13 +180,14 @@ impl UnderWay {
     }
 }
 
-/// The node whose broken replica is being replaced, provided that all nodes can read a reserved priority.
+/// Returns the node whose broken replica is being replaced, provided that all nodes support reserved
+/// priorities.
 fn node_being_replaced(catalog: &CatalogState, group: GroupId) -> Option<NodeId> {
     let (node, _) = catalog.group(group)?.change.as_ref()?.renews?;
     (catalog.level() >= Level::SAFEGUARDS).then_some(node)
 }
 
-/// Whether the members of a group are not known to be those that are wanted.
+/// Returns whether the group has a membership change that is not known to be complete.
 fn is_pending(catalog: &CatalogState, replica: &LeadingReplica) -> bool {
     let now = &replica.applied.configuration;
     Wanted::of(catalog, replica.group, &now.members).is_some_and(|wanted| {
@@ -192,20 +195,22 @@ fn is_pending(catalog: &CatalogState, replica: &LeadingReplica) -> bool {
     })
 }
 
-/// While a group sleeps its leader does not learn how far its members are: a read, which nobody waits for,
-/// wakes it.
+/// Wakes the group with a read whose result is ignored. The leader of a hibernating group does not learn its
+/// members' progress.
 fn keep_awake(group: GroupId, look: &mut Look<'_>) {
     look.push(ControlEffect::Request { group, request: Request::Read(ReadMode::Linearizable) });
 }
 
-/// What the leader of a group knows of its members. `reachable`: the nodes that were heard of lately, as raft
-/// learns nothing while the group sleeps. `lag_max`: who lacks no more entries has caught up.
+/// Summarizes the leader's knowledge of each member.
+///
+/// `reachable` lists the nodes with recent contact, which is needed because Raft learns nothing while the
+/// group hibernates. A member that lags by at most `lag_max` entries counts as caught up.
 #[must_use]
 pub fn member_facts(status: &ReplicaStatus, reachable: &BTreeSet<NodeId>, lag_max: u64) -> Vec<MemberFacts> {
     let fact = |member: &Member| {
         let progress = status.progress.iter().find(|progress| progress.member.replica == member.replica);
         let matched = progress.map_or(0, |progress| progress.matched);
-        // At 0 it has not answered yet, however short the log is.
+        // A match index of 0 means that the member has not responded yet, however short the log is.
         let is_near = matched > 0 && matched.saturating_add(lag_max) >= status.last.index;
         let is_active = progress.is_some_and(|progress| progress.recently_active);
         MemberFacts {
@@ -221,7 +226,7 @@ pub fn member_facts(status: &ReplicaStatus, reachable: &BTreeSet<NodeId>, lag_ma
     status.configuration.members.iter().map(fact).collect()
 }
 
-/// Whether most voters know everything up to here to be committed.
+/// Returns whether a majority of voters knows that `index` is committed.
 fn most_know(progress: &[MemberProgress], index: u64) -> bool {
     let voters = || progress.iter().filter(|progress| progress.member.role.votes());
     voters().filter(|progress| progress.committed >= index).count() * 2 > voters().count()

@@ -1,5 +1,5 @@
-//! The plugins that a node needs: fetched from others, compiled for upgrades before these are activated, and
-//! for replicas that cannot go on without. Those that nothing refers to any more are removed.
+//! Manages a node's plugins: fetches them from other nodes, compiles them for pending upgrades and blocked
+//! replicas, and removes unreferenced ones.
 
 use super::{ChangeId, ControlEffect, ControlPolicy, Look, NotCompiled, View, attempts::Attempts};
 use crate::planted::planted;
@@ -7,26 +7,27 @@ use quorate_catalog::{Change, Group, holders, unneeded};
 use quorate_types::{CodeId, GroupId, NodeId, PluginDigest};
 use std::{collections::BTreeMap, time::Duration};
 
-/// What is known of the plugins that are not, or not yet, run by a replica.
+/// Tracks the fetching and compilation of plugins that no local replica runs yet.
 #[derive(Debug, Default)]
 pub(super) struct Plugins {
     fetches: Attempts<PluginDigest>,
     compilations: Attempts<CodeId>,
     compiled: BTreeMap<CodeId, Compiled>,
-    /// Replicas that apply nothing before they have these plugins.
+    /// The plugin that each blocked replica needs before it can apply more entries.
     blocked: BTreeMap<GroupId, CodeId>,
-    /// When to look next for plugins that nothing refers to; none: the node has just started.
+    /// The time of the next check for unreferenced plugins. `None` until the first pass.
     removal_at: Option<Duration>,
-    /// The published plugin that was last fetched without a replica needing it, and when to look for the next one.
+    /// The published plugin that was last fetched without a replica needing it. `copy_at` is the time to
+    /// check for the next one.
     copied: Option<PluginDigest>,
     copy_at: Duration,
 }
 
 #[derive(Debug)]
 struct Compiled {
-    /// Why the engine does not take it, if it does not.
+    /// The engine's reason for refusing the plugin, if it did.
     refused: Option<String>,
-    /// Until when it is kept although nobody asks for it.
+    /// The time until which the result stays cached if it is not used again.
     kept_until: Duration,
 }
 
@@ -35,8 +36,8 @@ impl Plugins {
         self.fetches.end(plugin, retry_at);
     }
 
-    /// The engine has taken a plugin, or refused it. What it refuses now it may take later, if it lacked
-    /// memory.
+    /// Records the outcome of a compilation. A refused plugin is retried with backoff, because the engine may
+    /// only have lacked memory.
     pub(super) fn compiled(
         &mut self,
         plugin: CodeId,
@@ -79,7 +80,8 @@ impl Plugins {
         }
     }
 
-    /// Whether the node holds the bytes of a plugin that a group needs. If not they are fetched.
+    /// Returns whether the node has the file of a plugin that a group needs, and starts a fetch if it does
+    /// not.
     pub(super) fn is_here(
         &mut self,
         view: &View<'_>,
@@ -94,7 +96,8 @@ impl Plugins {
         is_here
     }
 
-    /// Whether a plugin that a group needs is compiled, or why it cannot be. If nobody has tried yet it is.
+    /// Returns the result of compiling a plugin that a group needs. If there is none yet, starts the fetch or
+    /// compilation, and returns `None`.
     fn is_compiled(
         &mut self,
         view: &View<'_>,
@@ -117,7 +120,7 @@ impl Plugins {
         None
     }
 
-    /// Compiles the plugin of an upgrade, and tells the catalog.
+    /// Compiles the plugin of an upgrade, and reports the result to the catalog.
     pub(super) fn prepare(
         &mut self,
         view: &View<'_>,
@@ -132,7 +135,8 @@ impl Plugins {
         }
     }
 
-    /// Provides replicas with what they wait for, and lets go of what nobody has asked for in a while.
+    /// Passes compiled plugins to blocked replicas, and evicts compiled plugins that have not been used
+    /// recently.
     pub(super) fn decide(&mut self, view: &View<'_>, look: &mut Look<'_>) {
         self.fetches.forget_until(look.now);
         self.compilations.forget_until(look.now);
@@ -172,7 +176,7 @@ impl Plugins {
             .plugins()
             .map(|plugin| plugin.digest)
             .filter(|plugin| !view.plugins.contains(plugin));
-        // Taking turns keeps a plugin that no node has from blocking the others.
+        // Round-robin order keeps a plugin that no node has from blocking the others.
         self.copied = lacking.min_by_key(|plugin| (Some(*plugin) <= self.copied, *plugin));
         self.copy_at = look.now + look.policy.look_interval;
         if let Some(plugin) = self.copied {
@@ -180,8 +184,8 @@ impl Plugins {
         }
     }
 
-    /// Has plugins removed now and then that nothing refers to. What this node knows of the catalog may be old: others
-    /// may have been published since.
+    /// Periodically removes unreferenced plugins. This needs a fresh catalog, because a stale one may miss
+    /// newly published plugins.
     fn remove_unneeded(&mut self, view: &View<'_>, look: &mut Look<'_>) {
         let next = look.now + look.policy.removal_interval;
         if look.now < *self.removal_at.get_or_insert(next) {
@@ -197,7 +201,8 @@ impl Plugins {
     }
 }
 
-/// Why this node cannot provide the limits of a group's pending reconfiguration. Its replica would stop at that entry.
+/// Returns why this node cannot provide the limits of a group's pending reconfiguration, if it cannot. Its
+/// replica would stop at that entry.
 fn exceeded_capacity(group: &Group, policy: &ControlPolicy) -> Option<String> {
     let wanted = group.upgrade()?.edit.as_ref()?.applied_to(&group.settings()).limits.memory_bytes_max;
     let max = policy.group_memory_bytes_max;
@@ -205,7 +210,7 @@ fn exceeded_capacity(group: &Group, policy: &ControlPolicy) -> Option<String> {
         .then(|| format!("its address space limits memory_bytes_max to {max}, but {wanted} is required"))
 }
 
-/// Whether a group with a replica on this node is about to run this plugin.
+/// Returns whether a group with a replica on this node is about to upgrade to this plugin.
 fn is_upgrade(view: &View<'_>, plugin: CodeId) -> bool {
     // A group stays on the agenda during its upgrade.
     let groups = view.groups.iter().filter_map(|id| view.catalog.group(*id));

@@ -1,8 +1,8 @@
-//! Groups that have lost a majority of their voters for good, and go on with those that are left because an
-//! operator says so.
+//! Reports recoveries to the catalog. In a recovery, an operator forces a group that has permanently lost its
+//! quorum to continue with the surviving replicas.
 //!
-//! Raft does it, by what the survivors have. The catalog learns of it from whoever leads the group then, so
-//! that a crash in between leaves nothing undone: no member is added or removed before the catalog knows.
+//! Raft performs the recovery from the survivors' data. The group's next leader reports it, so a crash in
+//! between cannot lose the report. No member is added or removed until the catalog has recorded the recovery.
 
 use super::{ChangeId, LeadingReplica, Look, View};
 use crate::planted::planted;
@@ -10,7 +10,7 @@ use quorate_catalog::{CatalogState, Change};
 use quorate_consensus::Configuration;
 use quorate_types::GroupId;
 
-/// The recovery of a group that the catalog does not know of yet.
+/// A group's recovery that the catalog has not recorded yet.
 pub(super) struct Recovery<'a> {
     group: GroupId,
     configuration: &'a Configuration,
@@ -23,7 +23,7 @@ impl<'a> Recovery<'a> {
         is_unknown.then_some(Self { group, configuration })
     }
 
-    /// Tells the catalog of all recoveries that it does not know of.
+    /// Reports all unrecorded recoveries to the catalog.
     pub(super) fn decide(view: &View<'a>, look: &mut Look<'_>) {
         for recovery in view.leading.iter().filter_map(|replica| Self::of(view.catalog, replica)) {
             look.unsettled.insert(recovery.group);

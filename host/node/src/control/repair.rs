@@ -1,6 +1,5 @@
-//! Replicas that are broken are replaced: removed from their groups, and added again under new
-//! numbers. That is what an operator would do, and as safe: a replica that may have forgotten how it voted
-//! never votes again.
+//! Replaces broken replicas: each is removed from its group, and added again with a new replica ID. This is
+//! as safe as a manual replacement, because a replica that may have lost its vote never votes again.
 
 use super::{BrokenReplica, ChangeId, ControlEffect, Look, Notice, View};
 use crate::planted::planted;
@@ -8,32 +7,32 @@ use quorate_catalog::{Change, Group, Renewal};
 use quorate_types::{GroupId, NodeId, ReplicaId};
 use std::collections::BTreeMap;
 
-/// The broken replicas of a node.
+/// Tracks the broken replicas on a node until they are replaced.
 #[derive(Debug, Default)]
 pub(super) struct Repair {
     broken: BTreeMap<GroupId, Broken>,
-    /// How often the replica of a group was replaced since the node started.
+    /// How many times each group's replica has been replaced since the node started.
     replaced: BTreeMap<GroupId, u32>,
 }
 
 #[derive(Debug)]
 struct Broken {
-    /// The number of the replica, once it is known.
+    /// The replica's ID, once it is known.
     replica: Option<ReplicaId>,
     why: String,
     evidence: Evidence,
-    /// Whether the change that was asked for last replaces the replica.
+    /// Whether the most recently proposed catalog change replaces the replica.
     is_replaced: bool,
 }
 
-/// What a broken replica had.
+/// The progress of quarantining a broken replica's data for diagnosis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Evidence {
-    /// It is to be moved aside.
+    /// The data has yet to be quarantined.
     Wanted,
-    /// It is being moved aside.
+    /// The data is being quarantined.
     Awaited,
-    /// It was moved aside, or there is none.
+    /// The data has been quarantined, or there is none.
     Done,
 }
 
@@ -50,16 +49,16 @@ impl Repair {
         }
     }
 
-    /// The catalog knows of the broken replica of this group. A change that fails replaces none: the catalog
-    /// may be out of reach for long.
+    /// Records that the catalog has applied the report of this group's broken replica. Failed reports do not
+    /// count as replacements, because the catalog may be unreachable for a long time.
     pub(super) fn noted(&mut self, group: GroupId) {
         if self.broken.get(&group).is_some_and(|broken| broken.is_replaced) {
             *self.replaced.entry(group).or_default() += 1;
         }
     }
 
-    /// A broken replica is remembered until it is no more: what its group cannot spare now it may be able to
-    /// spare later.
+    /// Reports broken replicas to the catalog. Each is tracked until it has left its group, because a group
+    /// that cannot spare the replica now may be able to later.
     pub(super) fn decide(&mut self, view: &View<'_>, look: &mut Look<'_>) {
         let replaced = &self.replaced;
         self.broken.retain(|id, broken| {
@@ -71,7 +70,7 @@ impl Repair {
                     let is_spared = matches!(group.renewal(replica), Renewal::Member | Renewal::Newcomer);
                     is_spared || !planted!(ForgetBroken)
                 }
-                // A catalog that is old may not know of the replica yet.
+                // A stale catalog may not list the replica yet.
                 None => !look.ensure_fresh(view),
             }
         });
@@ -90,7 +89,8 @@ impl Broken {
         let replaces = matches!(renewal, Renewal::Member | Renewal::Newcomer);
         let breaks_again = replaces && replaced >= look.policy.replaced_per_group_max;
         let renew = look.policy.rebuild_replicas && !breaks_again;
-        // A change of members waits for a newcomer: it must go on with another one, or be taken back.
+        // A membership change is waiting for a broken new member, so it must continue with a replacement, or
+        // be reverted.
         let is_due = renewal == Renewal::Newcomer || (renewal == Renewal::Member && renew);
         let id = ChangeId::Broken(group.id);
         let is_noted = group.has_alarm(replica) && !is_due;
@@ -113,7 +113,8 @@ impl Broken {
     }
 }
 
-/// The replica that is to be replaced, with its node.
+/// Returns the replica to replace, with its node. This is the broken replica, unless a planted bug is
+/// enabled.
 fn blamed(node: NodeId, group: &Group, broken: ReplicaId) -> (NodeId, ReplicaId) {
     let sound = group.members.iter().find(|member| planted!(ReplaceSound) && member.replica != broken);
     sound.map_or((node, broken), |sound| (sound.node, sound.replica))

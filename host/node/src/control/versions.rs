@@ -1,6 +1,6 @@
-//! The version that a group runs: wanted by the catalog, made ready on the nodes of its replicas, put into
-//! the group's own log by its leader, and told to the catalog from there. Whoever leads after a crash goes
-//! on.
+//! Drives plugin upgrades. The catalog records the desired version, and the nodes of the group's replicas
+//! compile it. The leader then proposes the activation in the group's own log, and reports its outcome to the
+//! catalog. A new leader can resume after a crash.
 
 use super::{ChangeId, ControlEffect, LeadingReplica, Look, Notice, View};
 use crate::planted::planted;
@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-/// The upgrades of groups that this node leads.
+/// Tracks the upgrades of the groups that this node leads.
 #[derive(Debug, Default)]
 pub(super) struct Versions {
     under_way: BTreeMap<GroupId, UnderWay>,
@@ -22,22 +22,22 @@ pub(super) struct Versions {
 
 #[derive(Debug)]
 struct UnderWay {
-    /// Which upgrade of the group.
+    /// The upgrade's sequence number within the group.
     number: u64,
     waits_for: UpgradeWait,
-    /// Since when only nodes that cannot be reached are not ready.
+    /// The time since which all nodes that are not ready have been unreachable.
     only_absent_since: Option<Duration>,
     proposed_at: Option<Duration>,
 }
 
-/// What an upgrade waits for.
+/// The condition that an upgrade is waiting for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum UpgradeWait {
     /// These nodes have yet to compile the plugin.
     Compiled(Vec<NodeId>),
-    /// The same, and none of them can be reached.
+    /// These nodes have yet to compile the plugin, and are all unreachable.
     Absent(Vec<NodeId>),
-    /// The activation was proposed.
+    /// The activation has been proposed, but not applied.
     Applied,
 }
 
@@ -88,7 +88,7 @@ impl Versions {
         if under_way.is_due(nodes_to_wait_for(view, group, upgrade), look) {
             look.notice(Notice::Activates { group: id, number, target: upgrade.target() });
             let activation = Activation { number, plugin: upgrade.digest };
-            // Older nodes do not know what is asked for by the second, and would make something else of it.
+            // Older nodes do not support `Order::ActivateWhole`, and would misinterpret it.
             let is_read = view.catalog.level() >= Level::NAMED;
             let order = match &upgrade.edit {
                 Some(edit) => Order::Reconfigure { number, edit: edit.clone() },
@@ -105,7 +105,7 @@ impl UnderWay {
         Self { number, waits_for: UpgradeWait::Applied, only_absent_since: None, proposed_at: None }
     }
 
-    /// Whether the activation is to be proposed now.
+    /// Returns whether to propose the activation now, and if so, records the proposal.
     fn is_due(&mut self, nodes: Option<UpgradeWait>, look: &Look<'_>) -> bool {
         let (now, policy) = (look.now, look.policy);
         let is_ready = match &nodes {
@@ -127,12 +127,13 @@ impl UnderWay {
     }
 }
 
-/// The last activation that the replica has applied, if the catalog has yet to be told what came of it.
+/// Returns the replica's last applied activation, if its outcome has not been reported to the catalog yet.
 fn unknown_activation<'a>(group: &Group, replica: &'a LeadingReplica) -> Option<&'a ActivationRecord> {
     replica.applied.activation.as_deref().filter(|record| !is_known(group, record))
 }
 
-/// Whether the catalog has this from the group's log, or has forgotten it since.
+/// Returns whether the catalog has recorded this activation's outcome, or has already dropped the upgrade
+/// from its history.
 fn is_known(group: &Group, record: &ActivationRecord) -> bool {
     match group.upgrades.iter().find(|upgrade| upgrade.number == record.number) {
         Some(upgrade) => upgrade.outcome.as_ref().is_some_and(|outcome| outcome.index >= Some(record.index)),
@@ -140,7 +141,7 @@ fn is_known(group: &Group, record: &ActivationRecord) -> bool {
     }
 }
 
-/// The upgrade that is wanted of a group, and is not in its log yet.
+/// Returns the group's next desired upgrade that the replica has not applied yet.
 fn pending_upgrade<'a>(view: &View<'_>, group: &'a Group, replica: &LeadingReplica) -> Option<&'a Upgrade> {
     let last = replica.applied.activation.as_ref().map_or(0, |record| record.number);
     // A recovery can undo an upgrade. The group repeats it, so that it runs the version that the catalog reports.
@@ -149,18 +150,18 @@ fn pending_upgrade<'a>(view: &View<'_>, group: &'a Group, replica: &LeadingRepli
     group.upgrades.iter().filter(may_be_lost).chain(group.upgrade()).find(|upgrade| upgrade.number > last)
 }
 
-/// The nodes that have yet to compile the plugin, as far as it is worth waiting for them.
+/// Returns the nodes that have yet to compile the plugin, or `None` if there is no need to wait.
 fn nodes_to_wait_for(view: &View<'_>, group: &Group, upgrade: &Upgrade) -> Option<UpgradeWait> {
     let is_ready = |node: NodeId| upgrade.prepared.contains(&node);
     // Witnesses run no plugin.
     let with_data = group.placed().filter(|member| !member.role.is_witness());
     let waiting: Vec<NodeId> = with_data.map(|member| member.node).filter(|node| !is_ready(*node)).collect();
-    // No node prepares an upgrade that is repeated. A replica compiles the plugin when it reaches the entry.
+    // No node prepares a repeated upgrade. A replica compiles the plugin when it reaches the entry.
     if waiting.is_empty() || upgrade.is_done() || planted!(ActivateUnprepared) {
         return None;
     }
     let voters = || group.members.iter().filter(|member| member.role.votes());
-    // A witness has nothing to compile, and is part of the majority that goes on.
+    // A witness has nothing to compile, and counts toward the majority that can make progress.
     let ready = voters().filter(|member| member.role.is_witness() || is_ready(member.node)).count();
     let is_absent = |node: &NodeId| !view.reachable.contains(node);
     if ready * 2 > voters().count() && waiting.iter().all(is_absent) {

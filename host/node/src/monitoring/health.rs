@@ -1,14 +1,15 @@
-//! The health of one group.
+//! Assesses the health of a group from the reports of its replicas.
 
 use super::{LimitUsage, is_nearly_full};
 use quorate_catalog::Group;
 use quorate_types::{GroupId, Member, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A group is reported once this many consecutive calls have trapped. A few bad commands are the client's problem.
+/// A group is reported once this many consecutive calls have trapped. A few bad commands are the client's
+/// problem.
 const TRAPS_IN_A_ROW_MIN: u32 = 5;
 
-/// Whether a replica applies entries.
+/// The run state of a replica, which determines whether it applies entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ReplicaRun {
     Starting,
@@ -41,7 +42,7 @@ pub struct ReplicaReport {
 }
 
 impl ReplicaReport {
-    /// Whether the plugin fails on every call, and the group has not been frozen for that.
+    /// Returns whether the plugin keeps trapping, and the group has not been frozen for that.
     #[must_use]
     pub fn is_trapping(&self) -> bool {
         self.traps_in_a_row >= TRAPS_IN_A_ROW_MIN && !self.is_frozen
@@ -62,7 +63,7 @@ pub struct Observations {
 pub enum Health {
     #[default]
     Healthy,
-    /// The nodes that could tell did not report, or the group is not in service.
+    /// The nodes that host the group did not report, or the group is not in service.
     Unknown,
     /// The group accepts commands, but needs attention.
     Degraded,
@@ -79,7 +80,7 @@ pub enum Trouble {
     NoReplica,
     /// There is no leader yet, because replicas are starting.
     Starting,
-    /// A majority of the voters runs, but has not elected a leader.
+    /// A majority of the voters is running, but has not elected a leader.
     Electing,
     Frozen,
     NodeDown(NodeId),
@@ -90,7 +91,7 @@ pub enum Trouble {
     TimerTrapped,
     Trapping,
     ConsumerBacklog,
-    /// The backlog has reached its limit.
+    /// The backlog of unacknowledged events has reached its limit.
     StreamFull,
     Limit(LimitUsage),
     SliceStuck,
@@ -98,7 +99,7 @@ pub enum Trouble {
 }
 
 impl Trouble {
-    /// The stable name in the API.
+    /// Returns the issue's stable name in the API.
     #[must_use]
     pub fn kind(self) -> &'static str {
         match self {
@@ -126,7 +127,7 @@ impl Trouble {
         }
     }
 
-    /// Whether requests fail until an operator acts. A start or an election ends by itself.
+    /// Returns whether requests fail until an operator acts. A start or an election ends by itself.
     pub(super) fn is_critical(self) -> bool {
         match self {
             Self::NoQuorum | Self::NoReplica | Self::Frozen | Self::StreamFull | Self::SliceStuck => true,
@@ -161,7 +162,7 @@ impl GroupStatus {
 }
 
 impl Observations {
-    /// The status of a group or range. A group that is not in service has no troubles.
+    /// Returns the status of a group or range. A group that is not in service has no issues.
     #[must_use]
     pub fn status(&self, group: &Group) -> GroupStatus {
         let mut status = self.assess(group.id, &group.members, group.limits.event_retention_bytes_max);
@@ -219,9 +220,10 @@ impl Observations {
         status
     }
 
-    /// Recovery can lose data, so it is advised only if a majority is known to be gone.
+    /// Diagnoses why a group has no leader. Recovery can lose data, so it is advised only if a majority is
+    /// known to be gone.
     fn why_no_leader(&self, group: GroupId, members: &[Member]) -> Trouble {
-        // A node that reports no replica has yet to create it.
+        // A node that reports no replica of the group has yet to create it.
         let run = |member: &Member| match self.reports.get(&member.node).map(|replicas| replicas.get(&group))
         {
             _ if self.down.contains(&member.node) => ReplicaRun::Failed,
@@ -241,7 +243,8 @@ impl Observations {
         }
     }
 
-    /// An idle follower remembers a leader that is gone, so it is believed only if that leader could not be asked.
+    /// Determines the leader from the reports. An idle follower may remember a leader that is gone, so its
+    /// report is trusted only if that leader's own state is unknown.
     fn leader(&self, reports: &[(NodeId, &ReplicaReport)]) -> Option<NodeId> {
         let claims = reports.iter().filter(|(node, report)| {
             report.run != ReplicaRun::Failed

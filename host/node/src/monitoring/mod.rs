@@ -11,7 +11,7 @@ pub use health::{GroupStatus, Health, Observations, ReplicaReport, ReplicaRun, T
 pub use limits::{Limit, LimitUsage, near_limits};
 pub use problems::{Condition, Problem, quota_conditions};
 
-/// A limit counts as nearly reached from this share on.
+/// The usage, in percent, from which a limit counts as nearly reached.
 const NEARLY_FULL_PERCENT: u128 = 80;
 
 /// Whether `used` is at least 80% of `max`.

@@ -1,3 +1,5 @@
+//! Tests of group health assessment, and of the order and remedies of problems.
+
 use super::*;
 use quorate_catalog::Quotas;
 use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId, TenantShare};

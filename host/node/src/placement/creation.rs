@@ -1,4 +1,4 @@
-//! The facts for placing a new group, which any node can build without asking the driver.
+//! Builds the facts for placing a new group or range. Any node can do this without contacting the driver.
 
 use super::facts::registered_facts;
 use quorate_catalog::{CatalogState, Group, Node, RangeNodes};
@@ -8,10 +8,12 @@ use quorate_placement::{
 use quorate_types::{MemberRole, NodeId};
 use std::collections::BTreeSet;
 
-/// Surveys say only which disks have reached the fill limit, not how large they are.
+/// A placeholder for a full disk. Surveys report only which disks have reached the fill limit, not their
+/// sizes.
 const FULL_DISK: DiskFacts = DiskFacts { capacity_bytes: 100, used_bytes: 100 };
 
-/// All registered nodes as candidates for a new group. `full` is [`Reporter::full_nodes`](super::Reporter::full_nodes).
+/// Returns all registered nodes as candidates for a new group. `full` is
+/// [`Reporter::full_nodes`](super::Reporter::full_nodes).
 #[must_use]
 pub fn creation_facts(
     catalog: &CatalogState,
@@ -34,10 +36,11 @@ pub fn creation_facts(
     catalog.nodes().map(candidate).collect()
 }
 
-/// The nodes for a new range of about `bytes`, with the shape of `model`. A pinned model allows only its own.
+/// Chooses the nodes for a new range of about `bytes`, with as many voters and witnesses as the group
+/// `model`. If `model` is pinned, only its nodes are eligible.
 ///
 /// # Errors
-/// The reason, in words, if too few nodes are eligible.
+/// Returns a message if too few nodes are eligible.
 pub fn range_nodes(
     candidates: &[Candidate],
     model: &Group,

@@ -32,7 +32,8 @@ pub(super) struct Observations {
 }
 
 impl Observations {
-    /// The facts, which hold until `horizon` unless an observation or the catalog changes.
+    /// Builds the planner's facts. They stay valid until the earliest deadline recorded in `horizon`, unless
+    /// an observation or the catalog changes.
     pub(super) fn facts(
         &self,
         driver: NodeId,
@@ -46,7 +47,7 @@ impl Observations {
         }
         let groups = view.catalog.groups().map(|group| {
             let mut facts = self.group_facts(group, &settings, policy, horizon);
-            // Its size is changing, so balancing would move it by a wrong figure.
+            // A resharding is changing the range's size, so balancing would act on a wrong value.
             facts.is_cooling_down |= view
                 .catalog
                 .sharded_of(group)
@@ -122,7 +123,8 @@ impl Observations {
         }
     }
 
-    /// The voters that would refuse the leadership or hand it back.
+    /// Returns the voters whose priority is too low to lead: they would refuse the leadership or transfer it
+    /// back.
     fn outranked(&self, group: &Group, priorities: &[(NodeId, u32)]) -> Vec<NodeId> {
         if priorities.is_empty() || planted!(IgnorePriorities) {
             return Vec::new();
@@ -138,8 +140,8 @@ impl Observations {
         voters.filter(|voter| priority(*voter) < highest).collect()
     }
 
-    /// The members that are broken, or that the leader's node does not hear. Raft's own progress is not used,
-    /// because it is outdated while a group hibernates.
+    /// Returns the members that are broken, or that the leader's node has no contact with. Raft's own
+    /// progress is not used, because it is outdated while a group hibernates.
     fn lagging(&self, group: &Group, leader: Option<NodeId>) -> Vec<NodeId> {
         let observed = leader.and_then(|leader| self.liveness.node(leader));
         let is_unheard = |node| Some(node) != leader && observed.is_some_and(|leader| !leader.hears(node));
@@ -149,7 +151,7 @@ impl Observations {
     }
 }
 
-/// What the catalog says about a node. It counts as warm and settled, with an unknown disk.
+/// Builds a node's facts from the catalog alone. The node counts as warm and settled, with an unknown disk.
 pub(super) fn registered_facts(node: &Node, health: NodeHealth) -> NodeFacts {
     NodeFacts {
         labels: node.labels(),

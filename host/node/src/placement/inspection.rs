@@ -1,4 +1,4 @@
-//! Answers operators' questions from a snapshot of the driver's facts.
+//! Answers operator queries from a snapshot of the driver's facts.
 
 use super::{
     DriverView, DriverWait, GroupExplanation, NodeOverview, Overview, RebalancePlan, liveness::Liveness,
@@ -21,7 +21,7 @@ pub struct Inspection {
     ranges: RangePlan,
     paused_until_ms: Option<u64>,
     is_informed: bool,
-    /// In the order of `facts.nodes`, which is by ID.
+    /// One entry per node, in the order of `facts.nodes`, which is sorted by ID.
     conditions: Vec<Condition>,
 }
 
@@ -60,7 +60,7 @@ impl Inspection {
         }
     }
 
-    /// The state of the cluster and the next decisions.
+    /// Returns the state of the cluster and the next decisions.
     #[must_use]
     pub fn overview(&self) -> Overview {
         let plan = plan(&self.facts, PlanOptions::all(&self.facts.settings));
@@ -147,13 +147,14 @@ impl Inspection {
         self.ranges.problems.iter().filter(move |(group, _)| *group == id).map(|(_, problem)| problem.clone())
     }
 
-    /// Every step of a node's drain, whether or not one was requested.
+    /// Plans every step of a node's drain, whether or not a drain was requested.
     #[must_use]
     pub fn drain(&self, node: NodeId) -> Vec<DrainMove> {
         plan_drain(&self.facts, node)
     }
 
-    /// At most `max` transfers that even out the leaders of one tenant's active groups, or of all tenants'.
+    /// Plans at most `max` transfers that balance the leaders of the active groups of one tenant, or of all
+    /// tenants.
     #[must_use]
     pub fn rebalance(&self, tenant: Option<&str>, max: usize) -> RebalancePlan {
         let is_selected = |id: GroupId| {

@@ -4,13 +4,13 @@ use quorate_catalog::CatalogState;
 use quorate_placement::NodeHealth;
 use quorate_types::{Member, NodeId, NodeReport, PlacementDecision, Survey};
 
-/// What the driver's node knows without a survey.
+/// The state that the driver's node knows locally, without a survey.
 #[derive(Clone, Copy, Debug)]
 pub struct DriverView<'a> {
     pub catalog: &'a CatalogState,
     /// The applied members of the catalog's own group.
     pub catalog_members: &'a [Member],
-    /// In milliseconds since the Unix epoch.
+    /// The wall clock, in milliseconds since the Unix epoch.
     pub wall_ms: u64,
 }
 
@@ -23,7 +23,7 @@ pub enum DriverInput {
     Decided { accepted: Option<Vec<bool>> },
 }
 
-/// What the driver's node must do.
+/// An action that the driver's node must execute.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DriverEffect {
     /// Survey a node, possibly this one. Always answer with [`DriverInput::Reported`], within about two rounds.

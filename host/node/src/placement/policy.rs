@@ -1,8 +1,8 @@
-//! The driver's timing.
+//! Defines the placement driver's intervals.
 
 use std::time::Duration;
 
-/// The pause between plans grows by this much per group, which bounds the driver's share of a core.
+/// The interval between plans grows by this much per group, which bounds the driver's CPU usage.
 const PLAN_PAUSE_PER_GROUP: Duration = Duration::from_micros(15);
 
 /// The driver's timing. Its timeouts are counted in rounds of `survey_interval`.
@@ -31,7 +31,7 @@ impl DriverPolicy {
     }
 }
 
-/// `base`, doubled `times` times.
+/// Returns `base` multiplied by two to the power of `times`.
 pub(super) fn doubled(base: u32, times: u32) -> u32 {
     base.saturating_mul(2u32.saturating_pow(times))
 }

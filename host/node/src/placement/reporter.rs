@@ -11,9 +11,10 @@ use std::{
     time::Duration,
 };
 
-/// A smaller change of a group's size is not reported.
+/// The minimum change of a group's size that is reported.
 const SIZE_STEP_BYTES: u64 = 64 << 10;
-/// The number of resignations that are remembered. Beyond it, the reports start over.
+/// The maximum number of leadership resignations that are retained. Beyond it, the reporter resets, and sends
+/// a full report.
 const RESIGNATIONS_MAX: usize = 4096;
 /// The number of manual transfers that are remembered for a future driver.
 const MANUAL_TRANSFERS_MAX: usize = 4096;
@@ -29,7 +30,7 @@ pub struct GroupSample {
     pub bytes: u64,
     /// The cumulative CPU time for commands. It may start again from zero.
     pub command_time: Duration,
-    /// The cumulative CPU time for queries, likewise.
+    /// The cumulative CPU time for queries. It may also start again from zero.
     pub query_time: Duration,
     /// See [`priorities`].
     pub priorities: Vec<(NodeId, u32)>,
@@ -37,7 +38,7 @@ pub struct GroupSample {
     pub range: Option<Box<RangeReport>>,
 }
 
-/// The election priorities of a group that differ from the default.
+/// Returns the election priorities of a group that differ from the default.
 #[must_use]
 pub fn priorities(configuration: &Configuration) -> Vec<(NodeId, u32)> {
     let all =
@@ -51,9 +52,9 @@ pub fn priorities(configuration: &Configuration) -> Vec<(NodeId, u32)> {
 /// driver, so lost replies and the surveys of a deposed driver do no harm.
 #[derive(Debug)]
 pub struct Reporter {
-    /// The latest change.
+    /// The sequence number of the latest change.
     sequence: ReportSequence,
-    /// A driver that has seen less than this number must start over.
+    /// A driver whose last seen sequence number is lower than this needs a full report.
     first_number: u64,
     /// Counts the reports, to detect groups that are missing from the samples.
     round: u64,
@@ -88,7 +89,7 @@ enum Delta<'a> {
 }
 
 impl Reporter {
-    /// `run` must differ for each start of the node.
+    /// Creates a reporter. `incarnation` must differ for each start of the node.
     #[must_use]
     pub fn new(run: u64) -> Self {
         Self {
@@ -155,13 +156,15 @@ impl Reporter {
         });
     }
 
-    /// The reported load of a led group's commands and queries, in microseconds per second.
+    /// Returns the reported command and query load of a group that this node leads, in microseconds per
+    /// second.
     #[must_use]
     pub fn load(&self, group: GroupId) -> Option<u64> {
         self.led.get(&group).map(|led| led.figures.command_load.saturating_add(led.figures.query_load))
     }
 
-    /// The nodes whose disks have reached the fill limit. Empty if no driver has surveyed this node recently.
+    /// Returns the nodes whose disks have reached the fill limit. Empty if no driver has surveyed this node
+    /// recently.
     #[must_use]
     pub fn full_nodes(&self, now: Duration) -> &[NodeId] {
         if now < self.surveyed_at + FULL_NODES_LIFETIME { &self.full_nodes } else { &[] }
@@ -198,7 +201,8 @@ impl Reporter {
         }
     }
 
-    /// Forgets the resignations. Everything else is renumbered, so that a partial report can be continued.
+    /// Drops the resignations, which forces a full report. Everything else is renumbered, so that a partial
+    /// report can be continued.
     fn start_over(&mut self) {
         self.resigned.clear();
         self.first_number = advance(&mut self.sequence);
@@ -208,7 +212,7 @@ impl Reporter {
         }
     }
 
-    /// The changes after a sequence number, oldest first.
+    /// Returns the changes after a sequence number, oldest first.
     fn deltas_after(&self, seen: u64) -> Vec<(u64, Delta<'_>)> {
         if seen == self.sequence.number {
             return Vec::new();
@@ -240,14 +244,15 @@ impl LedGroup {
         }
     }
 
-    /// Returns whether the figures changed enough to be reported.
+    /// Adds a sample, and returns whether the group's statistics changed enough to be reported.
     fn update(&mut self, now: Duration, sample: GroupSample) -> bool {
         let GroupSample { group, term, bytes, command_time, query_time, priorities, range } = sample;
         if range
             .as_ref()
             .is_some_and(|new| self.figures.range.as_ref().is_none_or(|old| old.bounds != new.bounds))
         {
-            // The earlier load was that of other keys, and of moving them.
+            // The range's bounds have changed, so the earlier load reflects other keys, and the cost of
+            // moving them.
             (self.commands, self.queries) =
                 (SmoothedLoad::new(now, command_time), SmoothedLoad::new(now, query_time));
         }

@@ -1,4 +1,4 @@
-//! When the driver plans: only after a fact has changed or expired, and at a limited rate.
+//! Decides when the driver plans: only after a fact has changed or expired, and at a limited rate.
 
 use super::{DriverPolicy, policy::doubled};
 use std::time::Duration;
@@ -13,7 +13,7 @@ const RETRY_ROUNDS_MAX: u32 = 16;
 pub(super) enum Staleness {
     #[default]
     Current,
-    /// Only sizes, loads or disk usage.
+    /// Only sizes, loads or disk usage have changed.
     Drifted,
     Changed,
 }
@@ -24,7 +24,8 @@ impl Staleness {
     }
 }
 
-/// Compares the current time with deadlines, and remembers when the first answer will change.
+/// Compares the current time with deadlines, and records the earliest one in the future, at which a plan
+/// expires.
 #[derive(Debug)]
 pub(super) struct Horizon {
     pub(super) now: Duration,
@@ -44,7 +45,7 @@ impl Horizon {
         self.now < deadline
     }
 
-    /// The same for a deadline in milliseconds since the Unix epoch.
+    /// Like `is_before`, for a deadline in milliseconds since the Unix epoch.
     pub(super) fn is_before_wall(&mut self, deadline_ms: u64) -> bool {
         self.is_before(self.now + Duration::from_millis(deadline_ms.saturating_sub(self.wall_ms)))
     }
@@ -54,7 +55,7 @@ impl Horizon {
 pub(super) struct Schedule {
     staleness: Staleness,
     planned_at: Option<Duration>,
-    /// The shortest time until the next plan.
+    /// The minimum time between the last plan and the next.
     pause: Duration,
     expires_at: Option<Duration>,
     /// The number of consecutive proposals without effect.
@@ -67,7 +68,7 @@ impl Schedule {
         self.staleness = self.staleness.max(staleness);
     }
 
-    /// The time of the next plan; `None` while the last one holds.
+    /// Returns the time of the next plan, or `None` while the last plan is still valid.
     pub(super) fn due_at(&self, policy: &DriverPolicy) -> Option<Duration> {
         let Some(planned_at) = self.planned_at else { return Some(Duration::ZERO) };
         let stale_at = match self.staleness {
@@ -86,7 +87,7 @@ impl Schedule {
         self.pause = pause;
     }
 
-    /// Takes the outcome of a proposal.
+    /// Records the outcome of a proposal, and backs off if no decision was accepted.
     pub(super) fn decided(&mut self, now: Duration, is_any_accepted: bool, policy: &DriverPolicy) {
         self.staleness = Staleness::Changed;
         if is_any_accepted {

@@ -1,4 +1,4 @@
-//! Which nodes to survey, with at most one survey in flight per node.
+//! Schedules the driver's surveys of nodes, with at most one in flight per node.
 
 use super::{DriverEffect, DriverPolicy};
 use quorate_catalog::CatalogState;
@@ -22,7 +22,7 @@ struct Surveyed {
 }
 
 impl Surveys {
-    /// Adds the nodes that registered, and forgets those that were removed.
+    /// Adds the nodes that have registered, and drops those that were removed.
     pub(super) fn follow(&mut self, catalog: &CatalogState) {
         self.nodes.retain(|node, _| catalog.node(*node).is_some());
         for node in catalog.nodes() {
@@ -67,7 +67,7 @@ impl Surveys {
         next
     }
 
-    /// Ends the survey of a node. Returns false if none was in flight.
+    /// Ends the survey of a node. Returns `false` if none was in flight.
     pub(super) fn end(&mut self, now: Duration, node: NodeId, report: Option<&NodeReport>) -> bool {
         let Some(node) = self.nodes.get_mut(&node).filter(|node| node.is_in_flight) else { return false };
         node.is_in_flight = false;

@@ -1,3 +1,5 @@
+//! Writes a new local snapshot in checksummed chunks, and installs it once it is complete.
+
 use super::{
     group_folder::GroupFolder,
     manifest::{Manifest, SNAPSHOT_CHUNK_BYTES},
@@ -17,13 +19,13 @@ use std::{
     sync::Arc,
 };
 
-/// A snapshot being written, in a folder of its own that is removed when this is dropped.
+/// Writes a snapshot into a temporary directory, which is removed on drop.
 pub(super) struct Writer {
     store: Arc<GroupFolder>,
     header: SnapshotHeader,
     folder: PathBuf,
     file: IncrementalSyncFile,
-    /// The chunk that is not full yet.
+    /// The current, partially filled chunk.
     chunk: Vec<u8>,
     chunk_crc32c: Vec<u32>,
     bytes: u64,
@@ -36,7 +38,8 @@ impl Writer {
             store.prepare(&mut snapshots)?;
             SnapshotDir::Taking { number: snapshots.next_number() }.path(&store.path)
         };
-        // It has to survive a power failure only once it is whole, and has another name.
+        // The parent is not synced: the directory must survive a power failure only once it is complete and
+        // renamed.
         fs::create_dir(&folder).map_err(StorageError::io("create the directory", &folder))?;
         let data = folder.join(DATA);
         let file = File::create(&data).map_err(StorageError::io("create", &data))?;
@@ -61,7 +64,7 @@ impl Writer {
 
     fn complete(mut self) -> Result<SnapshotInfo, StorageError> {
         let data = self.folder.join(DATA);
-        // Sessions come last: only now is it known where in the log the snapshot is.
+        // The sessions are written last, because the snapshot's log position is not known until now.
         let sessions = self.header.point.tables.encode();
         self.header.point.tables = self.header.point.tables.without_rows();
         self.write_all(&sessions).map_err(StorageError::io("write", &data))?;
@@ -74,12 +77,12 @@ impl Writer {
         let (group, header) = (self.store.group, self.header.clone());
         let manifest = Manifest::new(group, header, self.bytes, sessions_bytes, checksums);
         write_file_atomically(&self.folder.join(MANIFEST), &manifest.bytes)?;
-        // Dropped from here on, the writer finds its folder gone, or removes what could not be installed.
+        // After a successful install, `drop` finds no directory. After a failed one, it removes the files.
         self.store.install(&self.folder, manifest, Origin::Own)
     }
 }
 
-/// [`SNAPSHOT_CHUNK_BYTES`], as lengths are counted.
+/// [`SNAPSHOT_CHUNK_BYTES`] as a `usize`.
 const CHUNK_BYTES: usize = SNAPSHOT_CHUNK_BYTES as usize;
 
 impl Write for Writer {
@@ -93,7 +96,7 @@ impl Write for Writer {
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        // A chunk that is not full stays: all that matters is written by `finish`.
+        // A partial chunk stays buffered until `finish` writes it.
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! What all share who hold the state of a group, and how commits get from there into the database.
+//! Holds the data that all users of a group's state share, and writes the group's commits to the database.
 
 use super::{
     database::OpenDatabase,
@@ -17,24 +17,25 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-/// What a batch holds of a point, unless the group has many timers.
+/// The space reserved in a write batch for the applied point. It suffices unless the group has many timers.
 const POINT_BYTES: usize = 1 << 10;
 
-/// The state of a group, shared by all who hold it.
+/// The data shared by a group's `GroupState` values, loaders and writer views.
 pub(super) struct Handle {
     pub(super) database: Arc<OpenDatabase>,
     pub(super) group: GroupId,
     pub(super) replica: ReplicaId,
-    /// The record; none once the state was destroyed. Locked while something is written.
+    /// The current incarnation, or `None` once the state is destroyed. Locked during every write.
     incarnation: Mutex<Option<Incarnation>>,
-    /// Of that incarnation. Whoever locks both locks this one last.
+    /// The buffered commits of the current incarnation. Lock order: after `incarnation`.
     gathered: Mutex<Gathered>,
-    /// Where the value cache has the keys of an incarnation. Used only while the incarnation is locked.
+    /// The value cache namespace of an incarnation, with its range deletions. Used only while `incarnation`
+    /// is locked.
     cached: Mutex<Option<(Incarnation, Namespace, Deletions)>>,
     prepared: Mutex<Option<Prepared>>,
 }
 
-/// A state that came as a stream and is in table files, which the database can take in.
+/// A streamed state that is complete in table files, ready for ingestion.
 pub(super) struct Prepared {
     pub(super) point: AppliedPoint,
     pub(super) incarnation: u64,
@@ -83,7 +84,8 @@ impl Handle {
         *self.lock() = None;
     }
 
-    /// Writes the changes and the point behind what is gathered, or gathers them as well.
+    /// Buffers the commit if possible. Otherwise, writes the buffered commits followed by `changes` and
+    /// `point`.
     pub(super) fn commit(&self, changes: &StoreChanges, point: &AppliedPoint) -> Result<(), StorageError> {
         let incarnation = self.lock();
         let current = self.alive(*incarnation)?;
@@ -106,7 +108,7 @@ impl Handle {
         self.write(writes, &mut gathered, changes)
     }
 
-    /// Has the database hold all that was committed. What it does not take stays gathered.
+    /// Writes all buffered commits to the database. If the write fails, they stay buffered.
     pub(super) fn write_gathered(&self) -> Result<(), StorageError> {
         let incarnation = self.lock();
         let current = self.alive(*incarnation)?;
@@ -145,7 +147,8 @@ impl Handle {
         self.cached.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The version with which a view of the locked incarnation uses the value cache, if it may.
+    /// Returns the value cache version for a view of the locked incarnation, or `None` if the view must not
+    /// use the cache.
     pub(super) fn cache_version(&self, incarnation: Incarnation) -> Option<Version> {
         // A loader's writes bypass the cache.
         if incarnation.loading {
@@ -158,8 +161,8 @@ impl Handle {
         Some(values.version(*namespace).after(deletions))
     }
 
-    /// A batch with what is gathered but its point, and room for so many bytes more: one that begins empty is copied
-    /// each time that it has doubled.
+    /// Builds a batch of the buffered commits, without their applied point. Reserves `more_bytes` of extra
+    /// capacity, because a growing batch is copied each time it doubles.
     fn batch_of(&self, gathered: &Gathered, incarnation: Incarnation, more_bytes: usize) -> WriteBatch {
         let mut writes = WriteBatch::with_capacity_bytes(gathered.bytes() + more_bytes + POINT_BYTES);
         if gathered.point().is_some() {
@@ -169,7 +172,7 @@ impl Handle {
         writes
     }
 
-    /// Sets keys of the machine, or removes them.
+    /// Adds puts and deletes of state machine keys to the batch.
     fn put_keys<'a>(
         &self,
         writes: &mut WriteBatch,
@@ -186,14 +189,14 @@ impl Handle {
         }
     }
 
-    /// Sets the applied point to an encoded one.
+    /// Adds the encoded applied point to the batch.
     pub(super) fn put_point(&self, writes: &mut WriteBatch, incarnation: Incarnation, point: &[u8]) {
         let key = keys::point(self.group, incarnation.number);
         let record = seal(&key, &[point]);
         writes.put(key, record);
     }
 
-    /// Sets rows of sessions, or removes them.
+    /// Adds puts and deletes of session rows to the batch.
     pub(super) fn put_sessions<'a>(
         &self,
         writes: &mut WriteBatch,

@@ -1,11 +1,11 @@
-//! The keys of the state database.
+//! Defines the key layout of the state database.
 //!
-//! A group's state stands under its current incarnation. A load begins a new one, so that what it replaces
-//! can be removed as one range, and a loader that was left behind can harm nothing.
+//! A group's keys are prefixed with its current incarnation. A load starts a new incarnation, so that the old
+//! state can be deleted as one range, and an abandoned loader cannot corrupt the new one.
 
 use quorate_types::GroupId;
 
-/// The first byte of the key of a group's record: which incarnation is its state.
+/// The key prefix of the per-group record that names the current incarnation.
 pub(super) const GROUP: u8 = b'G';
 const STATE: u8 = b'S';
 const POINT: u8 = 0;
@@ -22,38 +22,38 @@ pub(super) fn group(group: GroupId) -> Vec<u8> {
     key
 }
 
-/// The group in the key of a group's record.
+/// Parses the group ID from the key of a group's record.
 pub(super) fn group_of(key: &[u8]) -> Option<GroupId> {
     key.strip_prefix(&[GROUP])?.try_into().ok().map(u64::from_be_bytes).map(GroupId)
 }
 
-/// Everything of the incarnations of a group before this one: the first key, and the one behind the last.
+/// Returns the half-open key range of all of a group's incarnations before `incarnation`.
 pub(super) fn incarnations_before(group: GroupId, incarnation: u64) -> (Vec<u8>, Vec<u8>) {
     (state(group, 0, &[]), state(group, incarnation, &[]))
 }
 
-/// Everything of a group: the first key, and the one behind the last.
+/// Returns the half-open key range of all of a group's incarnations.
 pub(super) fn incarnations(group: GroupId) -> (Vec<u8>, Vec<u8>) {
     incarnations_before(group, u64::MAX)
 }
 
-/// The key of an incarnation's applied point.
+/// Returns the key of an incarnation's applied point.
 pub(super) fn point(group: GroupId, incarnation: u64) -> Vec<u8> {
     state(group, incarnation, &[POINT])
 }
 
-/// The key of an incarnation's recorded size.
+/// Returns the key of an incarnation's recorded size.
 pub(super) fn size(group: GroupId, incarnation: u64) -> Vec<u8> {
     state(group, incarnation, &[SIZE])
 }
 
-/// The range of the rows of an incarnation's sessions: the part before the key of each, and the key behind
-/// the last.
+/// Returns the half-open key range of an incarnation's session rows. The start is also the prefix of each
+/// row's key.
 pub(super) fn sessions(group: GroupId, incarnation: u64) -> (Vec<u8>, Vec<u8>) {
     (state(group, incarnation, &[SESSIONS]), state(group, incarnation, &[SESSIONS_END]))
 }
 
-/// The range of the machine's own keys: the part before each of them, and the key behind the last.
+/// The key range of the state machine's own data: the common prefix, and the exclusive upper bound.
 #[derive(Clone, Debug)]
 pub(crate) struct DataKeys {
     prefix: Vec<u8>,
@@ -69,7 +69,7 @@ impl DataKeys {
         [&self.prefix, key].concat()
     }
 
-    /// The same, written over what was in `buffer`.
+    /// Like `key`, but reuses `buffer` instead of allocating.
     pub(super) fn key_in<'a>(&self, buffer: &'a mut Vec<u8>, key: &[u8]) -> &'a [u8] {
         buffer.clear();
         buffer.extend_from_slice(&self.prefix);
@@ -77,12 +77,13 @@ impl DataKeys {
         buffer
     }
 
-    /// The key behind the last of a range that ends before `end`, or with the machine's last key.
+    /// Returns the database key for the exclusive upper bound `end`. `None` means the end of the state
+    /// machine's keys.
     pub(super) fn end(&self, end: Option<&[u8]>) -> Vec<u8> {
         end.map_or_else(|| self.end.clone(), |end| self.key(end))
     }
 
-    /// The machine's own part of a key.
+    /// Strips the prefix from a database key, which leaves the state machine's key.
     pub(super) fn strip<'a>(&self, key: &'a [u8]) -> Option<&'a [u8]> {
         key.strip_prefix(self.prefix.as_slice())
     }

@@ -1,5 +1,5 @@
-//! The database of the stores of store machines. Nothing here is synced by itself, because the log has it
-//! all: whoever cuts a log asks first for what is there to be made durable.
+//! The database that holds the states of store machines. Commits are not synced automatically, because the
+//! Raft log can replay them. Callers must flush a state before they compact its log.
 
 mod database;
 mod gathered;

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
     use std::cell::Cell;
 
-    /// The method of the sync that a caller causes, if any. Another write arrives during that sync.
+    /// Returns the method of the sync that a caller triggers, if any. Another write arrives during that sync.
     fn method(shared: &SharedSync, sequence: u64, outcome: Result<(), ()>) -> Option<SyncMethod> {
         let (latest, mut used) = (Cell::new(sequence), None);
         let sync = |method| {

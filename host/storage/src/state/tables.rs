@@ -1,3 +1,5 @@
+//! Stages the table files of a large load, and ingests them into the state database.
+
 use super::{
     database::{OpenDatabase, ingest},
     keys::DataKeys,
@@ -13,17 +15,17 @@ use std::{
     sync::Arc,
 };
 
-/// Table files with the pairs of one load, written beside the database and then taken into it as they are: no
-/// pair goes through a write-ahead file, a buffer in memory or a compaction.
+/// The table files of one load. They are written outside the database and then ingested unchanged, so no pair
+/// passes through the WAL, a memtable or a compaction.
 pub(super) struct Tables {
     folder: PathBuf,
     writer: Option<TableWriter<()>>,
-    /// The tables, once all are written and on disk.
+    /// The paths of the tables, set once all are on disk.
     paths: Vec<PathBuf>,
 }
 
 impl Tables {
-    /// Begins to write into this folder, which is emptied, and removed when this is dropped.
+    /// Starts writing into `directory`, which is emptied first, and removed on drop.
     pub(super) fn begin(
         database: &Arc<OpenDatabase>,
         folder: PathBuf,
@@ -35,8 +37,7 @@ impl Tables {
         Ok(tables)
     }
 
-    /// Tables that are kept elsewhere and stay there: what the database takes in are further names of the
-    /// same files.
+    /// Stages hard links to existing table files, so that ingestion leaves the originals in place.
     pub(super) fn linked<'a>(
         folder: PathBuf,
         kept: impl IntoIterator<Item = &'a Path>,
@@ -56,13 +57,13 @@ impl Tables {
         Ok(Self { folder, writer: None, paths: Vec::new() })
     }
 
-    /// Adds pairs behind those before.
+    /// Appends pairs, whose keys must follow all earlier ones.
     pub(super) fn put(&mut self, page: Page) -> Result<(), StorageError> {
         let is_taken = self.writer.as_ref().is_some_and(|writer| writer.put(page, ()));
         if is_taken { Ok(()) } else { self.close() }
     }
 
-    /// All pairs are there: waits until they are on disk.
+    /// Ends the input, and waits until all pairs are on disk.
     pub(super) fn close(&mut self) -> Result<(), StorageError> {
         if let Some(mut writer) = self.writer.take() {
             self.paths = writer.close()?.into_iter().map(|table| table.path).collect();
@@ -70,7 +71,7 @@ impl Tables {
         Ok(())
     }
 
-    /// Takes what was written into the database, durably.
+    /// Durably ingests the tables into the database.
     pub(super) fn take_in(mut self, database: &OpenDatabase) -> Result<(), StorageError> {
         ingest(database, mem::take(&mut self.paths))
     }

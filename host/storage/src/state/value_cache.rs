@@ -18,24 +18,27 @@ use std::{
     },
 };
 
-/// Partitions with a lock of their own.
+/// The number of cache partitions, each with its own lock.
 const SHARDS: usize = 64;
-/// Write times that a shard tracks. Keys that share one only delay each other's admission.
+/// The number of last-write timestamps per cache shard. Keys that share a timestamp only delay each other's
+/// admission to the cache.
 const WRITE_TIMES_PER_SHARD: usize = 64;
 /// Larger pairs are not cached: copying them costs more than finding them.
 const PAIR_BYTES_MAX: usize = 4 << 10;
 /// An entry's share of a half-empty hash table, plus the allocator's overhead.
 const ENTRY_OVERHEAD_BYTES: usize = 2 * size_of::<Entry>() + 16;
-/// Buckets between two eviction candidates. Odd, to reach them all, and large, to keep the table evenly filled.
+/// The step, in buckets, between eviction candidates. It is odd so that it reaches every bucket, and large to
+/// keep the table evenly filled.
 const HAND_STRIDE: usize = 0x9E37_79B9;
-/// The deleted ranges that a lookup may have to check. With more, a group switches to a new namespace.
+/// The maximum number of deleted ranges that a lookup checks. Beyond that, the group switches to a new
+/// namespace.
 const DELETIONS_MAX: usize = 8;
 
 /// Identifies the cached keys of one group. A group invalidates all of them by switching to a new namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Namespace(u64);
 
-/// The state of a namespace that a view shows.
+/// The point in a namespace's history at which a view was taken.
 #[derive(Clone, Debug)]
 pub(super) struct Version {
     namespace: Namespace,
@@ -44,7 +47,7 @@ pub(super) struct Version {
 }
 
 impl Version {
-    /// The version after the namespace's range deletions so far.
+    /// Attaches the namespace's range deletions so far to this version.
     pub(super) fn after(self, deletions: &Deletions) -> Self {
         Self { deletions: deletions.clone(), ..self }
     }
@@ -55,14 +58,14 @@ impl Version {
 pub(super) struct Deletions(Option<Arc<Vec<(KeyRange, u64)>>>);
 
 impl Deletions {
-    /// The time of the last deletion that covers the key, or 0.
+    /// Returns the time of the last deletion that covers the key, or 0.
     fn time_of(&self, key: &[u8]) -> u64 {
         let last = self.0.as_ref().and_then(|all| all.iter().rfind(|(range, _)| range.contains(key)));
         last.map_or(0, |(_, time)| *time)
     }
 
-    /// Joins the range with those that it touches, so that all slices of a split count as one. False if there are now
-    /// too many ranges.
+    /// Adds a range, and merges it with adjacent and overlapping ones, so that all slices of a split count as
+    /// one. Returns `false` if there are now too many ranges.
     fn add(&mut self, range: &KeyRange, time: u64) -> bool {
         // Copied, because the bounds share their memory with a whole entry.
         let mut joined = KeyRange {
@@ -86,14 +89,14 @@ struct Entry {
     pair: Box<[u8]>,
     key_bytes: u16,
     has_value: bool,
-    /// The key has not been written after this time.
+    /// The logical time since which the key has not been written.
     valid_from: u64,
-    /// Whether it was read since eviction last considered it.
+    /// Whether the entry was read since eviction last considered it.
     is_referenced: bool,
 }
 
 impl Entry {
-    /// `None` if the pair is too large to cache.
+    /// Returns `None` if the pair is too large to cache.
     fn new(namespace: Namespace, (key, value): Pair<'_>, valid_from: u64) -> Option<Self> {
         let (has_value, value) = (value.is_some(), value.unwrap_or_default());
         let key_bytes = u16::try_from(key.len()).ok()?;
@@ -119,7 +122,7 @@ struct Shard {
     bytes: usize,
     /// The bucket that eviction considered last.
     hand: usize,
-    /// When keys were last written, cached or not, by their hash.
+    /// The last write time of keys, whether cached or not, indexed by hash.
     write_times: [u64; WRITE_TIMES_PER_SHARD],
 }
 
@@ -150,7 +153,7 @@ impl Shard {
     }
 }
 
-/// Bits of a hash that the hash table does not use.
+/// Returns bits of the hash that the hash table does not use.
 fn spare_bits(hash: u64) -> usize {
     ((hash >> 32) & 0xFFFF) as usize
 }
@@ -161,12 +164,12 @@ pub(super) struct ValueCache {
     shards: Box<[Mutex<Shard>]>,
     shard_bytes_max: usize,
     clock: AtomicU64,
-    /// Keyed, because plugins choose the keys.
+    /// Randomly seeded, because plugins choose the keys.
     hasher: RandomState,
 }
 
 impl ValueCache {
-    /// An empty cache, which allocates up to `bytes_max` as it fills.
+    /// Creates an empty cache, which allocates up to `bytes_max` as it fills.
     pub(super) fn new(bytes_max: usize) -> Self {
         Self {
             shards: (0..SHARDS).map(|_| Mutex::new(Shard::new())).collect(),
@@ -176,17 +179,17 @@ impl ValueCache {
         }
     }
 
-    /// A namespace that has never been used.
+    /// Allocates a new, unused namespace.
     pub(super) fn namespace(&self) -> Namespace {
         Namespace(self.tick())
     }
 
-    /// The current state of a namespace.
+    /// Returns the current version of a namespace.
     pub(super) fn version(&self, namespace: Namespace) -> Version {
         Version { namespace, time: self.clock.load(Ordering::Relaxed), deletions: Deletions::default() }
     }
 
-    /// The value of a key in this version. On a miss, `read` gets it from the version's snapshot.
+    /// Returns the value of a key in this version. On a miss, `read` fetches it from the version's snapshot.
     pub(super) fn get<E>(
         &self,
         version: &Version,
@@ -215,8 +218,8 @@ impl ValueCache {
         Ok(value)
     }
 
-    /// Records range deletions, before the [update](Self::update) of the same write. False if the namespace must be
-    /// replaced instead.
+    /// Records range deletions. Call it before the [update](Self::update) of the same write. Returns `false`
+    /// if the namespace must be replaced instead.
     pub(super) fn delete(&self, deletions: &mut Deletions, ranges: &[KeyRange]) -> bool {
         ranges.iter().filter(|range| !range.is_empty()).all(|range| deletions.add(range, self.tick()))
     }

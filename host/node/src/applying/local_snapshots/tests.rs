@@ -1,3 +1,5 @@
+//! Tests of the local snapshot policy, and of the syncs and measurements that replace snapshots.
+
 use super::*;
 use crate::applying::{Applier, ApplyEffect, ApplyInput, ApplyPolicy, ReplicaPlace};
 use quorate_consensus::{Command, EntryBody, GroupInput, LogPoint, Now, Order};
@@ -13,7 +15,7 @@ use std::{collections::VecDeque, sync::Arc};
 const AUTO: LocalSnapshotPolicy =
     LocalSnapshotPolicy { mode: LocalSnapshots::Auto, bytes_max: 0, level: Level::SYNCED_STATE };
 const PLACE: ReplicaPlace = ReplicaPlace { group: GroupId(7), replica: ReplicaId(1), node: NodeId(1) };
-/// Entries between syncs. Any state stretches the interval between measurements to `STRETCH` times as many.
+/// The number of entries between syncs. For any state, measurements are `STRETCH` times as far apart.
 const ENTRIES: u64 = 10;
 const STRETCH: u64 = 4;
 
@@ -30,7 +32,7 @@ fn members(roles: &str) -> Configuration {
     Configuration::new((1..).zip(roles.chars()).map(member).collect())
 }
 
-/// An applier whose background work runs only when the test says so.
+/// An applier whose background work runs only when the test triggers it.
 struct Host {
     disk: MemoryDisk,
     start: ReplicaStart,
@@ -66,7 +68,7 @@ impl Host {
         host
     }
 
-    /// A replica whose first snapshot has shown that its state is large.
+    /// Creates a replica whose first snapshot has shown that its state is large.
     fn large() -> Self {
         let mut host = Self::new();
         host.write(ENTRIES).finish();

@@ -1,4 +1,4 @@
-//! Values that views keep for each other.
+//! Tests of the value cache that views share.
 
 use super::*;
 use crate::testing::Numbers;
@@ -7,7 +7,7 @@ use quorate_types::GroupId;
 
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 
-/// A view, and one that shows what it must.
+/// A view under test, and the model's view with the expected contents.
 type Views = (Arc<dyn StoreView>, Arc<dyn StoreView>);
 
 #[test]
@@ -32,7 +32,7 @@ fn each_view_shows_its_moment_of_its_group_whatever_others_have_read() {
             6 => {
                 for store in [&**state as &dyn StateStore, model] {
                     let mut loader = store.begin_load().unwrap();
-                    // What is read while it loads must not pass for what it has loaded.
+                    // Values that are read during the load must not be cached as values of the loaded state.
                     (0..3).for_each(|_| drop(store.view().unwrap().get(&name).unwrap()));
                     loader.put(vec![(name.clone(), value.clone())]).unwrap();
                     loader.finish(&point(index)).unwrap();

@@ -1,3 +1,5 @@
+//! Tests of loads, which replace a group's entire state.
+
 use super::*;
 use quorate_replica::ports::StateLoader;
 
@@ -56,7 +58,7 @@ fn a_load_that_is_not_finished_leaves_no_applied_point() {
     let load = begun(&first, &["b"]);
     assert_eq!(first.applied().unwrap(), None);
     drop(load);
-    // Now, after a crash, and after an orderly end.
+    // Check the running state and the state after a crash, and then the state after a clean shutdown.
     let after = disk.crash();
     for state in [first, state(&after)] {
         assert_eq!(state.applied().unwrap(), None);
@@ -105,7 +107,7 @@ fn commits_of_others_during_a_load_are_not_lost_in_a_crash() {
     assert_eq!(folder.state(G, R).unwrap().applied().unwrap(), None);
 }
 
-/// More than is written at once: `count` pairs of 64 KiB each.
+/// Returns `count` pairs of 64 KiB each, for loads that are too large for a single write batch.
 fn many(begin: usize, count: usize) -> Vec<(Bytes, Bytes)> {
     let pair = |number: usize| {
         let value = vec![u8::try_from(number % 251).unwrap(); 64 << 10];
@@ -118,7 +120,7 @@ fn all_pairs(state: &GroupState) -> Vec<(Bytes, Bytes)> {
     state.view().unwrap().scan(&ScanRange::everything()).unwrap()
 }
 
-/// What loads have left beside the database.
+/// Counts the entries in the staging directory for loads.
 fn leftovers(disk: &Disk) -> usize {
     std::fs::read_dir(disk.path().join("state.loading")).map_or(0, Iterator::count)
 }
@@ -130,7 +132,7 @@ fn a_large_load_replaces_everything_and_survives_a_crash() {
     first.commit(puts(&["a", "key-000003", "z"]), &point(2)).unwrap();
     let before = first.view().unwrap();
     let mut load = first.begin_load().unwrap();
-    // In pages of different sizes, and of more than one table.
+    // The pages vary in size, and fill more than one table.
     for (begin, count) in [(0, 1), (1, 40), (41, 0), (41, 700)] {
         load.put(many(begin, count)).unwrap();
     }
@@ -146,7 +148,7 @@ fn a_large_load_replaces_everything_and_survives_a_crash() {
     let again = state(&after);
     assert!(again.applied().unwrap().unwrap().index >= 50);
     assert!(all_pairs(&again)[4..741] == expected[4..741]);
-    // And another one in its place.
+    // A second large load replaces the first.
     let mut load = again.begin_load().unwrap();
     load.put(many(100, 30)).unwrap();
     load.finish(&point(60)).unwrap();
@@ -192,7 +194,7 @@ fn keys_of_a_large_load_must_ascend() {
     let state = state(&disk);
     let mut load = state.begin_load().unwrap();
     load.put(many(100, 60)).unwrap();
-    // Met by the thread that writes, and told at the latest at the end.
+    // The writer thread detects the error, which is returned by `finish` at the latest.
     let told = load.put(many(0, 60)).and_then(|()| load.finish(&point(50)));
     assert!(told.is_err());
     assert_eq!(state.applied().unwrap(), None);

@@ -1,3 +1,5 @@
+//! Tests of the state database, and their shared helpers.
+
 mod gathering;
 mod kept_values;
 mod keys_and_views;
@@ -18,7 +20,7 @@ fn key(text: impl AsRef<[u8]>) -> Bytes {
     Bytes::copy_from_slice(text.as_ref())
 }
 
-/// Sets keys to themselves.
+/// Returns changes that set each key with itself as the value.
 fn puts(keys: &[&str]) -> StoreChanges {
     let keys = keys.iter().map(|text| (key(text), Some(key(text)))).collect();
     StoreChanges { keys, ..StoreChanges::default() }

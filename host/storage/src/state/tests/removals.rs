@@ -1,4 +1,4 @@
-//! Keys that are added at one end and removed at the other.
+//! Tests of tombstone overhead and its compaction, mainly in queue-like workloads.
 
 use super::*;
 use crate::{DataFolder, database::MEMTABLE_RANGE_TOMBSTONES_MAX};
@@ -21,13 +21,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How many keys stay.
+/// The number of keys that are live at any time.
 const WAITING: u64 = 5;
 
-/// What a command does to the store, given the index of its entry.
+/// The store operations of one command, given the index of its entry.
 type Step = fn(&mut Overlay, u64);
 
-/// Adds a key behind all others, and removes the first one if there are more than [`WAITING`].
+/// Appends a key after all others, and deletes the first key if there are more than [`WAITING`].
 fn queue(store: &mut Overlay, index: u64) {
     store.put(key(index.to_be_bytes()), key("waits")).unwrap();
     let first = store.scan(&ScanRange { limit: 1, ..ScanRange::everything() }).unwrap();
@@ -38,8 +38,8 @@ fn queue(store: &mut Overlay, index: u64) {
     }
 }
 
-/// Begins a lease, ends those whose time is over, and finds the next one that will end. As the plugin `lock` does, it
-/// looks no further back than to what ended last.
+/// Starts a lease, deletes the expired leases, and finds the next one to expire. Like the `lock` plugin, it
+/// scans only from the lease that expired last.
 fn leases(store: &mut Overlay, index: u64) {
     let end = |at: u64| key([b"e".as_slice(), &at.to_be_bytes()].concat());
     let scan = |store: &Overlay, start: &Bytes, end: Bytes, limit: usize| {
@@ -106,7 +106,7 @@ impl Instance for Machine {
     }
 }
 
-/// Counts the removed keys that scans on this thread pass over.
+/// Counts the deleted keys that scans on this thread skip.
 struct Walked(PerfContext);
 
 impl Walked {
@@ -117,7 +117,7 @@ impl Walked {
         Self(context)
     }
 
-    /// So many since the last time.
+    /// Returns the number of keys skipped since the previous call.
     fn keys(&mut self) -> u64 {
         let metrics = [PerfMetric::InternalDeleteSkippedCount, PerfMetric::InternalKeySkippedCount];
         let keys = metrics.map(|metric| self.0.metric(metric)).iter().sum();
@@ -126,16 +126,17 @@ impl Walked {
     }
 }
 
-/// The commands of the entry with this number, from 1. The last is one for the machine.
+/// Returns the commands of the entry with this number, starting at 1. The last command must be for the state
+/// machine.
 type Commands = fn(u64) -> Vec<Command>;
 
 fn plain(_: u64) -> Vec<Command> {
     vec![Bytes::new().into()]
 }
 
-/// Ends the session of the entry before, and begins another for one command.
+/// Closes the previous entry's session, and opens a new one for a single command.
 fn in_sessions(number: u64) -> Vec<Command> {
-    // Sessions are numbered as they are opened.
+    // Sessions are numbered in the order in which they are opened.
     let session = |number| SessionId { term: 1, number };
     let ticket = Ticket { session: session(number), sequence: 1, answered_below: 0 };
     vec![
@@ -171,10 +172,11 @@ impl MachineReplica {
     }
 }
 
-/// So many entries are looked at.
+/// The number of entries in one measurement.
 const ENTRIES: u64 = 100;
 
-/// Over how many keys [`ENTRIES`] walk at the beginning of a long life, and at its end.
+/// Returns how many deleted keys [`ENTRIES`] entries skip at the start of a long run, and how many at its
+/// end.
 fn walked(step: Step, commands: Commands) -> (u64, u64) {
     let disk = Disk::new();
     let folder = disk.open();
@@ -211,7 +213,7 @@ fn a_command_of_a_session_walks_as_far_at_the_end_of_a_long_life_as_at_its_begin
 #[test]
 fn leases_that_have_ended_are_not_walked_over_again() {
     let (at_first, at_last) = walked(leases, plain);
-    // It may walk over none at first: where the last one ended is known.
+    // The first count may be zero, because scans start at the lease that expired last.
     assert!(
         at_last <= at_first.max(ENTRIES),
         "100 commands walked over {at_first} keys, then over {at_last}"
@@ -220,12 +222,12 @@ fn leases_that_have_ended_are_not_walked_over_again() {
 
 #[test]
 fn removed_keys_are_cleared_away_where_scans_meet_them() {
-    /// Half of what is removed; each key counts twice, since it was set before.
+    /// Half of the deleted entries. Each key counts twice: its old value and its tombstone.
     const WALKED_MAX: u64 = 50_000;
     let disk = Disk::new();
     let state = state(&disk);
     let mut walked = Walked::begin();
-    // As queries do, which know nothing of the ones before.
+    // Scan with a fresh view each time, as queries do, so that no scan benefits from an earlier one.
     let mut scan = || {
         assert_eq!(state.view().unwrap().scan(&ScanRange::everything()).unwrap().len(), 1);
         walked.keys()
@@ -237,7 +239,7 @@ fn removed_keys_are_cleared_away_where_scans_meet_them() {
             scan();
         }
     }
-    // The database does it in the background.
+    // Compaction runs in the background.
     let patience = Instant::now() + Duration::from_secs(60);
     while scan() > WALKED_MAX {
         assert!(Instant::now() < patience, "they are never cleared away");

@@ -1,3 +1,5 @@
+//! Tests of state syncs, the recorded state size, and commits that bypass the WAL.
+
 use super::*;
 use quorate_replica::ports::StateSize;
 
