@@ -1,10 +1,10 @@
-//! How a node with an empty data folder comes to belong to a cluster.
+//! Decides whether a node with an empty data directory bootstraps a new cluster or joins an existing one.
 //!
-//! A cluster is founded by all nodes that the configuration lists, so that two halves of it never found one
-//! each. Each finds out by itself, and all come to the same: a node has to have heard from every other one
-//! that it belongs to no cluster, after it knew the data folders of all. Had one of them taken part in
-//! founding another cluster by then, it would have said so. Who finds that one of the others belongs to a
-//! cluster joins that one.
+//! A bootstrap needs all nodes in the configuration, so that two partitions never create a cluster each.
+//! Every node decides independently, and all reach the same result: after a node has learned the data
+//! directory IDs of all others, it must confirm in a second round that none of them belongs to a cluster. A
+//! node that had bootstrapped another cluster by then would report it. If any listed node belongs to a
+//! cluster, this node joins that cluster.
 
 use quorate_types::{Acquaintance, ClusterId, ClusterIdentity, FolderId, Met, NodeId};
 use std::{
@@ -12,71 +12,71 @@ use std::{
     fmt,
 };
 
-/// A node that belongs to no cluster yet.
+/// The bootstrap state of a node that does not belong to a cluster yet.
 #[derive(Clone, Debug)]
 pub struct Bootstrap {
     cluster: String,
     node: NodeId,
     folder: FolderId,
-    /// The nodes that the configuration lists. This one is not among them when it is to join.
+    /// The nodes in the configuration. A node that is only meant to join is not among them.
     listed: BTreeSet<NodeId>,
-    /// The folders of all, if none of them belonged to a cluster when they were last asked.
+    /// The data directory IDs of all listed nodes, if none of them belonged to a cluster in the previous
+    /// round.
     heard: Option<BTreeMap<NodeId, FolderId>>,
 }
 
-/// What the others that are listed have answered.
+/// The responses of the other listed nodes in one round.
 pub type Answers = BTreeMap<NodeId, Result<Met, NotMet>>;
 
-/// Why a node has not answered.
+/// The reason why a listed node has not responded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NotMet {
-    /// It cannot be reached, or does not listen to this one, for this reason, which names it.
+    /// The node is unreachable, or refuses this node. The message names the node.
     Silent(String),
-    /// It runs a version that knows nothing of this.
+    /// The node runs an older version, which lacks the bootstrap protocol.
     Older,
 }
 
-/// What comes of the answers.
+/// The next action after a round of responses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BootstrapStep {
-    /// The others are to be asked again at once.
+    /// Query the other nodes again immediately.
     AskAgain,
-    /// They are to be asked again in a while.
+    /// Query the other nodes again after a delay.
     Wait(BootstrapWait),
-    /// The node belongs to this cluster from now on, which it has founded if it is among the founders. None:
-    /// the cluster has no id yet, and the node joins it.
+    /// The node now belongs to this cluster, which it has bootstrapped if it is an initial node. `None` means
+    /// that it joins a cluster that has no ID yet.
     Belong(Option<ClusterIdentity>),
-    /// The cluster knows this node with another data folder, as `by` says.
+    /// The cluster knows this node with a different data directory.
     FolderLost {
-        /// The node that has said so.
+        /// The node that reported this.
         by: NodeId,
     },
-    /// The node was removed from the cluster, as `by` says.
+    /// The node has been removed from the cluster.
     Removed {
-        /// The node that has said so.
+        /// The node that reported this.
         by: NodeId,
     },
 }
 
-/// What a node waits for that belongs to no cluster.
+/// The reason why a node can neither bootstrap nor join a cluster yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BootstrapWait {
-    /// These nodes to answer.
+    /// These nodes have not responded, each with the error.
     Silent(BTreeMap<NodeId, String>),
-    /// These nodes to be upgraded.
+    /// These nodes must be upgraded first.
     Older(Vec<NodeId>),
-    /// The configurations to list the same nodes.
+    /// Another node's configuration lists different nodes.
     OtherList {
-        /// The node whose configuration lists others.
         node: NodeId,
-        /// What it lists.
+        /// The nodes in that node's configuration.
         theirs: BTreeSet<NodeId>,
-        /// What this one lists.
+        /// The nodes in the local configuration.
         ours: BTreeSet<NodeId>,
     },
-    /// These nodes to belong to one cluster.
+    /// These two listed nodes belong to different clusters.
     TwoClusters([(NodeId, ClusterId); 2]),
-    /// These nodes to found the cluster that this one is to join.
+    /// These nodes have not yet bootstrapped the cluster that this node is to join.
     NotFounded(Vec<NodeId>),
 }
 
@@ -117,13 +117,14 @@ impl fmt::Display for BootstrapWait {
 }
 
 impl Bootstrap {
-    /// A node that has just started. `cluster` is the name of the cluster.
+    /// Creates the state of a node that has just started. `cluster` is the cluster's name.
     #[must_use]
     pub fn new(cluster: String, node: NodeId, folder: FolderId, listed: BTreeSet<NodeId>) -> Self {
         Self { cluster, node, folder, listed, heard: None }
     }
 
-    /// Takes what the others have answered that are listed, all of whom were asked after the last step.
+    /// Decides the next step from one round of responses. All other listed nodes must have been queried after
+    /// the previous step.
     pub fn hear(&mut self, answers: &Answers) -> BootstrapStep {
         let heard = self.heard.take();
         let met = || answers.iter().filter_map(|(node, answer)| Some((*node, answer.as_ref().ok()?)));
@@ -144,7 +145,7 @@ impl Bootstrap {
         BootstrapStep::AskAgain
     }
 
-    /// What keeps nodes that belong to no cluster from founding one.
+    /// Returns the reason, if any, why nodes that belong to no cluster cannot bootstrap one yet.
     fn obstacle(&self, answers: &Answers) -> Option<BootstrapWait> {
         let is_older = |(node, answer): (&NodeId, &Result<Met, NotMet>)| {
             matches!(answer, Err(NotMet::Older)).then_some(*node)
@@ -173,7 +174,7 @@ impl Bootstrap {
         })
     }
 
-    /// Some of the others belong to a cluster.
+    /// Decides how to join, given the listed nodes that already belong to a cluster.
     fn join(&self, members: &[(NodeId, &Met)]) -> BootstrapStep {
         let mut named = members.iter().filter_map(|(node, met)| Some((*node, met.cluster.as_ref()?)));
         let cluster = named.next();

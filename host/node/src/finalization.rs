@@ -1,4 +1,5 @@
-//! Finalizing an upgrade: the operator's decision to use formats that the previous release cannot read.
+//! Checks and proposes the finalization of an upgrade: the operator's decision to use formats that the
+//! previous release cannot read.
 
 use quorate_catalog::{CatalogState, Change};
 use quorate_types::{ClusterId, FolderId, Level, NodeId, PlacementMode};
@@ -7,9 +8,8 @@ use std::{collections::BTreeMap, fmt};
 /// A node that prevents finalization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Blocker {
-    /// The node.
     pub node: NodeId,
-    /// The level that it supports; none if it is unreachable, so that nobody knows which release it will return with.
+    /// The level that the node supports, or `None` if it is unreachable and so could return with any release.
     pub reads: Option<Level>,
 }
 
@@ -22,18 +22,18 @@ impl fmt::Display for Blocker {
     }
 }
 
-/// Those of the cluster's `nodes` that prevent finalization. `reads` has the levels of the connected nodes.
+/// Returns the `nodes` that prevent finalization. `supported_levels` has the levels of the connected nodes.
 #[must_use]
 pub fn blockers(nodes: impl IntoIterator<Item = NodeId>, reads: &BTreeMap<NodeId, Level>) -> Vec<Blocker> {
     let states = nodes.into_iter().map(|node| Blocker { node, reads: reads.get(&node).copied() });
     states.filter(|state| state.reads < Some(Level::READ)).collect()
 }
 
-/// The change that raises the catalog's level, once all its nodes are known to support that level.
+/// Builds the change that raises the catalog's level. All nodes must be known to support that level.
 ///
-/// `id` is the cluster ID in this node's data directory. A cluster without one gets an ID from its `name` and its nodes.
-/// `initial_mode` applies only to a cluster that was just bootstrapped.
-/// The catalog ignores the change if another node has registered in the meantime.
+/// `id` is the cluster ID in this node's data directory. A cluster without one gets an ID from its `name` and
+/// its nodes. `initial_mode` applies only to a cluster that was just bootstrapped. The catalog ignores the
+/// change if another node has registered in the meantime.
 #[must_use]
 pub fn raise_level(
     catalog: &CatalogState,

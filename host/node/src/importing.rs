@@ -1,4 +1,4 @@
-//! The snapshot with which an imported group begins.
+//! Validates an imported state, and builds the first snapshot of the imported group.
 
 use crate::opening::NotOpened;
 use bytes::Bytes;
@@ -9,13 +9,14 @@ use quorate_replica::{
     ports::{AppliedPoint, GroupLimits, HostFault, PendingTimers, Poison, SnapshotHeader, Tables},
 };
 
-/// The most encoded events and keys that a node buffers for one import, whatever the group's limits are.
+/// The maximum size of the encoded events and keys that a node buffers for one import, regardless of the
+/// group's limits.
 const TABLES_BYTES_MAX: u64 = 1 << 30;
 
-/// The reason why a state cannot begin a group.
+/// The reason why a state cannot initialize a group.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidImport {
-    /// The group is not an import, or has its state already.
+    /// The group is not an import, or already has its state.
     #[error("the group is not waiting for a state")]
     NotAwaited,
     /// There are more timers than the group may have.
@@ -34,7 +35,7 @@ pub enum InvalidImport {
     LimitExceeded {
         /// The name of the limit.
         limit: &'static str,
-        /// The lowest value that admits them.
+        /// The lowest value of the limit that would admit the state.
         needed: u64,
     },
     /// The encoded events and keys, of this many bytes, cannot fit the group's limits.
@@ -64,8 +65,8 @@ pub fn imported_tables(encoded: Bytes, index: u64, limits: &GroupLimits) -> Resu
     }
 }
 
-/// The limits that an imported state must meet. Its source may have held keys, values and timers above limits that were
-/// lowered later, so only the upper bounds and the tenant's quotas apply to them.
+/// Returns the limits that an imported state must meet. Its source may have held keys, values and timers
+/// above limits that were lowered later, so only the upper bounds and the tenant's quotas apply to them.
 #[must_use]
 pub fn state_limits(catalog: &CatalogState, group: &Group) -> GroupLimits {
     let (own, any) = (&group.limits, group.limits.admitting_any_state());
@@ -81,12 +82,12 @@ pub fn state_limits(catalog: &CatalogState, group: &Group) -> GroupLimits {
     }
 }
 
-/// The header of an imported group's first snapshot, still without its [`imported_tables`]. `timers` are pairs of an ID
-/// and a due time.
+/// Builds the header of an imported group's first snapshot, still without its [`imported_tables`]. `timers`
+/// are pairs of an ID and a due time.
 ///
-/// The client is not trusted, so the position, the members and the settings come from the catalog. There are no
-/// sessions, which tells their clients that the history has changed. There is no tail, whose commands would run again
-/// under the new identity.
+/// The client is not trusted, so the position, the members and the settings come from the catalog. There are
+/// no sessions, which tells their clients that the history has changed. There is no tail, whose commands
+/// would run again under the new identity.
 pub fn first_snapshot(
     group: &Group,
     limits: &GroupLimits,

@@ -1,7 +1,7 @@
-//! What a node decides, as pure code.
+//! The decision logic of a node, as pure code without threads, clocks, disks or sockets.
 //!
-//! The server's runtime and the simulator hand in what happened and carry out what comes back; nothing that
-//! decides is written a second time. Nothing in here knows a thread, a clock, a disk or a socket.
+//! The server's runtime and the simulator both pass in events and execute the returned effects, so no
+//! decision is implemented twice.
 
 mod admission;
 pub mod applying;

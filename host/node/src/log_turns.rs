@@ -1,15 +1,16 @@
-//! Chooses the work for each write to the log. When more is pending than fits one write, tenants take turns.
+//! Selects the work for each log write. If more is pending than fits in one write, tenants share the log by
+//! weighted fair queuing.
 
 use crate::LogWork;
 use quorate_types::{GroupId, shares::FairQueue};
 use std::collections::BTreeMap;
 
-/// The default size at which a write takes no further work. It bounds how long the next write has to wait.
+/// The default size at which a write accepts no further work. It bounds how long the next write has to wait.
 const WRITE_BYTES: usize = 1 << 20;
-/// The cost of a piece of work in addition to its entries.
+/// The cost of a work item, in addition to the size of its entries.
 const WORK_FRAME_BYTES: usize = 256;
 
-/// The work that earlier writes have left over. The work of one group stays in order.
+/// A fair queue of the work that did not fit in earlier writes. The work of each group stays in order.
 #[derive(Debug)]
 pub struct LogTurns<W> {
     write_bytes: usize,
@@ -41,7 +42,8 @@ fn bytes<W>(work: &LogWork<W>) -> usize {
 }
 
 impl<W> LogTurns<W> {
-    /// A write takes no further work once it has `write_bytes`, but always takes one piece.
+    /// Creates a scheduler whose writes accept no further work once they reach `write_bytes`. A write always
+    /// accepts at least one item.
     #[must_use]
     pub fn new(write_bytes: usize) -> Self {
         Self {
@@ -52,13 +54,14 @@ impl<W> LogTurns<W> {
         }
     }
 
-    /// Whether the last write has left nothing over.
+    /// Returns whether no work is left over from earlier writes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
 
-    /// Adds the work that `came`, and returns the work for the next write. `owner` returns a group's tenant and weight.
+    /// Queues the `incoming` work, and returns the work for the next write. `owner` returns a group's tenant
+    /// and weight.
     pub fn next(
         &mut self,
         came: Vec<LogWork<W>>,
@@ -81,7 +84,8 @@ impl<W> LogTurns<W> {
             taken.push(work);
         }
         if self.is_empty() {
-            // What was written while there was room enough for all is held against nobody later.
+            // The backlog has drained, so reset the usage: earlier writes must not count against a tenant in
+            // the next backlog.
             *self = Self::new(self.write_bytes);
         }
         taken
@@ -118,7 +122,7 @@ mod tests {
         (format!("tenant-{group}"), 100)
     }
 
-    /// The groups and numbers of pieces of work.
+    /// Returns the group and the persist number of each work item.
     fn told(work: &[LogWork]) -> Vec<(GroupId, u64)> {
         let told = work.iter().map(|work| match work {
             LogWork::Persist(persist) => (persist.group, persist.number),

@@ -1,4 +1,4 @@
-//! Queries and callbacks of a plugin, on an instance that never applies a command.
+//! Runs a plugin's queries and lifecycle callbacks on an observer, an instance that never applies commands.
 
 use crate::planted::planted;
 use bytes::Bytes;
@@ -9,56 +9,54 @@ use quorate_replica::{
 use quorate_types::{Caller, Route};
 use std::collections::VecDeque;
 
-/// Decides for one observer of a replica.
+/// Drives one of a replica's observers, keeping callbacks in order across faults.
 pub struct ObserverDriver {
-    /// None while a new one is being made.
+    /// `None` while a failed observer is being replaced.
     observer: Option<Observer>,
-    /// Callbacks whose moment could not be reached any more, and those behind them: a plugin hears in order
-    /// what happened.
+    /// The callbacks whose read point was no longer reachable, followed by all later ones, so that the plugin
+    /// receives events in order.
     missed: VecDeque<LifecycleEvent>,
 }
 
-/// What came of a query.
+/// The outcome of a query.
 #[derive(Debug)]
 pub enum QueryOutcome {
-    /// The plugin was asked.
+    /// The plugin ran the query.
     Answered(Call),
-    /// The replica has gone on: the query can be answered as of a newer moment.
+    /// The replica has advanced past the read point. The query can be retried at a newer one.
     Missed,
-    /// The node has no room for the instance.
+    /// The node has no capacity for the instance.
     NoRoom,
-    /// The observer is being made anew.
+    /// The observer is being replaced.
     Renewing,
-    /// The observer met this fault, and has to be made anew.
+    /// The observer has failed, and must be replaced.
     Failed(ReplicaFault),
 }
 
-/// What came of a callback.
+/// The outcome of a lifecycle callback.
 #[derive(Debug)]
 pub enum ObserveEffect {
-    /// The plugin was told.
+    /// The plugin's callback ran.
     Called {
-        /// What it was told.
         event: LifecycleEvent,
-        /// The last entry that it could see.
+        /// The last applied index that the callback could see.
         applied: u64,
-        /// What it made of that.
+        /// The callback's result.
         callback: Callback,
     },
-    /// The applier is to be told [`MomentMissed`](crate::applying::ApplyInput::MomentMissed).
+    /// Send [`CallbackReadPointMissed`](crate::applying::ApplyInput::CallbackReadPointMissed) to the applier.
     MomentMissed,
-    /// The observer met this fault, and has to be made anew.
+    /// The observer has failed, and must be replaced.
     Failed(ReplicaFault),
 }
 
 impl ObserverDriver {
-    /// A driver for this observer.
     #[must_use]
     pub fn new(observer: Observer) -> Self {
         Self { observer: Some(observer), missed: VecDeque::new() }
     }
 
-    /// Asks the plugin as of this moment. The instance may stay for the queries that wait behind this one, until
+    /// Runs a query at this read point. The instance may be reused for the queries that follow, until
     /// [`ObserverDriver::end_sharing`].
     pub fn query(
         &mut self,
@@ -79,7 +77,8 @@ impl ObserverDriver {
         }
     }
 
-    /// Tells the plugin something that happened at this moment, behind all that it has not been told yet.
+    /// Runs the callback for an event at this read point, or queues it if earlier callbacks are still
+    /// pending.
     pub fn callback(&mut self, point: &ReadPoint, event: LifecycleEvent, effects: &mut Vec<ObserveEffect>) {
         if planted!(CallbackOvertakes) {
             self.missed.push_front(event);
@@ -92,13 +91,13 @@ impl ObserverDriver {
         }
     }
 
-    /// Tells the plugin, as of this moment, what it has not been told yet.
+    /// Runs the pending callbacks at this read point.
     pub fn moment(&mut self, point: &ReadPoint, effects: &mut Vec<ObserveEffect>) {
         while let Some(event) = self.missed.pop_front() {
             let applied = point.applied().index;
             match self.with_observer(point, |observer| observer.lifecycle(point, &event)) {
                 Some(Ok(callback)) => effects.push(ObserveEffect::Called { event, applied, callback }),
-                // Told by the next observer.
+                // The replacement observer will run this callback.
                 None => return self.missed.push_front(event),
                 Some(Err(ReplicaFault::Behind { .. })) => {
                     self.missed.push_front(event);
@@ -112,7 +111,7 @@ impl ObserverDriver {
         }
     }
 
-    /// Goes on with this observer in the place of one that met a fault.
+    /// Installs the replacement for a failed observer.
     pub fn renew(&mut self, observer: Observer, effects: &mut Vec<ObserveEffect>) {
         self.observer = Some(observer);
         if !self.missed.is_empty() {
@@ -120,28 +119,29 @@ impl ObserverDriver {
         }
     }
 
-    /// Lets go of an instance that has stayed for further queries: none waits, or others have their turn before it.
+    /// Drops the instance that consecutive queries have shared. Call it when no query is waiting, or when
+    /// other work runs first.
     pub fn end_sharing(&mut self) {
         if let Some(observer) = &mut self.observer {
             observer.end_sharing();
         }
     }
 
-    /// Whether there is an instance that stays until it is let go.
+    /// Returns whether the observer holds an instance that persists until it is released.
     #[must_use]
     pub fn keeps_instance(&self) -> bool {
         self.observer.as_ref().is_some_and(Observer::keeps_instance)
     }
 
-    /// Lets go of the instance, until it is needed again.
+    /// Releases the instance. It is recreated on demand.
     pub fn release(&mut self) {
         if let Some(observer) = &mut self.observer {
             observer.rest();
         }
     }
 
-    /// Makes a call. Where the node has no room for another instance that stays, one is made for this call
-    /// alone.
+    /// Runs `call` on the observer, or returns `None` while the observer is being replaced. If the node has
+    /// no capacity for another long-lived instance, the instance is released after the call.
     fn with_observer<T>(&mut self, point: &ReadPoint, call: impl FnOnce(&mut Observer) -> T) -> Option<T> {
         let observer = self.observer.as_mut()?;
         let lacks_room = observer.lacks_room_for(point);
@@ -168,7 +168,7 @@ mod tests {
         let replica = opened.expect("there is room").replica;
         let point = replica.read_point().expect("no fault");
         let mut driver = ObserverDriver::new(replica.observer());
-        // What a call burns shows whether its instance was asked anything before.
+        // A query's fuel shows whether its instance has been used before.
         let burnt = |driver: &mut ObserverDriver| match driver.query(
             &point,
             &Bytes::from_static(b"get a"),

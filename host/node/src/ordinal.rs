@@ -1,20 +1,21 @@
-//! Node IDs of pods, which keep their name and address when they lose their volume.
+//! Assigns node IDs to Kubernetes pods, which keep their name and address when they lose their volume.
 //!
-//! A node ID is never used with a second data directory. So the pod with ordinal `n` starts as node `n + 1`, and
-//! adds 1,000 whenever the cluster knows its ID with another directory or has removed it.
+//! A node ID is never used with a second data directory. So the pod with ordinal `n` starts as node `n + 1`,
+//! and adds 1,000 whenever the cluster knows its ID with another directory or has removed it.
 
 use quorate_types::NodeId;
 
-/// The distance between the IDs that one pod has in turn.
+/// The difference between a pod's successive node IDs.
 const STEP: u64 = 1_000;
 
-/// The ID that the pod with this ordinal tries first. None if it could collide with another pod's later ID.
+/// Returns the first ID that the pod with this ordinal tries, or `None` if it could collide with another
+/// pod's later ID.
 #[must_use]
 pub fn first_id(ordinal: u64) -> Option<NodeId> {
     (ordinal < STEP - 1).then(|| NodeId(ordinal + 1))
 }
 
-/// The ID that a pod tries when this one is used up.
+/// Returns the ID that a pod tries when `id` can no longer be used.
 #[must_use]
 pub fn next_id(id: NodeId) -> Option<NodeId> {
     id.0.checked_add(STEP).map(NodeId)

@@ -1,9 +1,10 @@
-//! Cuts off what a power failure left of a database's last write, where RocksDB would refuse to open.
+//! Repairs the torn write that a power failure can leave in a WAL or manifest, with which RocksDB would
+//! refuse to open.
 //!
-//! A file can have its full length though some of its pages were never written: they are zeros then. RocksDB
-//! takes a last record for unfinished only if the file ends inside it. The rest it takes for damage, or,
-//! where the zeros begin at a record, does not even notice. Zeros behind the last record say nothing about it: format 2
-//! appended them to the file of the raft log on purpose.
+//! A file can have its full length although some pages were never written, and read as zeros. RocksDB treats
+//! the last record as incomplete only if the file ends inside it. It treats other torn records as corruption,
+//! and does not notice zeros that start at a record boundary. Zeros after the last record are not evidence of
+//! a torn write: format 2 deliberately appended them to the Raft log's file.
 
 use crate::{
     StorageError,
@@ -17,28 +18,29 @@ use std::{
     path::Path,
 };
 
-/// The file that names the manifest.
+/// The file that contains the name of the current manifest.
 const CURRENT: &str = "CURRENT";
 /// A name that sorts before every write-ahead file of RocksDB, which deletes this one as obsolete.
 const FIRST_LOG: &str = "000001.log";
 
-/// Cuts an unfinished last write off the write-ahead files of a database all of whose writes are synced, each
-/// before the next begins: so at most the very last one can be unfinished, and nobody was promised anything
-/// of it.
+/// Truncates a torn last write in the WAL of a database that syncs each write before the next one starts. In
+/// such a database only the very last write can be torn, and that write was never acknowledged.
 ///
 /// # Errors
-/// When something else than the last write is not whole. RocksDB would leave some of that out without a word.
+/// Fails if any record other than the last is damaged. RocksDB would silently skip some such damage.
 pub(crate) fn cut_from_log(database: &Path) -> Result<(), StorageError> {
-    // The number of the first change in the files behind the one that is looked at.
+    // The first sequence number in the files that are newer than the current one.
     let mut behind = None;
     for path in log_files(database)?.into_iter().rev() {
         let log = LogFile::read(&path).map_err(StorageError::io("read", &path))?;
         if let Some(broken) = log.broken {
             let is_harmless = match behind {
                 _ if broken.is_followed => false,
-                // They are zeros ahead; or an earlier start left the record out, and went on in a new file.
+                // No sequence number is missing: these are preallocated zeros, or an earlier start skipped
+                // the record and continued in a new file.
                 Some(first) if log.next.is_none_or(|next| next == first) => true,
-                // Records were lost, or the files between were removed before this one. RocksDB knows which.
+                // Either records were lost, or the files in between were deleted before this one. RocksDB can
+                // tell which.
                 Some(_) if broken.bytes == 0 => mark(&path, broken.offset).map(|()| true)?,
                 Some(_) => false,
                 None => cut(&path, &broken)?,
@@ -52,12 +54,12 @@ pub(crate) fn cut_from_log(database: &Path) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// Has RocksDB end where writes begin to be missing from the write-ahead files of a database whose writes are
-/// synced now and then, and can all be had again.
+/// Makes RocksDB stop recovery at the first hole in the WAL. Used for a database that is synced only
+/// occasionally, and whose lost writes can be replayed.
 ///
-/// By itself it ends at a damaged record, but passes over zeros where one should begin, and goes on with the
-/// next block: writes would be missing amid others. So the first of these zeros becomes a damaged record. In
-/// a file that RocksDB needs no more that changes nothing.
+/// RocksDB stops at a damaged record, but skips zeros at a record boundary and continues with the next block,
+/// which would leave a gap among the recovered writes. The first of these zeros are therefore turned into a
+/// damaged record. This has no effect in a file that RocksDB no longer needs.
 pub(crate) fn mark_missing(database: &Path) -> Result<(), StorageError> {
     for path in log_files(database)? {
         let log = LogFile::read(&path).map_err(StorageError::io("read", &path))?;
@@ -77,14 +79,14 @@ pub(crate) fn ensure_log_file(database: &Path) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// Turns zeros where a record should begin into a damaged record.
+/// If there are zeros at `offset`, where a record should start, turns them into a damaged record.
 fn mark(path: &Path, offset: u64) -> Result<(), StorageError> {
     let mark = || {
         let file = File::options().read(true).write(true).open(path)?;
         let mut header = [0; HEADER_BYTES];
-        // What is too short for a header ends the file for RocksDB, too.
+        // RocksDB also treats a partial header as the end of the file.
         if file.read_at(&mut header, offset)? == HEADER_BYTES && header == [0; HEADER_BYTES] {
-            // No checksum is zero.
+            // The zero checksum makes this record invalid.
             file.write_all_at(&[0, 0, 0, 0, 0, 0, FULL], offset)?;
             sync(&file)?;
         }
@@ -93,17 +95,17 @@ fn mark(path: &Path, offset: u64) -> Result<(), StorageError> {
     mark().map_err(StorageError::io("mark the missing data in", path))
 }
 
-/// Cuts an unfinished last change off the manifest of a database. Nothing was built on it: files are removed
-/// only once the manifest that does without them is synced.
+/// Truncates a torn last record in a database's manifest. Nothing depends on that record: RocksDB deletes
+/// files only after it has synced the manifest that omits them.
 ///
 /// # Errors
-/// When something else than the last change is not whole.
+/// Fails if any record other than the last is damaged.
 pub(crate) fn cut_from_manifest(database: &Path) -> Result<(), StorageError> {
     let current = database.join(CURRENT);
     let name = fs::read_to_string(&current).map_err(StorageError::io("read", &current))?;
     let path = database.join(name.trim_end());
     let manifest = match LogFile::read(&path) {
-        // The database says what that means.
+        // RocksDB reports a missing manifest when it opens the database.
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         manifest => manifest.map_err(StorageError::io("read", &path))?,
     };
@@ -115,7 +117,8 @@ pub(crate) fn cut_from_manifest(database: &Path) -> Result<(), StorageError> {
     }
 }
 
-/// Cuts a record off the end of a file if it was never written as a whole. False when it was, and is damaged.
+/// Truncates the file at a record that was never completely written. Returns `false` if the record was
+/// written completely, and is therefore corrupt.
 fn cut(path: &Path, broken: &BrokenRecord) -> Result<bool, StorageError> {
     let BrokenRecord { offset, bytes, .. } = *broken;
     let cut = || {
@@ -133,8 +136,8 @@ fn cut(path: &Path, broken: &BrokenRecord) -> Result<bool, StorageError> {
     cut().map_err(StorageError::io("truncate an incomplete write in", path))
 }
 
-/// Whether a sector of the record was never written. One that was written, has a sector of zeros in it and is damaged
-/// elsewhere passes for one that was not.
+/// Returns whether a sector of the record is all zeros, and so was presumably never written. A complete
+/// record that contains a zero sector and is corrupt elsewhere is mistaken for a torn one.
 fn lacks_sector(file: &mut File, broken: &BrokenRecord) -> io::Result<bool> {
     let offset = broken.offset;
     if broken.bytes == 0 {

@@ -1,4 +1,4 @@
-//! What came of an entry, for those who wait for it and those who watch the plugin.
+//! Converts the result of an applied entry into answers for pending requests, and plugin output for watchers.
 
 use crate::planted::planted;
 use bytes::Bytes;
@@ -11,68 +11,67 @@ use quorate_replica::{
 };
 use quorate_types::{Position, RangeRefusal};
 
-/// A command that was applied.
+/// The result of an applied command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Submitted {
-    /// The command's place in the log; of a repeat the place where it was applied.
+    /// The command's position in the log. For a duplicate, the position at which it was first applied.
     pub position: Position,
-    /// What the command came to.
+    /// The reply, rejection or trap.
     pub outcome: Outcome,
-    /// The fuel that the command cost; a trap is charged the whole budget.
+    /// The fuel that the command consumed. A trap is charged the whole budget.
     pub fuel: u64,
-    /// Whether the command was applied before, by another request with the same ticket or idempotency key.
+    /// Whether an earlier request with the same ticket or idempotency key already applied the command.
     pub repeated: bool,
 }
 
-/// What came of a request that was committed.
+/// The answer to a committed request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// The command was applied.
     Submitted(Submitted),
-    /// The command was not applied: the group is frozen.
+    /// The command was not applied, because the group is frozen.
     Frozen,
-    /// The command has changed nothing: the group is full.
+    /// The command had no effect, because the group's storage quota is exhausted.
     Full,
-    /// The command was not applied: its session does not allow it.
+    /// The command was not applied, because its session refused it.
     SessionRefused(SessionRefusal),
     /// The command had no effect, because of retained events, a consumer or its idempotency key.
     RetentionRefused(RetentionRefusal),
     /// The command was not applied: the range does not serve its routing key.
     RangeRefused(RangeRefusal),
-    /// The order was carried out.
+    /// The control entry (`Order`) was applied.
     Ordered,
-    /// These are the members now.
+    /// The membership change was applied, with this result.
     Configured(Configuration),
-    /// It was committed, and this replica will never say what came of it.
+    /// The request was committed, but this replica will never report its outcome.
     Lost,
 }
 
-/// What a plugin said while it was asked something.
+/// The events and log lines that a plugin emitted during one call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PluginOutput {
-    /// The place of the command.
+    /// The command's position in the log.
     pub position: Position,
     /// The routing key that the events carry.
     pub key: Option<Bytes>,
-    /// Events for those who watch the group.
+    /// The events for the group's watchers.
     pub events: Vec<Event>,
-    /// Lines for the log.
+    /// The lines for the plugin's log.
     pub logs: Vec<LogLine>,
 }
 
-/// An entry that was applied, with what came of it.
+/// An applied entry, with its result and the requests that wait for it.
 #[derive(Clone, Debug)]
 pub struct AppliedEntry {
-    /// The entry.
     pub entry: CommittedEntry,
-    /// The requests of this node that it answers.
+    /// The local requests that this entry answers.
     pub requests: Vec<RequestId>,
-    /// What came of it.
     pub result: EntryResult,
 }
 
 impl AppliedEntry {
-    /// What each request is answered, after the plugin's output was handed over, command by command.
+    /// Passes each command's plugin output to `output`, in order, and then returns the answer to each
+    /// request.
     pub fn into_answers(self, mut output: impl FnMut(PluginOutput)) -> Vec<(RequestId, Answer)> {
         let Self { entry, requests, result } = self;
         let EntryResult { index, commands, configuration, checkpoint: _, activation: _, range: _ } = result;
@@ -119,7 +118,7 @@ fn all(requests: impl IntoIterator<Item = RequestId>, answer: &Answer) -> Vec<(R
     requests.into_iter().map(|request| (request, answer.clone())).collect()
 }
 
-/// These requests are committed, and the replica will never say what came of them.
+/// Answers committed requests whose outcome this replica will never report.
 pub(super) fn lost(requests: impl IntoIterator<Item = RequestId>) -> Vec<(RequestId, Answer)> {
     all(requests, &Answer::Lost)
 }

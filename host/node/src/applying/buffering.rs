@@ -9,9 +9,9 @@ const BUFFERED_FOR: Duration = Duration::from_secs(1);
 /// A group is busy if its entries arrive less than this apart. A slower one would buffer too few to justify a timer.
 const BUSY_WITHIN: Duration = Duration::from_secs(1);
 
-/// The write buffering of one replica.
+/// Tracks whether one replica's commits are being buffered.
 pub(super) struct Buffering {
-    /// False for a memory machine, and once the replica is closing.
+    /// `false` for a memory machine, and once the replica is closing.
     is_allowed: bool,
     is_active: bool,
     /// When entries last arrived, by the monotonic clock.

@@ -1,5 +1,6 @@
-//! Replicas are compared: each notes its digest where an entry asks for it, their leader collects, and a
-//! verdict stops the replica that most do not agree with.
+//! Detects diverged replicas. Each replica records its digest at a `ComputeDigest` entry, and reports it to
+//! the leader. On a mismatch, the leader proposes a verdict that stops any replica that disagrees with the
+//! majority.
 
 use super::{ApplyEffect, Notice, ReplicaPlace, effect::Effects};
 use crate::LifecycleTracker;
@@ -12,9 +13,9 @@ use quorate_types::{Attestation, MemberRole, ReplicaId};
 
 pub(super) struct Comparison {
     place: ReplicaPlace,
-    /// The replicas are compared once so many entries have asked something of the machine.
+    /// The number of entries that must call the state machine between two comparisons.
     pub(super) entries_between: u64,
-    /// What the replicas of the group have noted, while this one leads.
+    /// The digests that the replicas have reported. Used only on the leader.
     noted: Attestations,
 }
 
@@ -23,27 +24,25 @@ impl Comparison {
         Self { place, entries_between, noted: Attestations::default() }
     }
 
-    /// The leader asks all replicas for their digests, once enough entries have asked something of the
-    /// machine.
+    /// On the leader, starts a comparison once enough entries have called the state machine.
     pub(super) fn ask_if_due<W>(&self, replica: &Replica, leads: bool, effects: &mut Effects<W>) {
         self.ask_after(self.entries_between.max(1), replica, leads, effects);
     }
 
-    /// The leader asks all replicas for their digests, if anything was asked of the machine since the last
-    /// time.
+    /// On the leader, starts a comparison if any entry has called the state machine since the last one.
     pub(super) fn ask_if_new<W>(&self, replica: &Replica, leads: bool, effects: &mut Effects<W>) {
         self.ask_after(1, replica, leads, effects);
     }
 
     fn ask_after<W>(&self, entries_min: u64, replica: &Replica, leads: bool, effects: &mut Effects<W>) {
-        // The machine of the catalog is no plugin, and its members stay what they are.
+        // The catalog is exempt: its state machine is not a plugin, and its members are not replaced.
         if leads && !self.place.group.is_catalog() && replica.unattested_entries() >= entries_min {
             let body = EntryBody::ComputeDigest { time_ms: 0 };
             effects.push(ApplyEffect::Tell(GroupInput::ProposeEntry(body)));
         }
     }
 
-    /// This replica has noted its digest: its leader is told.
+    /// Reports the digest that this replica has just recorded to the leader.
     pub(super) fn attest<W>(
         &mut self,
         replica: &Replica,
@@ -60,7 +59,7 @@ impl Comparison {
         }
     }
 
-    /// A replica of the group has noted its digest.
+    /// On the leader, records a member's digest, and acts on the result of the comparison.
     pub(super) fn take<W>(
         &mut self,
         attestation: &Attestation,

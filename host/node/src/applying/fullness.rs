@@ -1,11 +1,12 @@
-//! A group that is full takes only what leaves it no fuller. Its log says so, and from there on all replicas
-//! refuse the same commands.
+//! Replicates whether a group has exhausted its storage quota. A full group accepts only commands that do not
+//! grow its state. The flag goes through the log, so that all replicas refuse the same commands.
 
 use super::{ApplyEffect, effect::Effects};
 use quorate_consensus::{EntryBody, GroupInput, Order};
 use quorate_replica::{Replica, ReplicaFault};
 
-/// The leader lets the log say whether the group is full, unless it does already.
+/// On the leader, proposes an `Order` that sets or clears the group's full flag, unless the flag is already
+/// correct.
 pub(super) fn propose<W>(
     is_full: bool,
     replica: &Replica,

@@ -10,19 +10,18 @@ use quorate_types::{Level, MemberRole};
 /// The operator's choice of which store machines keep local snapshots.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LocalSnapshots {
-    /// Those with a small state, or whose group could not safely replace the replica.
+    /// Only groups with a small state, or that could not safely replace the replica.
     #[default]
     Auto,
-    /// All of them.
+    /// Every store machine keeps local snapshots.
     Always,
-    /// None, even if no other replica has the data.
+    /// No store machine keeps local snapshots, even if no other replica has the data.
     Never,
 }
 
-/// A node's settings for local snapshots. The default has the first level, and so keeps them.
+/// A node's settings for local snapshots. The default is at the first level, where snapshots are always kept.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LocalSnapshotPolicy {
-    /// The operator's choice.
     pub mode: LocalSnapshots,
     /// The largest state that [`LocalSnapshots::Auto`] treats as small.
     pub bytes_max: u64,
@@ -30,14 +29,14 @@ pub struct LocalSnapshotPolicy {
     pub level: Level,
 }
 
-/// How much a replica needs a local snapshot.
+/// How urgently a replica needs a local snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Need {
     /// The synced state is enough.
     None,
     /// A missing snapshot is written when the next one is due.
     Periodic,
-    /// A missing snapshot is written at once.
+    /// A missing snapshot is written immediately.
     Immediate,
 }
 

@@ -1,10 +1,10 @@
-//! What a replica does with what raft has committed: it applies entries in order, answers those who wait,
-//! saves its state, compares it with that of the others, and tells its plugin who leads.
+//! The apply logic of a replica: applies committed entries in order, answers waiting requests, saves the
+//! state, compares digests with other replicas, and notifies the plugin of leader changes.
 //!
-//! An [`Applier`] is told by [`take`](Applier::take) what happened, and does the next thing whose turn it is
-//! by [`advance`](Applier::advance), until that says that nothing is left. Both add effects, which the caller
-//! carries out in order before it calls again. Every effect that has a result is answered by one input, which
-//! the effect names.
+//! Pass each input to an [`Applier`] with [`handle`](Applier::handle), and then call
+//! [`advance`](Applier::advance) until it returns `false`. Both append effects, which the caller must execute
+//! in order before the next call. An effect that has a result is answered by exactly one input, which its
+//! documentation names.
 
 mod answers;
 mod blocked;
@@ -37,19 +37,18 @@ use quorate_replica::{CheckpointPolicy, Replica, ReplicaFault, ports::LifecycleE
 use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
 use running::{RunningReplica, Stop};
 
-/// Which replica it is, and where.
+/// Identifies a replica by its group, its ID and its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplicaPlace {
-    /// The group.
     pub group: GroupId,
-    /// The number of the replica.
     pub replica: ReplicaId,
-    /// The node that holds it.
+    /// The node that hosts the replica.
     pub node: NodeId,
 }
 
 impl ReplicaPlace {
-    /// The replica as a member of its group. One that is none yet will be a learner first.
+    /// Returns the replica's entry in `configuration`. A replica that is not a member yet is reported as a
+    /// learner.
     #[must_use]
     pub fn member(&self, configuration: &Configuration) -> Member {
         let Self { replica, node, .. } = *self;
@@ -58,31 +57,32 @@ impl ReplicaPlace {
     }
 }
 
-/// Decides for one replica. `W` is whoever waits for a read, a snapshot or the state.
+/// The I/O-free apply logic of one replica. `W` identifies a caller that waits for a read, a snapshot or the
+/// state.
 pub struct Applier<W> {
-    /// None once the replica has stopped or is closed.
+    /// `None` once the replica has stopped or is closed.
     running: Option<RunningReplica<W>>,
-    /// Why the replica has stopped.
+    /// The error that stopped the replica.
     failure: Option<String>,
     /// Outlives `running`, so that a stopped replica's commits are still flushed.
     buffering: Buffering,
 }
 
 impl<W> Applier<W> {
-    /// An applier for a replica that was just opened.
+    /// Creates an applier for a newly opened replica.
     #[must_use]
     pub fn new(place: ReplicaPlace, policy: ApplyPolicy, replica: Replica) -> Self {
         let buffering = Buffering::new(replica.kind());
         Self { running: Some(RunningReplica::new(place, policy, replica)), failure: None, buffering }
     }
 
-    /// The replica, unless it has stopped or is closed.
+    /// Returns the replica, unless it has stopped or is closed.
     #[must_use]
     pub fn replica(&self) -> Option<&Replica> {
         self.running.as_ref().map(RunningReplica::replica)
     }
 
-    /// Changes how often the replica takes snapshots and is compared, from its next entry on.
+    /// Sets the snapshot and digest comparison intervals, starting with the next entry.
     pub fn set_intervals(&mut self, checkpoints: CheckpointPolicy, entries_between_comparisons: u64) {
         if let Some(running) = &mut self.running {
             running.replica.set_checkpoint_policy(checkpoints);
@@ -90,19 +90,19 @@ impl<W> Applier<W> {
         }
     }
 
-    /// Why the replica has stopped, if it has.
+    /// Returns the error that stopped the replica, if any.
     #[must_use]
     pub fn failure(&self) -> Option<&str> {
         self.failure.as_deref()
     }
 
-    /// What the replica waits for before it applies more.
+    /// Returns the reason why the replica cannot apply more entries, if it is blocked.
     #[must_use]
     pub fn blocked_on(&self) -> Option<BlockedOn> {
         self.running.as_ref().and_then(RunningReplica::blocked_on)
     }
 
-    /// Takes in what happened. What has to wait for its turn is done by [`advance`](Self::advance).
+    /// Handles an input. Work that must happen in log order is queued for [`advance`](Self::advance).
     pub fn take(&mut self, now: Now, input: ApplyInput<W>, effects: &mut Vec<ApplyEffect<W>>) {
         self.buffering.observe(now.monotonic, &input, effects);
         let Some(running) = &mut self.running else { return self.refuse(input, effects) };
@@ -111,7 +111,7 @@ impl<W> Applier<W> {
         }
     }
 
-    /// Does the next thing whose turn it is: applies one entry, for example. Whether there may be more to do.
+    /// Runs the next queued step, such as applying one entry. Returns whether there may be more work.
     pub fn advance(&mut self, now: Now, effects: &mut Vec<ApplyEffect<W>>) -> bool {
         let Some(running) = &mut self.running else { return false };
         running.advance(now, effects).unwrap_or_else(|stop| {
@@ -120,7 +120,8 @@ impl<W> Applier<W> {
         })
     }
 
-    /// The replica cannot go on, or is not to: its group goes on without it.
+    /// Stops the replica after a failure or a close, and fails its pending requests. The group continues
+    /// without it.
     fn stop(&mut self, stop: Stop, effects: &mut Effects<W>) {
         let Some(running) = self.running.take() else { return };
         let (why, lasting) = match stop {
@@ -147,7 +148,7 @@ impl<W> Applier<W> {
         }
     }
 
-    /// Answers whoever asks something of a replica that is gone.
+    /// Handles an input for a replica that has stopped or is closed, by failing any requests in it.
     fn refuse(&self, input: ApplyInput<W>, effects: &mut Effects<W>) {
         match input {
             ApplyInput::Entries(entries) => {

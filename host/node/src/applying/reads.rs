@@ -1,4 +1,4 @@
-//! Reads: held until the state is new enough, then handed to an observer.
+//! Holds each read until its index has been applied, and then passes it to an observer.
 
 use super::{ApplyEffect, NotServed, effect::Effects};
 use quorate_replica::Replica;
@@ -11,7 +11,7 @@ pub(super) struct Read<W> {
     pub(super) wants_state: bool,
 }
 
-/// The reads that wait for their index.
+/// The reads whose index has not been applied yet.
 pub(super) struct Reads<W>(Vec<Read<W>>);
 
 impl<W> Default for Reads<W> {
@@ -21,7 +21,7 @@ impl<W> Default for Reads<W> {
 }
 
 impl<W> Reads<W> {
-    /// Lets a read be answered if the replica has come so far, and holds it otherwise.
+    /// Serves the read if its index has been applied, and queues it otherwise.
     pub(super) fn take(&mut self, replica: &Replica, read: Read<W>, effects: &mut Effects<W>) {
         if replica.applied().index < read.index {
             self.0.push(read);
@@ -40,19 +40,19 @@ impl<W> Reads<W> {
         });
     }
 
-    /// Lets the reads be answered that the replica has come far enough for.
+    /// Serves all queued reads whose index has been applied.
     pub(super) fn flush(&mut self, replica: &Replica, effects: &mut Effects<W>) {
         let applied = replica.applied().index;
         if self.0.iter().all(|read| read.index > applied) {
             return;
         }
         for read in mem::take(&mut self.0) {
-            // Those that are not due yet come back to the list.
+            // A read that is not ready yet is queued again.
             self.take(replica, read, effects);
         }
     }
 
-    /// None of those that wait will be answered.
+    /// Fails all queued reads.
     pub(super) fn refuse_all(&mut self, why: &NotServed, effects: &mut Effects<W>) {
         let refused = mem::take(&mut self.0).into_iter();
         effects.extend(refused.map(|read| ApplyEffect::Refused { who: read.who, why: why.clone() }));

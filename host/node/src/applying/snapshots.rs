@@ -1,5 +1,6 @@
-//! Snapshots: of a memory machine at checkpoints that its leader proposes, of a store machine while it goes
-//! on. A store machine without [local snapshots](super::local_snapshots) is synced and measured instead.
+//! Decides when a replica takes snapshots. A memory machine takes them at checkpoints that its leader
+//! proposes, and a store machine takes them in the background. A store machine without [local
+//! snapshots](super::local_snapshots) is synced and measured instead.
 
 use super::{
     ApplyEffect, NotServed, Notice, SnapshotTaken,
@@ -15,24 +16,25 @@ use quorate_replica::{
 use quorate_types::{CheckpointMode, MachineKind};
 use std::mem;
 
-/// What is under way about the snapshots of a replica.
+/// Tracks a replica's snapshot requests and snapshot work in progress.
 pub(super) struct Snapshots<W> {
-    /// How the leader proposes checkpoints.
+    /// The kind of checkpoint that the leader proposes.
     mode: CheckpointMode,
-    /// The callers that wait for a snapshot, each with the index that was applied when it asked.
+    /// The callers that wait for a snapshot, each with the applied index at the time of its request.
     asked: Vec<(W, u64)>,
-    /// Whether one is being written.
+    /// Whether a snapshot is being written.
     is_writing: bool,
-    /// A follower needs the state as of this entry or a later one.
+    /// The minimum index of the state that a follower is waiting for.
     wanted_from: Option<u64>,
-    /// After a snapshot that failed the next is not tried before this index is applied.
+    /// The applied index before which a failed snapshot is not retried.
     retry_from: u64,
-    /// After a snapshot that failed, so many entries are applied before the next attempt.
+    /// The number of entries to apply after a failed snapshot before the next attempt.
     retry_entries: u64,
     pub(super) policy: LocalSnapshotPolicy,
     /// The policy's verdict at the last [review](Self::review).
     need: Need,
-    /// The index of the last snapshot that a caller asked for. It is kept until the next regular sync.
+    /// The index of the last snapshot that a caller requested. That snapshot is kept until the next regular
+    /// sync.
     requested: Option<u64>,
     pub(super) syncing: Syncing,
 }
@@ -57,7 +59,7 @@ impl<W> Snapshots<W> {
         self.mode = mode;
     }
 
-    /// Somebody waits for a snapshot.
+    /// Handles a caller's request for a snapshot.
     pub(super) fn ask(
         &mut self,
         who: W,
@@ -73,7 +75,7 @@ impl<W> Snapshots<W> {
         self.begin(replica, leads, effects)
     }
 
-    /// Takes a snapshot that is due, unless one has just failed.
+    /// Takes a snapshot if `is_due`, unless a recent attempt has failed.
     pub(super) fn take_if(
         &mut self,
         is_due: bool,
@@ -136,7 +138,7 @@ impl<W> Snapshots<W> {
             Need::Immediate | Need::Periodic => Ok(()),
             Need::None => {
                 let newest = replica.newest_snapshot()?.map(|newest| newest.header.point.index);
-                // Work in flight ends with another review.
+                // If work is in flight, its completion triggers another review.
                 let is_busy = self.is_writing || self.syncing.is_in_flight();
                 if !is_busy && newest.is_some() && newest != self.requested {
                     self.syncing.request();
@@ -153,7 +155,7 @@ impl<W> Snapshots<W> {
         effects: &mut Effects<W>,
     ) -> Result<(), ReplicaFault> {
         if is_memory(replica) {
-            // Raft puts one checkpoint at a time into the log.
+            // Only one checkpoint may be in progress at a time.
             if leads && replica.checkpoint_under_way().is_none() {
                 effects.push(ApplyEffect::Tell(proposal(self.mode)));
             }
@@ -179,8 +181,8 @@ impl<W> Snapshots<W> {
         Ok(())
     }
 
-    /// A follower needs a snapshot. That of a memory machine is written first; the state of a store machine
-    /// is read while it is sent.
+    /// Handles a follower's need for a snapshot. A memory machine must write a snapshot first, whereas a
+    /// store machine streams its live state.
     pub(super) fn want(
         &mut self,
         index_min: u64,
@@ -196,17 +198,17 @@ impl<W> Snapshots<W> {
         Ok(())
     }
 
-    /// Raft may send the state as it is, as soon as that is new enough.
+    /// Offers the live state to Raft for a waiting follower, once the required index has been applied.
     pub(super) fn offer_state(&mut self, replica: &Replica, effects: &mut Effects<W>) {
         let (index, term) = (replica.applied().index, replica.applied().term);
         if self.wanted_from.take_if(|wanted| index >= *wanted).is_some() {
-            // Raft passes over what it has not been told to be applied.
+            // Raft ignores a point beyond the applied index that it knows.
             effects.push(ApplyEffect::Tell(GroupInput::Applied { index }));
             effects.push(ApplyEffect::Tell(GroupInput::SnapshotSendable(LogPoint { index, term })));
         }
     }
 
-    /// What came of writing a snapshot.
+    /// Handles the outcome of writing a snapshot.
     pub(super) fn written(
         &mut self,
         written: Result<Box<SnapshotInfo>, String>,
@@ -221,17 +223,17 @@ impl<W> Snapshots<W> {
                 self.review(replica, leads, effects)?;
             }
             Err(why) => {
-                // The log stays as long as it is until a later attempt.
+                // The log cannot be compacted until a later attempt succeeds.
                 self.retry_from = replica.applied().index + self.retry_entries;
                 effects.push(ApplyEffect::Notice(Notice::NotSaved { why: why.clone() }));
                 self.refuse_all(&NotServed::NotSaved { why }, effects);
             }
         }
-        // Callers that asked while it was being written may need a newer one.
+        // Callers that arrived during the write may need a newer snapshot.
         if self.asked.is_empty() { Ok(()) } else { self.begin(replica, leads, effects) }
     }
 
-    /// Takes the outcome of a sync.
+    /// Handles the outcome of a sync.
     pub(super) fn synced(
         &mut self,
         outcome: Result<(), String>,
@@ -244,11 +246,11 @@ impl<W> Snapshots<W> {
         if !self.asked.is_empty() {
             self.begin(replica, leads, effects)?;
         }
-        // A review would repeat a failed sync at once.
+        // A review would immediately repeat a failed sync.
         if has_succeeded { self.review(replica, leads, effects) } else { Ok(()) }
     }
 
-    /// There is a new snapshot.
+    /// Announces a new snapshot, allows log compaction up to it, and answers the callers that it satisfies.
     pub(super) fn taken(&mut self, info: SnapshotInfo, effects: &mut Effects<W>) {
         let (index, term) = (info.header.point.index, info.header.point.term);
         let taken = SnapshotTaken::from(&info);
@@ -257,24 +259,25 @@ impl<W> Snapshots<W> {
         self.answer(taken, effects);
     }
 
-    /// The plugin could not be saved at this entry, or not load what it had saved.
+    /// Handles a failed checkpoint at `index`: the plugin could not save its state, or could not load what it
+    /// saved.
     pub(super) fn failed(&mut self, index: u64, failure: CallFailure, effects: &mut Effects<W>) {
         self.retry_from = index + self.retry_entries;
         let why = NotServed::NotSaved { why: failure.to_string() };
-        // First, so that whoever is refused finds the failure among the group's alarms.
+        // Emit the notice first, so that a refused caller finds the failure among the group's alarms.
         effects.push(ApplyEffect::Notice(Notice::NotCheckpointed { failure }));
         self.refuse_all(&why, effects);
     }
 
-    /// The replica does not lead: the checkpoint that somebody waits for was proposed by a leader that is
-    /// none any more.
+    /// Fails a memory machine's snapshot requests after a loss of leadership, because their checkpoint may
+    /// never commit.
     pub(super) fn lead_lost(&mut self, replica: &Replica, effects: &mut Effects<W>) {
         if is_memory(replica) {
             self.refuse_all(&NotServed::NotLeader, effects);
         }
     }
 
-    /// Those who wait will not get a snapshot.
+    /// Fails all pending snapshot requests.
     pub(super) fn refuse_all(&mut self, why: &NotServed, effects: &mut Effects<W>) {
         let refused = mem::take(&mut self.asked).into_iter();
         effects.extend(refused.map(|(who, _)| ApplyEffect::Refused { who, why: why.clone() }));
@@ -288,7 +291,7 @@ impl<W> Snapshots<W> {
     }
 }
 
-/// Gives somebody the state of a store machine as it is now.
+/// Answers a request for the current state of a store machine.
 pub(super) fn give_state<W>(who: W, replica: &Replica, effects: &mut Effects<W>) -> Result<(), ReplicaFault> {
     effects.push(match replica.state_now()? {
         Some(state) => ApplyEffect::State { who, state },

@@ -5,7 +5,8 @@ use crate::planted::planted;
 use quorate_consensus::{GroupInput, LogPoint};
 use quorate_replica::{Replica, ReplicaFault, ports::StateSize};
 
-/// The work in flight. A sync never waits for a measurement, which can take minutes.
+/// Tracks the sync and the measurement in flight. A sync never waits for a measurement, which can take
+/// minutes.
 #[derive(Default)]
 pub(super) struct Syncing {
     /// The last entry that the sync in flight covers.
@@ -18,12 +19,12 @@ pub(super) struct Syncing {
 }
 
 impl Syncing {
-    /// Makes a sync due, however little the log has grown.
+    /// Requests a sync, regardless of how much the log has grown.
     pub(super) fn request(&mut self) {
         self.is_requested = true;
     }
 
-    /// Makes a sync due unless a successful one covers `index`.
+    /// Requests a sync unless a successful one already covers `index`.
     pub(super) fn request_through(&mut self, index: u64) {
         self.is_requested |= self.succeeded_at < index;
     }
@@ -62,7 +63,8 @@ impl Syncing {
         }
     }
 
-    /// Begins a measurement, unless one is in flight. It restarts the count of the log's growth, so it includes a sync.
+    /// Starts a measurement, unless one is in flight. This resets the log growth counter, so it also includes
+    /// a sync.
     pub(super) fn measure<W>(
         &mut self,
         replica: &mut Replica,
@@ -93,7 +95,7 @@ impl Syncing {
     }
 }
 
-/// Tells Raft that the entries up to this point are durable outside the log.
+/// Notifies Raft that the entries up to this point are durable outside the log.
 pub(super) fn allow_compaction<W>(point: LogPoint, effects: &mut Effects<W>) {
     // Raft ignores a point beyond the applied index that it knows.
     effects.push(ApplyEffect::Tell(GroupInput::Applied { index: point.index }));

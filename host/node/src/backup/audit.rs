@@ -8,7 +8,8 @@ const PERIOD: Duration = Duration::from_secs(3_600);
 /// The number of exports per caller and period whose record names the group.
 const NAMED_EXPORTS_MAX: u64 = 100;
 
-/// Counts the calls of each token. `None` stands for all callers without a token. Times are monotonic.
+/// Rate-limits the audit records of backup calls per token. `None` stands for all callers without a token.
+/// Times are monotonic.
 #[derive(Debug, Default)]
 pub struct AuditPace {
     period_start: Duration,
@@ -22,14 +23,16 @@ struct Calls {
 }
 
 impl AuditPace {
-    /// Whether the record of this export names its group. Otherwise it names the tenant, so that records merge.
+    /// Counts an export, and returns whether its audit record should name the group. Otherwise it names only
+    /// the tenant, so that records merge.
     pub fn names_export(&mut self, now: Duration, token: Option<TokenId>) -> bool {
         let calls = self.calls(now, token);
         calls.exports += 1;
         calls.exports <= NAMED_EXPORTS_MAX
     }
 
-    /// Whether this poll for log entries is recorded. Only a caller's first poll in each hour is.
+    /// Counts a poll for log entries, and returns whether to audit it. Only a caller's first poll in each
+    /// hour is audited.
     pub fn records_follow(&mut self, now: Duration, token: Option<TokenId>) -> bool {
         !std::mem::replace(&mut self.calls(now, token).has_followed, true)
     }

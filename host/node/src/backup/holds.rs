@@ -1,4 +1,4 @@
-//! Tracks who delays the compaction of which log, and bounds that delay in time and in bytes.
+//! Tracks the holds by which backup clients delay log compaction, and bounds that delay in time and in bytes.
 
 use crate::planted::planted;
 use quorate_consensus::{GroupInput, Input};
@@ -7,7 +7,8 @@ use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};
 
 /// A follower's hold ends if it is not renewed for this long.
 pub const HOLD_TIMEOUT: Duration = Duration::from_secs(600);
-/// The maximum number of followers that hold one group's log. Another one displaces the least recently renewed.
+/// The maximum number of followers that hold one group's log. A further follower evicts the least recently
+/// renewed.
 pub const FOLLOWERS_PER_GROUP_MAX: usize = 8;
 
 /// The owner of a hold.
@@ -15,7 +16,7 @@ pub const FOLLOWERS_PER_GROUP_MAX: usize = 8;
 pub enum Holder {
     /// A client that polls the log, identified by a name of its choice.
     Follower(Arc<str>),
-    /// An export in progress, by number. Its hold does not expire, and must be released.
+    /// An export in progress, by ID. Its hold does not expire, and must be released.
     Export(u64),
 }
 
@@ -38,7 +39,7 @@ impl Hold {
 
 /// The log holds of one node. They do not survive a restart.
 ///
-/// The inputs that the methods return must reach the shard in order. Times are monotonic.
+/// The inputs that the methods return must reach the Raft worker in order. Times are monotonic.
 #[derive(Debug, Default)]
 pub struct LogHolds {
     /// Each list is ordered by the time of renewal, and is never empty.
@@ -46,13 +47,13 @@ pub struct LogHolds {
 }
 
 impl LogHolds {
-    /// Whether no log is held.
+    /// Returns whether no log is held.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.groups.is_empty()
     }
 
-    /// The index after which the group's entries are held for anyone.
+    /// Returns the lowest index after which any holder retains the group's entries.
     #[must_use]
     pub fn held_after(&self, group: GroupId) -> Option<u64> {
         self.groups.get(&group)?.iter().map(|hold| hold.after).min()
@@ -87,7 +88,7 @@ impl LogHolds {
         self.change(group, |holds| holds.retain(|hold| hold.holder != *holder))
     }
 
-    /// Ends the holds of silent followers.
+    /// Ends the holds that followers have not renewed in time.
     #[must_use]
     pub fn expire(&mut self, now: Duration) -> Vec<Input> {
         let has_expired = |hold: &Hold| hold.has_expired(now) && !planted!(EndlessHold);
@@ -99,7 +100,8 @@ impl LogHolds {
 
     /// Ends the largest holds while `held`, the result of `Shard::held_logs`, exceeds `bytes_max` in total.
     ///
-    /// Only the holders that are furthest behind in a group lose their hold. A later call judges the others.
+    /// Only the holders that are furthest behind in a group lose their hold. A later call reconsiders the
+    /// others.
     #[must_use]
     pub fn limit(&mut self, mut held: Vec<(GroupId, u64)>, bytes_max: u64) -> Vec<Input> {
         let mut total: u64 = held.iter().map(|(_, bytes)| bytes).sum();

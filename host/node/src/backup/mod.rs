@@ -1,4 +1,4 @@
-//! What a node decides when clients export groups and follow their logs.
+//! A node's limits and decisions for backup clients that export groups and follow their logs.
 
 mod audit;
 mod cursor;

@@ -1,4 +1,4 @@
-//! Selects the groups that a pass of the controller examines, so that its cost follows the changes.
+//! Selects the groups that a reconciliation pass examines, so that its cost is proportional to the changes.
 
 use quorate_catalog::CatalogState;
 use quorate_types::GroupId;
@@ -10,12 +10,13 @@ pub(super) struct Agenda {
     seen: CatalogState,
     /// Groups with an input since the last pass, or with unfinished work.
     pub(super) groups: BTreeSet<GroupId>,
-    /// When all groups are examined again. This finds what no event announces, such as a lost plugin.
+    /// The time of the next sweep of all groups. A sweep finds changes that no event announces, such as a
+    /// lost plugin.
     pub(super) sweep_at: Duration,
 }
 
 impl Agenda {
-    /// The groups of the next pass. `held`: those with a replica on this node's disk.
+    /// Returns the groups for the next pass. `held` lists the groups with a replica on this node's disk.
     pub(super) fn take(
         &mut self,
         now: Duration,

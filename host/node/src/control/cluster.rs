@@ -1,5 +1,6 @@
-//! The cluster as a whole: its id, what all its nodes can read, and who votes in its catalog once it has
-//! grown. Whoever leads the catalog carries it out.
+//! Reconciles cluster-wide state. Every node stores the cluster ID and level in its data directory. The
+//! catalog's leader also raises the level, adds newly configured nodes as catalog voters, and expires deleted
+//! groups.
 
 use super::{Attempts, ChangeId, ControlEffect, LeadingReplica, Look, NodeIdentity, View};
 use crate::{finalization, planted::planted};
@@ -7,7 +8,7 @@ use quorate_catalog::{Change, LifecycleChange, NodeStatus, PlacementChange};
 use quorate_types::{Level, Member, NodeId};
 use std::time::Duration;
 
-/// What is being done about the cluster's id on this node.
+/// Tracks the write of the cluster ID or level to this node's data directory.
 #[derive(Debug, Default)]
 pub(super) struct Cluster {
     keeps: Attempts<()>,
@@ -48,14 +49,17 @@ fn expire_groups(view: &View<'_>, look: &mut Look<'_>) {
     }
 }
 
-/// Has the catalog say what every node reads. One that cannot be heard of may have gone back to an older
-/// version. It does not count once it holds nothing and is given nothing: nobody speaks to it any more should
-/// it come back like that.
+/// Raises the catalog's level to the highest one that every node supports.
+///
+/// An unreachable node blocks this, because it may have been downgraded. The exception is a draining node
+/// that hosts nothing: if it returns with an older release, its peers refuse it.
 fn raise_level(view: &View<'_>, identity: &NodeIdentity, own: &LeadingReplica, look: &mut Look<'_>) {
     let (catalog, own) = (view.catalog, &own.applied.configuration);
-    // Founders follow the catalog before they are registered. The id is made of the folders of all.
+    // Initial nodes replicate the catalog before they are registered. Wait for all of them, because the
+    // cluster ID is derived from all their data directory IDs.
     let is_registered = |member: &Member| catalog.node(member.node).is_some();
-    // A cluster that was just bootstrapped has an ID before its catalog has, and no earlier release to go back to.
+    // A newly bootstrapped cluster has an ID before its catalog has one, and has no earlier release to roll
+    // back to.
     let is_new = view.cluster.is_some() && catalog.cluster().is_none();
     let waits_for_operator = !(is_new || look.policy.finalizes_upgrades || planted!(FinalizeUnasked));
     let highest = if waits_for_operator { Level::AUTOMATIC_MAX } else { Level::READ };

@@ -1,5 +1,5 @@
-//! The replicas that a node holds: created when the catalog says so, opened, and removed when they are
-//! members no longer.
+//! Reconciles a node's replicas with the catalog: creates and opens the replicas that are assigned to the
+//! node, and removes those that are no longer members.
 
 use super::{ControlEffect, HeldReplica, Look, NodeIdentity, View, attempts::Attempts, plugins::Plugins};
 use crate::{opening::NotOpened, planted::planted};
@@ -7,36 +7,37 @@ use quorate_catalog::{Group, Hosted, Instruction, reconcile};
 use quorate_types::{CodeId, GroupId, ReplicaId};
 use std::{collections::BTreeMap, time::Duration};
 
-/// Of a replica whose records are damaged so that its number cannot be read. None has it.
+/// The placeholder for a replica whose ID cannot be read from its damaged records. No real replica has this
+/// ID.
 const UNKNOWN: ReplicaId = ReplicaId(0);
 
-/// Whether a replica works.
+/// The status of a replica on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplicaState {
-    /// It waits for its plugin, or reads its state.
+    /// The replica is waiting for its plugin, or loading its state.
     Starting {
-        /// What it waits for.
+        /// A description of what the replica is waiting for.
         why: String,
     },
-    /// It applies what is committed.
+    /// The replica is applying committed entries.
     Running,
-    /// It met the host's own failure and has stopped.
+    /// The replica has stopped because of a host fault.
     Failed {
-        /// What it met.
+        /// The error message.
         why: String,
     },
 }
 
-/// The replicas on a node's disk, without the catalog's own, and what is being done about them.
+/// Tracks the replicas on a node's disk, except the catalog's, and the operations in flight on them.
 #[derive(Debug, Default)]
 pub struct Hosting {
-    /// None: the records are damaged, and nobody has told the number yet.
+    /// The ID is `None` if the replica's records are damaged, and the catalog has not supplied it yet.
     held: BTreeMap<GroupId, Option<ReplicaId>>,
     states: BTreeMap<GroupId, ReplicaState>,
     tasks: Attempts<GroupId>,
-    /// The plugins that states on disk are of, where that is not what the catalog says.
+    /// The plugin that a state on disk requires, where it differs from the plugin in the catalog.
     state_plugins: BTreeMap<GroupId, CodeId>,
-    /// Until when nothing is done, unless the catalog is known by then.
+    /// The time until which a starting node waits for a fresh catalog before it touches its replicas.
     patience_ends: Option<Duration>,
     has_caught_up: bool,
 }
@@ -51,21 +52,21 @@ impl Hosting {
         Self { held, states, ..Self::default() }
     }
 
-    /// Whether the replica of a group works that the node holds, or is to hold.
+    /// Returns the status of the group's replica that this node hosts, or is about to host.
     #[must_use]
     pub fn state(&self, group: GroupId) -> ReplicaState {
         let starting = || ReplicaState::Starting { why: "it is about to be started".to_owned() };
         self.states.get(&group).cloned().unwrap_or_else(starting)
     }
 
-    /// The replicas that are on disk; none: nobody can tell the number.
+    /// Returns the replicas on disk. The ID is `None` if it cannot be read.
     #[must_use]
     pub fn held(&self) -> &BTreeMap<GroupId, Option<ReplicaId>> {
         &self.held
     }
 
-    /// Whether this replica is on disk and will not run again. One whose number is not known is whichever is
-    /// asked for.
+    /// Returns whether this replica is on disk and has failed permanently. A replica with an unknown ID
+    /// matches any ID.
     #[must_use]
     pub fn has_stopped(&self, group: GroupId, replica: ReplicaId) -> bool {
         let is_it = self.held.get(&group).is_some_and(|held| held.is_none_or(|held| held == replica));
@@ -95,7 +96,7 @@ impl Hosting {
                 self.states.insert(group, ReplicaState::Running);
                 self.tasks.end(group, None);
             }
-            // The state is of another plugin than the one that was named.
+            // The state on disk requires a different plugin from the one that was supplied.
             Err(NotOpened::Lacks(plugin)) if self.state_plugins.get(&group) != Some(&plugin) => {
                 self.state_plugins.insert(group, plugin);
                 self.tasks.end(group, None);
@@ -159,9 +160,9 @@ impl Hosting {
             && group.upgrade().is_none()
     }
 
-    /// Whether the catalog is known well enough. Groups may have been deleted, or be elsewhere, since the
-    /// node last ran: two nodes that come back together must not lead one for a moment that is gone. But
-    /// where nobody leads the catalog, its groups are served all the same.
+    /// Returns whether the local catalog is recent enough to open replicas. Groups may have been deleted or
+    /// moved while the node was down, and two nodes that restart together must not briefly revive such a
+    /// group. After a timeout, the groups are served anyway, because the catalog may have no leader.
     fn catch_up(&mut self, view: &View<'_>, look: &mut Look<'_>) -> bool {
         let patience_ends = *self.patience_ends.get_or_insert(look.now + look.policy.catalog_patience);
         self.has_caught_up = self.has_caught_up
@@ -201,9 +202,9 @@ impl Hosting {
         }
     }
 
-    /// What is on disk, as far as it is to be compared with this catalog. A damaged replica whose number is
-    /// not known passes for the one that its group has here when that is first known for certain: to make it
-    /// anew under its old number would forget how it voted.
+    /// Returns the replicas on disk for the groups in this pass. A damaged replica with an unknown ID adopts
+    /// the ID that the first fresh catalog assigns to this node. Recreating the replica under that ID would
+    /// lose its vote.
     fn replicas(&mut self, view: &View<'_>) -> BTreeMap<GroupId, ReplicaId> {
         let number = |group: &GroupId| {
             let held = self.held.get_mut(group)?;
@@ -215,8 +216,8 @@ impl Hosting {
         view.groups.iter().filter_map(number).collect()
     }
 
-    /// A catalog that is old names no replica that is wanted: numbers ascend, so it is known which are from
-    /// later. Of a replica without a number that cannot be known.
+    /// Removes a replica. A stale catalog is safe for this, because replica IDs ascend, so a replica that is
+    /// newer than the catalog is recognized. Only a replica with an unknown ID needs a fresh catalog.
     fn remove(&mut self, view: &View<'_>, group: GroupId, replica: ReplicaId, look: &mut Look<'_>) {
         let is_sure = replica != UNKNOWN || look.ensure_fresh(view);
         if is_sure && self.tasks.may_begin(group) {
@@ -225,7 +226,7 @@ impl Hosting {
         }
     }
 
-    /// What this node knows of the catalog may be old: the group may be deleted by now, or be elsewhere.
+    /// Creates a replica. This needs a fresh catalog, because the group may have been deleted or moved.
     fn create(&mut self, view: &View<'_>, group: &Group, replica: ReplicaId, look: &mut Look<'_>) {
         let is_free = self.tasks.may_begin(group.id) && !self.held.contains_key(&group.id);
         if is_free && look.ensure_fresh(view) {
@@ -234,7 +235,7 @@ impl Hosting {
         }
     }
 
-    /// The group runs on another engine, on which its commands may have other results.
+    /// Fails a replica whose group requires a different engine, on which commands may have different results.
     fn mismatch(&mut self, group: GroupId, engine_fingerprint: &str) {
         if self.states.get(&group) != Some(&ReplicaState::Running) {
             let why = format!(
@@ -245,7 +246,7 @@ impl Hosting {
         }
     }
 
-    /// Opens what is on disk, is wanted here and does not run.
+    /// Opens the replicas that are on disk and assigned to this node, but not running yet.
     fn open(&mut self, view: &View<'_>, plugins: &mut Plugins, look: &mut Look<'_>) {
         for (id, held) in view.groups.iter().filter_map(|id| self.held.get_key_value(id)) {
             let group = view.catalog.group(*id).filter(|group| *held == group.replica_on(view.node));

@@ -1,23 +1,25 @@
+//! Holds the context that the controller's components share during one reconciliation pass.
+
 use super::{Attempts, ChangeId, ControlEffect, ControlPolicy, Notice, View};
 use quorate_catalog::Change;
 use quorate_consensus::ReplicaStatus;
 use quorate_types::GroupId;
 use std::{collections::BTreeSet, time::Duration};
 
-/// What one look at everything carries out.
+/// Collects the effects and follow-up needs of one reconciliation pass.
 pub(super) struct Look<'a> {
     pub(super) now: Duration,
     pub(super) policy: &'a ControlPolicy,
     changes: &'a mut Attempts<ChangeId>,
     effects: &'a mut Vec<ControlEffect>,
-    /// Whether something is under way, and is to be looked at again soon.
+    /// Whether work is in progress, so that the next pass should run soon.
     pub(super) is_busy: bool,
-    /// Whether something is due as far as is known here, which may be old; and if so, the groups whose Raft
-    /// status is needed.
+    /// `Some` if the possibly stale catalog shows work that needs a fresh view. Contains the groups whose
+    /// Raft status is also needed.
     pub(super) refresh: Option<BTreeSet<GroupId>>,
     /// The groups that the next pass must examine again.
     pub(super) unsettled: BTreeSet<GroupId>,
-    /// When to look again at the latest.
+    /// The latest time for the next pass.
     pub(super) look_at: Option<Duration>,
 }
 
@@ -40,33 +42,33 @@ impl<'a> Look<'a> {
         }
     }
 
-    /// Something may be due at this time.
+    /// Ensures that the next pass runs no later than `at`.
     pub(super) fn look_at(&mut self, at: Option<Duration>) {
         self.look_at = self.look_at.into_iter().chain(at).min();
     }
 
-    /// Whether the catalog is known as it is now. If not it is asked.
+    /// Returns whether the view's catalog is fresh, and requests a refresh if it is not.
     pub(super) fn ensure_fresh(&mut self, view: &View<'_>) -> bool {
         self.is_busy = true;
         self.refresh.get_or_insert_default();
         view.is_fresh
     }
 
-    /// How raft drives the replica of a group now, if the catalog is known as it is now. If not both are
-    /// asked.
+    /// Returns the Raft status of the group's local replica if the view is fresh. Otherwise, requests a
+    /// refresh that includes this status.
     pub(super) fn status<'v>(&mut self, view: &View<'v>, group: GroupId) -> Option<&'v ReplicaStatus> {
         self.is_busy = true;
         self.refresh.get_or_insert_default().insert(group);
         view.statuses.get(&group).filter(|_| view.is_fresh)
     }
 
-    /// Whether this change can be asked for now: it is not under way, did not fail just now, and the catalog
-    /// is known as it is now.
+    /// Returns whether this change can be proposed now: it is neither in flight nor waiting for a retry, and
+    /// the catalog is fresh. Requests a refresh if only that is missing.
     pub(super) fn may_change(&mut self, view: &View<'_>, id: ChangeId) -> bool {
         self.changes.may_begin(id) && self.ensure_fresh(view)
     }
 
-    /// Has the catalog changed, unless that is under way or failed just now.
+    /// Proposes a catalog change, unless it is already in flight or waiting for a retry.
     pub(super) fn change(&mut self, id: ChangeId, change: Change) {
         if self.changes.may_begin(id) {
             self.changes.begin(id);

@@ -1,11 +1,11 @@
-//! What a node does because the catalog says so: it makes itself known, creates, opens and removes replicas,
-//! and has those replaced that are broken. For the groups that it leads it carries out which
-//! members they have and which version they run, and tells the catalog what came of that.
+//! Reconciles a node with the catalog. The controller registers the node, creates, opens and removes
+//! replicas, and has broken replicas replaced. For the groups that the node leads, it drives membership
+//! changes and upgrades, and reports their outcomes to the catalog.
 //!
-//! A [`Controller`] is told by [`take`](Controller::take) what came of its effects, and decides by
-//! [`decide`](Controller::decide) what is due, from what it finds and not from what it did before: whoever
-//! leads a group after a crash goes on. What the node knows of the catalog may be old, so before anything is
-//! changed the controller asks for a [`Refresh`](ControlEffect::Refresh).
+//! A [`Controller`] receives the outcomes of its effects through [`handle`](Controller::handle), and emits
+//! new effects from [`decide`](Controller::decide). Decisions are based on the observed state, not on earlier
+//! actions, so a new leader can resume after a crash. The local catalog may be stale, so the controller
+//! requests a [`Refresh`](ControlEffect::Refresh) before it changes anything.
 
 mod agenda;
 mod attempts;
@@ -49,7 +49,7 @@ use std::{
 };
 use versions::Versions;
 
-/// Decides for one node.
+/// The I/O-free reconciliation logic of one node.
 #[derive(Debug)]
 pub struct Controller {
     identity: NodeIdentity,
@@ -66,8 +66,8 @@ pub struct Controller {
 }
 
 impl Controller {
-    /// A controller for a node that has just started. `held`: the replicas on its disk, without the catalog's
-    /// own.
+    /// Creates the controller of a node that has just started. `held` lists the replicas on its disk, except
+    /// the catalog's.
     #[must_use]
     pub fn new(identity: NodeIdentity, policy: ControlPolicy, held: BTreeMap<GroupId, HeldReplica>) -> Self {
         let mut repair = Repair::default();
@@ -106,8 +106,7 @@ impl Controller {
         self.identity.labels = labels;
     }
 
-    /// Takes in what happened. What follows from it the next [`decide`](Self::decide) tells, which should
-    /// come soon.
+    /// Records an input. The caller should call [`decide`](Self::decide) soon afterward to act on it.
     pub fn take(&mut self, now: Duration, input: ControlInput) {
         let retry_at = now + self.policy.retry_pause;
         if let ControlInput::Created { group, .. }
@@ -154,15 +153,16 @@ impl Controller {
         }
     }
 
-    /// The groups that have changed or have unfinished work, the catalog's own, and periodically all local ones. The
-    /// next [`decide`](Self::decide) must get them as [`View::groups`], with the same catalog.
+    /// Returns the groups to examine: those that have changed or have unfinished work, the catalog group, and
+    /// periodically all local groups. The next [`decide`](Self::decide) must get them as [`View::groups`],
+    /// with the same catalog.
     pub fn agenda(&mut self, now: Duration, catalog: &CatalogState) -> BTreeSet<GroupId> {
         self.agenda.take(now, self.policy.look_interval, catalog, self.hosting.held().keys().copied())
     }
 
-    /// Examines the view, and adds what is to be done to the effects. Returns after how long to look again
-    /// at the latest; sooner when the catalog has changed, a replica has come to lead, or something was taken
-    /// in.
+    /// Runs one reconciliation pass, and appends the resulting effects. Returns the maximum delay until the
+    /// next pass. The caller should run it sooner if the catalog changes, a replica becomes the leader, or an
+    /// input arrives.
     pub fn decide(&mut self, now: Duration, view: &View<'_>, effects: &mut Vec<ControlEffect>) -> Duration {
         if view.is_fresh {
             self.refresh.end((), None);
@@ -180,7 +180,7 @@ impl Controller {
         self.members.decide(view, &mut look);
         self.agenda.groups.append(&mut look.unsettled);
         let (is_busy, refresh, look_at) = (look.is_busy, look.refresh, look.look_at);
-        // What came of what is done by a fresh view shows at the next look.
+        // A fresh view needs no further refresh: the next pass observes the results of its effects.
         if let Some(statuses) = refresh.filter(|_| !view.is_fresh && self.refresh.may_begin(())) {
             self.refresh.begin(());
             effects.push(ControlEffect::Refresh { statuses });
@@ -192,26 +192,26 @@ impl Controller {
         times.into_iter().flatten().map(|at| at.saturating_sub(now)).fold(pause, Duration::min)
     }
 
-    /// Whether the catalog has the node as it is.
+    /// Returns whether the catalog has this node's current address and engine fingerprint.
     #[must_use]
     pub fn is_registered(&self, catalog: &CatalogState) -> bool {
         self.identity.is_registered(catalog)
     }
 
-    /// The replicas that the node holds.
+    /// Returns the replicas that the node hosts.
     #[must_use]
     pub fn hosting(&self) -> &Hosting {
         &self.hosting
     }
 
-    /// What the change of a group's members waits for, in words; none when this node is not bringing one
-    /// about.
+    /// Describes what the group's membership change is waiting for, or returns `None` if this node is not
+    /// driving one.
     #[must_use]
     pub fn members_wait_for(&self, group: GroupId) -> Option<String> {
         self.members.waits_for(group)
     }
 
-    /// What the upgrade of a group waits for, in words; none when this node is not bringing one about.
+    /// Describes what the group's upgrade is waiting for, or returns `None` if this node is not driving one.
     #[must_use]
     pub fn upgrade_waits_for(&self, group: GroupId) -> Option<String> {
         self.versions.waits_for(group)

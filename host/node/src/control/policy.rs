@@ -1,34 +1,36 @@
+//! Defines the intervals, timeouts and limits of the `Controller`.
+
 use quorate_types::PlacementMode;
 use std::time::Duration;
 
-/// The numbers by which a node decides.
+/// The tuning parameters of a node's controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ControlPolicy {
-    /// The pause between looks while something is under way.
+    /// The interval between reconciliation passes while work is in progress.
     pub step_pause: Duration,
     /// The interval at which all groups are examined, even without changes.
     pub look_interval: Duration,
-    /// The pause before something that failed is tried again.
+    /// The delay before a failed operation is retried.
     pub retry_pause: Duration,
-    /// How long a node that starts waits for the catalog before it serves the groups that it knows.
+    /// How long a starting node waits for a fresh catalog before it serves the groups that it already knows.
     pub catalog_patience: Duration,
-    /// How long a plugin is kept that was compiled and is not run, and how long one that the engine has
-    /// refused once is not compiled again.
+    /// How long an unused compiled plugin stays cached. Also the initial backoff after the engine refuses a
+    /// plugin.
     pub compiled_kept: Duration,
-    /// How often plugins that nothing refers to any more are removed from the disk.
+    /// The interval at which unreferenced plugins are removed from the disk.
     pub removal_interval: Duration,
-    /// Whether the node takes new replicas in the place of those that are broken.
+    /// Whether the node hosts new replicas to replace its broken ones.
     pub rebuild_replicas: bool,
-    /// How often the replica of a group is replaced while the node runs. What breaks again and again is the
-    /// fault of the node's disk, or its memory.
+    /// The maximum number of times that a group's replica is replaced during one run of the node. Repeated
+    /// failures indicate a faulty disk or memory.
     pub replaced_per_group_max: u32,
-    /// A newcomer may lack so many entries and still be let vote: it gets them in a moment.
+    /// The maximum number of entries by which a new member may lag and still be promoted to voter.
     pub catch_up_lag_entries_max: u64,
-    /// How long an upgrade waits for nodes that cannot be reached, once all that can be are ready. They catch
-    /// up when they are back, and apply nothing behind the activation before they have compiled the plugin.
+    /// How long an upgrade waits for unreachable nodes once all reachable ones are ready. When such a node
+    /// returns, it compiles the plugin before it applies any entry after the activation.
     pub absent_patience: Duration,
-    /// An activation that was proposed and is not applied after so long is proposed again: one of the two
-    /// does nothing.
+    /// The delay after which an activation that has not been applied is proposed again. A duplicate has no
+    /// effect.
     pub activation_retry_pause: Duration,
     /// Whether an upgrade of Quorate is finalized without an operator, as soon as all nodes run the new release.
     pub finalizes_upgrades: bool,

@@ -1,4 +1,4 @@
-//! Makes the node known to the catalog, and keeps what the catalog says of it true.
+//! Registers the node in the catalog, and keeps its record up to date.
 
 use super::{ChangeId, Look, NodeIdentity, View};
 use quorate_catalog::{CatalogState, Change, PlacementChange};
@@ -11,8 +11,8 @@ impl NodeIdentity {
         })
     }
 
-    /// Registers the node, however long it takes. One that is to join cannot ask how the catalog is before it
-    /// is known.
+    /// Registers the node, retrying indefinitely, and then its labels. Registration does not wait for a fresh
+    /// catalog, because a joining node cannot read the catalog until it is registered.
     pub(super) fn decide(&self, view: &View<'_>, look: &mut Look<'_>) {
         if !self.is_registered(view.catalog) {
             let Self { node, address, engine_fingerprint, folder, .. } = self.clone();

@@ -1,4 +1,4 @@
-//! What a node decides, from what it finds.
+//! Tests of the controller's decisions for given catalog and Raft states.
 
 use super::*;
 use quorate_catalog::{
@@ -31,7 +31,8 @@ fn plugin(version: u32) -> PluginToPublish {
     }
 }
 
-/// A node that holds the replica with its own number of the group `acme/a`, on nodes 1, 2 and 3 of four.
+/// One of four nodes. The group `acme/a` is placed on nodes 1, 2 and 3, and each replica's ID equals its
+/// node's ID.
 struct Node {
     id: NodeId,
     now: Duration,
@@ -106,7 +107,7 @@ impl Node {
         self.catalog.apply(Position::default(), &command).expect("it is in order");
     }
 
-    /// Leads the group, with members whose logs agree with its own up to these entries, of 1,000.
+    /// Makes this node the group's leader, with 1,000 entries. Each member is paired with its match index.
     fn leads(&mut self, members: &[(Member, u64)]) {
         let configuration = Configuration::new(members.iter().map(|(member, _)| *member).collect());
         let applied = Arc::new(AppliedPoint::initial(configuration.clone()));
@@ -161,7 +162,7 @@ impl Node {
         effects
     }
 
-    /// The same, without what is done about the replica and the plugins on the node itself.
+    /// Like `decide`, but without the effects that create, open or remove the local replica.
     fn decide_for_group(&mut self, is_fresh: bool) -> Vec<ControlEffect> {
         let mut effects = self.decide(is_fresh);
         effects.retain(|effect| {
@@ -173,7 +174,8 @@ impl Node {
         effects
     }
 
-    /// Looks, and learns how the catalog is if that is wanted. What is to be done then.
+    /// Runs a pass, and a second one with a fresh view if it requests a refresh. Returns the resulting
+    /// effects.
     fn look(&mut self) -> Vec<ControlEffect> {
         match self.decide_for_group(false).as_slice() {
             [ControlEffect::Refresh { .. }] => self.decide_for_group(true),
@@ -182,7 +184,7 @@ impl Node {
         }
     }
 
-    /// The one change of the catalog that is asked for, made; none when there is none.
+    /// Runs a pass, and applies and returns the single catalog change that it proposes, if any.
     fn makes_change(&mut self) -> Option<Change> {
         let effects = self.look();
         let [ControlEffect::Change { id, change }] = effects.as_slice() else {
@@ -200,7 +202,7 @@ impl Node {
         self.controller.take(self.now, ControlInput::GivenUp(broken));
     }
 
-    /// The leader has carried out what is wanted.
+    /// Completes all pending membership changes, as the group's leader would.
     fn completes(&mut self) {
         while let Some(number) =
             self.catalog.group(GROUP).and_then(|group| Some(group.change.as_ref()?.number))
@@ -231,7 +233,7 @@ fn a_broken_replica_that_its_group_cannot_spare_is_replaced_once_it_can() {
     assert_eq!(node.makes_change(), Some(broken(3, 3, true)), "it is noted");
     assert_eq!(node.catalog.group(GROUP).expect("the group").change, None, "there would be no majority");
     assert_eq!(node.makes_change(), None, "nothing can be done");
-    // An operator replaces the other one.
+    // An operator replaces the other broken replica.
     let edit = |add: &[u64], remove: &[u64]| Change::ChangeMembers {
         name: "acme/a".parse().expect("a name"),
         edit: MembersEdit::Some {
@@ -255,7 +257,7 @@ fn a_replica_that_breaks_again_and_again_is_not_replaced_any_more() {
     for _ in 0..ControlPolicy::default().replaced_per_group_max {
         let replica = node.catalog.group(GROUP).and_then(|group| group.replica_on(NodeId(3)));
         node.breaks(replica.expect("it has one").0);
-        // What fails does not count, and is not tried again at once.
+        // A failed change does not count as a replacement, and is not retried immediately.
         assert!(matches!(node.look().as_slice(), [ControlEffect::Change { .. }]));
         let failed = ControlInput::Changed { change: ChangeId::Broken(GROUP), is_made: false };
         node.controller.take(node.now, failed);
@@ -282,7 +284,7 @@ fn what_a_broken_replica_had_is_kept_before_anybody_is_told_of_it() {
     assert_eq!(node.makes_change(), Some(broken(3, 3, true)));
 }
 
-/// What the leader of the group does when a fourth member, which is to vote, has come so far.
+/// Returns the leader's effects while a fourth member, which is to become a voter, has this match index.
 fn with_newcomer(matched: u64, tune: impl FnOnce(&mut Node)) -> Vec<ControlEffect> {
     let mut node = Node::new(1);
     let add = vec![(NodeId(4), MemberRole::Voter)];
@@ -303,7 +305,7 @@ fn a_newcomer_votes_once_it_has_answered_and_lacks_little() {
                 assert_eq!(members, &[voter(1), voter(2), voter(3), voter(4)]);
                 true
             }
-            // The leader is kept awake, or it would not learn more.
+            // The read keeps the group awake, so that the leader learns of further progress.
             [ControlEffect::Request { request: Request::Read(_), .. }] => false,
             other => panic!("{other:?}"),
         }
@@ -333,7 +335,7 @@ fn who_left_a_group_is_destroyed_when_most_voters_know() {
     node.change(Change::ChangeMembers { name: "acme/a".parse().expect("a name"), edit });
     node.leads(&[(voter(1), 1_000), (voter(2), 999)]);
     assert!(matches!(node.look().as_slice(), [ControlEffect::Request { request: Request::Read(_), .. }]));
-    // Whatever is committed later, it is the change that they must know.
+    // The voters need to know only that the change is committed, not any later entry.
     node.leads(&[(voter(1), 2_000), (voter(2), 1_000)]);
     assert_eq!(node.makes_change(), Some(Change::CompleteMembersChange { group: GROUP, number: 1 }));
     assert_eq!(node.look(), []);
@@ -352,7 +354,7 @@ fn the_catalog_learns_of_a_recovery_before_any_member_changes() {
     assert_eq!(node.makes_change(), None, "it has the members that are wanted now");
 }
 
-/// Whether the leader activates a version that these nodes have compiled.
+/// Returns whether the leader activates an upgrade that the nodes in `prepared` have compiled.
 fn activates(prepared: &[u64], tune: impl FnOnce(&mut Node)) -> bool {
     let mut node = Node::new(1);
     let upgrade =
@@ -515,7 +517,7 @@ fn the_pause_before_the_next_attempt_doubles_up_to_a_maximum() {
     let mut attempts = Attempts::default();
     let pauses = [(); 8].map(|()| {
         attempts.begin(GROUP);
-        // However long it takes.
+        // The duration of an attempt does not reset the backoff.
         now += Duration::from_secs(600);
         attempts.forget_until(now);
         let retry_at = attempts.fail(GROUP, now, first_pause);
@@ -582,7 +584,7 @@ fn a_plugin_that_nothing_refers_to_is_removed_now_and_then_by_a_catalog_that_is_
     assert_eq!(node.decide(true), [], "it may be on its way to be published");
     node.now += ControlPolicy::default().removal_interval;
     assert_eq!(node.decide(false), [ControlEffect::Refresh { statuses: BTreeSet::new() }]);
-    // That is what the node did not know yet.
+    // The refresh reveals that one of the plugins has been published.
     node.change(Change::PublishPlugin(late));
     assert_eq!(node.decide(true), [ControlEffect::RemovePlugins([unneeded].into())]);
     assert_eq!(node.decide(true), [], "it is being removed");
@@ -592,14 +594,15 @@ fn a_plugin_that_nothing_refers_to_is_removed_now_and_then_by_a_catalog_that_is_
 }
 
 impl Node {
-    /// Leads the catalog, in which these nodes vote.
+    /// Makes this node the catalog's leader, with these nodes as voters.
     fn leads_catalog(&mut self, voters: &[u64]) {
         let configuration = Configuration::new(voters.iter().map(|node| voter(*node)).collect());
         let applied = Arc::new(AppliedPoint::initial(configuration));
         self.leading = vec![LeadingReplica { group: GroupId::CATALOG, applied }];
     }
 
-    /// The change of the cluster that is asked for, made.
+    /// Runs a stale and a fresh pass, and applies and returns the cluster-wide change that they propose, if
+    /// any.
     fn changes_cluster(&mut self) -> Option<Change> {
         let effects: Vec<ControlEffect> = [self.decide(false), self.decide(true)].concat();
         let change = effects.into_iter().find_map(|effect| match effect {

@@ -1,3 +1,5 @@
+//! Defines the view of the catalog and of the local node on which a reconciliation pass is based.
+
 use quorate_catalog::CatalogState;
 use quorate_consensus::ReplicaStatus;
 use quorate_replica::ports::AppliedPoint;
@@ -7,32 +9,32 @@ use std::{
     sync::Arc,
 };
 
-/// What a node knows when it decides.
+/// The state that the controller observes in one reconciliation pass.
 #[derive(Clone, Copy, Debug)]
 pub struct View<'a> {
-    /// This node.
+    /// The local node.
     pub node: NodeId,
-    /// Its wall clock, in milliseconds since the Unix epoch.
+    /// The node's wall clock, in milliseconds since the Unix epoch.
     pub wall_ms: u64,
     /// The catalog as this node has applied it.
     pub catalog: &'a CatalogState,
-    /// Whether that is as new as the [`Refresh`](super::ControlEffect::Refresh) that this answers.
+    /// Whether this view answers a [`Refresh`](super::ControlEffect::Refresh), so that `catalog` is at least
+    /// as recent as that request.
     pub is_fresh: bool,
     /// The groups to examine, from [`Controller::agenda`](super::Controller::agenda).
     pub groups: &'a BTreeSet<GroupId>,
     /// This node's leading replicas, at least those of `groups`.
     pub leading: &'a [LeadingReplica],
-    /// How raft drives this node's replicas, when the [`Refresh`](super::ControlEffect::Refresh) asked for
-    /// it.
+    /// The Raft statuses of the local replicas that the [`Refresh`](super::ControlEffect::Refresh) requested.
     pub statuses: &'a BTreeMap<GroupId, ReplicaStatus>,
-    /// The plugins whose bytes are on this node's disk.
+    /// The plugins whose files are on this node's disk.
     pub plugins: &'a BTreeSet<PluginDigest>,
-    /// The nodes that were heard of lately, this one among them. Of a member on another node raft learns
-    /// nothing while its group sleeps.
+    /// The nodes with recent contact, including this node. Raft itself learns nothing about remote members
+    /// while their group hibernates.
     pub reachable: &'a BTreeSet<NodeId>,
-    /// What the nodes read that this one is connected to now, and it itself.
+    /// The highest level that each connected node supports, including this node.
     pub reads: &'a BTreeMap<NodeId, Level>,
-    /// The cluster that the node's data folder belongs to, if it has an id.
+    /// The cluster ID in the node's data directory, if it has one.
     pub cluster: Option<ClusterId>,
     /// The level that a release must support to open the node's data directory.
     pub stored_level: Level,
@@ -41,8 +43,7 @@ pub struct View<'a> {
 /// A replica that leads its group.
 #[derive(Clone, Debug)]
 pub struct LeadingReplica {
-    /// The group.
     pub group: GroupId,
-    /// How far the replica has come.
+    /// The replica's applied point.
     pub applied: Arc<AppliedPoint>,
 }

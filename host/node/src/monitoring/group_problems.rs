@@ -1,9 +1,9 @@
-//! The description and remedy of each trouble of a group.
+//! Provides the description and remedy for each health issue of a group.
 
 use super::{LimitUsage, Problem, Trouble};
 use quorate_types::GroupName;
 
-/// Describes a trouble. Returns `None` if it only repeats the problem of a node.
+/// Describes a group's health issue. Returns `None` if it only repeats the problem of a node.
 pub(super) fn group_problem(name: &GroupName, trouble: Trouble) -> Option<Problem> {
     let (state, remedy) = match trouble {
         Trouble::Limit(usage) => near_limit(name, usage),

@@ -1,4 +1,4 @@
-//! The limits at which a group stops accepting some of its commands.
+//! Detects groups that are close to a limit at which they stop accepting some commands.
 
 use super::is_nearly_full;
 use quorate_replica::ports::{AppliedPoint, GroupLimits, Tables};
@@ -26,7 +26,7 @@ impl Limit {
         Self::SnapshotBytes,
     ];
 
-    /// The name in [`GroupLimits`].
+    /// Returns the limit's name in [`GroupLimits`].
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -40,7 +40,7 @@ impl Limit {
         }
     }
 
-    /// The consequence of reaching it.
+    /// Describes the consequence of reaching the limit.
     pub(super) fn effect(self) -> &'static str {
         match self {
             Self::IdempotencyKeys | Self::IdempotencyBytes => "new idempotency keys are refused",
@@ -52,7 +52,7 @@ impl Limit {
         }
     }
 
-    /// The highest value that a group can have.
+    /// Returns the highest value to which a group can set the limit.
     pub(super) fn upper_bound(self) -> u64 {
         let bounds = GroupLimits::BOUNDS.iter().find(|(name, _)| *name == self.name());
         bounds.map_or(0, |(_, bounds)| *bounds.end())
@@ -67,9 +67,10 @@ pub struct LimitUsage {
     pub max: u64,
 }
 
-/// The limits that a replica is close to or has reached.
+/// Returns the limits that a replica is close to or has reached.
 ///
-/// `saved_bytes` is the size of a memory machine's last snapshot, which is a lower bound of its memory; otherwise 0.
+/// `saved_bytes` is the size of a memory machine's last snapshot, which is a lower bound on its memory. It is
+/// 0 for a store machine.
 #[must_use]
 pub fn near_limits(
     point: &AppliedPoint,

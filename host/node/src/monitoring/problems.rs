@@ -36,7 +36,7 @@ pub enum Condition<'a> {
 /// A condition as it is shown to users.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Problem {
-    /// The stable name in the API.
+    /// The problem's stable name in the API.
     pub kind: &'static str,
     /// Whether requests are failing, or are about to.
     pub is_critical: bool,
@@ -173,7 +173,7 @@ fn overdue_backup(scope: &BackupScope) -> Problem {
     Problem { tenant: scope.tenant().map(str::to_owned), ..problem }
 }
 
-/// The quotas of which a tenant uses at least 80%.
+/// Returns a condition for each quota of which a tenant uses at least 80%.
 pub fn quota_conditions<'a>(
     tenant: &'a str,
     quotas: &Quotas,

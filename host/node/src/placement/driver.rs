@@ -1,4 +1,5 @@
-//! The driver's loop: survey, plan, propose, dispatch.
+//! Runs the placement driver's loop: survey the nodes, plan, propose the decisions, and dispatch leader
+//! transfers.
 
 use super::{
     DriverEffect, DriverInput, DriverMetrics, DriverPolicy, DriverView, Inspection,
@@ -18,7 +19,7 @@ use std::time::Duration;
 
 /// If a round is overdue by this many rounds, the driver was stalled, and needs new reports before it plans.
 const STALL_ROUNDS: u32 = 2;
-/// The longest that a new driver postpones balancing for groups whose size or load it does not know.
+/// The maximum time that a new driver postpones balancing while the size or load of a group is unknown.
 const MEASURING_MAX: Duration = Duration::from_secs(60);
 
 /// Places replicas and leaders during one term of the catalog's leader.
@@ -45,7 +46,7 @@ pub struct Driver {
 }
 
 impl Driver {
-    /// A driver for `node`, which has just become the catalog's leader.
+    /// Creates a driver for `node`, which has just become the catalog's leader.
     #[must_use]
     pub fn new(node: NodeId, policy: DriverPolicy, now: Duration) -> Self {
         Self {
@@ -65,7 +66,7 @@ impl Driver {
         }
     }
 
-    /// Takes the result of an effect. Call [`decide`](Self::decide) afterwards.
+    /// Handles the result of an effect. Call [`decide`](Self::decide) afterward.
     pub fn take(&mut self, now: Duration, input: DriverInput) {
         match input {
             DriverInput::Reported { node, report } => self.reported(now, node, report.as_ref()),
@@ -103,13 +104,15 @@ impl Driver {
         self.surveys.request_all(now);
     }
 
-    /// Whether every node has reported in full, or failed to, since the [`refresh`](Self::refresh) at this time.
+    /// Returns whether every node has reported in full, or failed to, since the [`refresh`](Self::refresh) at
+    /// `since`.
     #[must_use]
     pub fn is_refreshed(&self, since: Duration) -> bool {
         self.surveys.are_complete(since)
     }
 
-    /// A snapshot for operators' questions. Its cost is linear in the number of groups.
+    /// Takes a snapshot of the driver's facts, for operator queries. Its cost is linear in the number of
+    /// groups.
     pub fn inspect(&mut self, now: Duration, view: &DriverView<'_>) -> Inspection {
         self.follow(now, view);
         let mut horizon = Horizon::new(now, view.wall_ms);
@@ -129,7 +132,7 @@ impl Driver {
         Inspection::new(self.node, view, ranges, facts, &self.observed.liveness, self.is_informed())
     }
 
-    /// The current metrics. This does not plan.
+    /// Returns the current metrics, without planning.
     #[must_use]
     pub fn metrics(&self) -> DriverMetrics {
         let count = |health| self.observed.liveness.count(health, &self.catalog.placement_settings());
@@ -149,7 +152,7 @@ impl Driver {
             self.catalog_members = view.catalog_members.to_vec();
             self.surveys.follow(view.catalog);
             self.observed.liveness.follow(view.catalog);
-            // A quick move begins and ends between two plans.
+            // Track moves here, because a quick move can begin and end between two plans.
             self.observed.moves.follow(now, view.catalog, &self.observed.figures, &self.policy);
             self.schedule.note(Staleness::Changed);
         }
@@ -245,7 +248,7 @@ impl Driver {
             decisions.retain(|decision| !weighs_figures(decision));
         }
         decisions.truncate(DECISIONS_PER_CHANGE_MAX);
-        // Only refilling the slots of finished moves is worth more than one plan per round.
+        // Plan more than once per round only while moves are active, to refill the slots of finished ones.
         let pause = self.policy.plan_interval(facts.groups.len());
         let is_busy = has_moves || !decisions.is_empty();
         self.schedule.planned(&horizon, if is_busy { pause } else { pause.max(self.policy.survey_interval) });
@@ -277,7 +280,8 @@ impl Driver {
     }
 }
 
-/// Whether the decision depends on the sizes or loads of other groups. Every balancing move weighs all measures.
+/// Returns whether the decision depends on the sizes or loads of other groups. Every balancing move considers
+/// all of these measures.
 fn weighs_figures(decision: &PlacementDecision) -> bool {
     use PlacementRule::{BalanceBytes, BalanceLoad, BalanceQueries, BalanceReplicas};
     matches!(decision.rule, BalanceBytes | BalanceReplicas | BalanceLoad | BalanceQueries)

@@ -1,4 +1,4 @@
-//! The leaders and figures of all groups, merged from the nodes' reports.
+//! Tracks the leader, size and load of every group, merged from the nodes' reports.
 
 use super::{
     liveness::Liveness,
@@ -23,28 +23,31 @@ pub(super) struct Figures {
     reporters: BTreeSet<NodeId>,
 }
 
-/// What was reported about one group.
+/// The reported leaders, size and load of one group.
 #[derive(Debug)]
 pub(super) struct Reported {
-    /// The term and node of each claim to lead. A deposed leader may not know it yet.
+    /// The term and node of each leadership claim. There can be several, because a deposed leader may not
+    /// know it yet.
     claims: Vec<(u64, NodeId)>,
     /// The report of the latest leader, which is kept while the group has none.
     pub(super) latest: GroupReport,
     /// When the driver last saw a new term.
     pub(super) elected_at: Option<Duration>,
-    /// The command load and the query load before that.
+    /// The command load and the query load before the last election.
     inherited: (u64, u64),
-    /// Until then, a load of zero may only mean that no leader has had time to measure it since the driver started.
+    /// Until this time, a load of zero may only mean that no leader has had time to measure it since the
+    /// driver started.
     unmeasured_until: Duration,
 }
 
 impl Reported {
-    /// The term and node of the leader, if it is on a live node.
+    /// Returns the term and node of the newest leader that is on a live node.
     pub(super) fn leader(&self, liveness: &Liveness) -> Option<(u64, NodeId)> {
         self.claims.iter().copied().filter(|(_, node)| liveness.is_live(*node)).max()
     }
 
-    /// The command load and the query load. A transfer must not make a busy group look idle.
+    /// Returns the command load and the query load. A new leader briefly inherits its predecessor's loads, so
+    /// that a transfer does not make a busy group look idle.
     pub(super) fn loads(&self, horizon: &mut Horizon) -> (u64, u64) {
         let loads = (self.latest.command_load, self.latest.query_load);
         let inherits = loads == (0, 0)
@@ -135,7 +138,7 @@ impl Figures {
         staleness
     }
 
-    /// Forgets the groups and nodes that no longer exist.
+    /// Drops the groups and nodes that no longer exist.
     pub(super) fn prune(&mut self, catalog: &CatalogState) {
         self.groups.retain(|group, _| !catalog.was_deleted(*group));
         self.reporters.retain(|node| catalog.node(*node).is_some());

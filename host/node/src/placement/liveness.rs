@@ -1,7 +1,8 @@
-//! Which nodes are live, silent or dead.
+//! Tracks which nodes are live, silent or dead.
 //!
-//! Silence is counted in the driver's own rounds, so neither a stalled driver nor a new one declares a node dead
-//! early. It counts only while no reporting node hears the silent one, and while the driver itself is not isolated.
+//! Silence is counted in the driver's own rounds, so neither a stalled driver nor a new one declares a node
+//! dead early. It counts only while no reporting node has contact with the silent node, and while the driver
+//! itself is not isolated.
 
 use super::{DriverEffect, millis, schedule::Staleness};
 use crate::planted::planted;
@@ -12,7 +13,8 @@ use std::{collections::BTreeMap, time::Duration};
 
 /// After this many rounds, silence is an outage: the node must warm up and settle again, as after a restart.
 const OUTAGE_ROUNDS: u32 = 3;
-/// A node's own report of a failure outweighs what others hear, until it has missed this many surveys.
+/// A node's own report of a failure overrides its peers' contact with it, until it has missed this many
+/// surveys.
 const FAILURE_MISSES_MAX: u32 = 3;
 /// Disk usage causes a plan when it crosses a multiple of this fraction of the capacity.
 const DISK_STEPS: u64 = 200;
@@ -22,25 +24,25 @@ pub(super) struct Liveness {
     nodes: BTreeMap<NodeId, Observed>,
 }
 
-/// What the driver has observed of one node.
+/// The driver's observations of one node.
 #[derive(Debug, Default)]
 pub(super) struct Observed {
-    /// From its last report, with `hears` sorted.
+    /// The vitals from the node's last report, with `hears` sorted.
     vitals: Option<NodeVitals>,
     pub(super) reported_at: Duration,
-    /// The number of surveys that failed since then.
+    /// The number of surveys that have failed since the last report.
     misses: u32,
     pub(super) is_failed: bool,
     pub(super) silence: Duration,
     is_in_outage: bool,
-    /// The end of its last outage.
+    /// The time at which the node's last outage ended.
     returned_at: Option<Duration>,
     /// The health that was last logged.
     announced: Option<NodeHealth>,
 }
 
 impl Observed {
-    /// The node's vitals, if it is live.
+    /// Returns the node's vitals, if it is live.
     pub(super) fn live(&self) -> Option<&NodeVitals> {
         self.vitals.as_ref().filter(|_| self.misses == 0 && !self.is_failed)
     }
@@ -72,7 +74,7 @@ impl Observed {
         Some(DiskFacts { capacity_bytes: vitals.disk_total_bytes, used_bytes: vitals.disk_used_bytes })
     }
 
-    /// The disk usage in units of `1 / parts` of the capacity, rounded down.
+    /// Returns the disk usage in units of `1 / parts` of the capacity, rounded down.
     fn disk_usage(&self, parts: u64) -> Option<u128> {
         self.disk()
             .map(|disk| u128::from(disk.used_bytes) * u128::from(parts) / u128::from(disk.capacity_bytes))
@@ -103,13 +105,14 @@ impl Liveness {
         self.node(node).is_some_and(|node| node.live().is_some())
     }
 
-    /// Whether a majority of the catalog's voters reports. If not, the driver is probably the one that is cut off.
+    /// Returns whether a majority of the catalog's voters reports. If not, the driver itself is probably
+    /// partitioned.
     pub(super) fn has_quorum(&self, catalog_members: &[Member]) -> bool {
         let voters = || catalog_members.iter().filter(|member| member.role.votes());
         voters().filter(|voter| self.is_live(voter.node)).count() * 2 > voters().count()
     }
 
-    /// Takes the result of a survey; `None` if it failed.
+    /// Records the result of a survey. `vitals` is `None` if the survey failed.
     pub(super) fn observe(
         &mut self,
         now: Duration,
@@ -142,7 +145,7 @@ impl Liveness {
         Staleness::Drifted.when(node.disk_usage(DISK_STEPS) != disk_step)
     }
 
-    /// Adds one round to the silence of the nodes that nobody hears.
+    /// Adds one round to the silence of each missing node that no peer has contact with.
     pub(super) fn count_round(&mut self, now: Duration, round: Duration) {
         let is_heard =
             |id: NodeId| !planted!(TrustOwnView) && self.nodes.values().any(|other| other.hears(id));
@@ -158,7 +161,7 @@ impl Liveness {
         }
     }
 
-    /// Announces the nodes whose health has changed.
+    /// Emits `HealthChanged` for each node whose health has changed.
     pub(super) fn announce(
         &mut self,
         settings: &PlacementSettings,
@@ -174,7 +177,7 @@ impl Liveness {
         Staleness::Changed.when(effects.len() > before)
     }
 
-    /// The nodes whose disks have reached the fill limit.
+    /// Returns the nodes whose disks have reached the fill limit.
     pub(super) fn full_nodes(&self, settings: &PlacementSettings) -> Vec<NodeId> {
         let limit = Some(u128::from(settings.disk_fill_percent));
         self.nodes.iter().filter(|(_, node)| node.disk_usage(100) >= limit).map(|(id, _)| *id).collect()

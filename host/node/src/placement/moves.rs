@@ -1,4 +1,4 @@
-//! Watches the driver's moves, to give up on those that cannot finish.
+//! Tracks the driver's replica moves, to detect and abandon those that cannot finish.
 
 use super::{
     DriverPolicy, MoveInFlight,
@@ -21,7 +21,7 @@ const COPIED_BYTES_PER_ROUND_MIN: u64 = 1 << 20;
 /// A group avoids the targets of its failed moves for this many rounds, doubled with each further failure.
 const AVOID_ROUNDS_MIN: u32 = 60;
 const AVOID_ROUNDS_MAX: u32 = 3600;
-/// The time that a node gets to reclaim the space of a replica that has left.
+/// The number of rounds that a node gets to reclaim the disk space of a removed replica.
 const RECLAIM_ROUNDS: u32 = 60;
 
 #[derive(Debug, Default)]
@@ -54,7 +54,7 @@ struct Finished {
     at: Duration,
 }
 
-/// The group's change in flight, if it is a move by the driver.
+/// Returns the group's membership change in flight, if it is a move by the driver.
 pub(super) fn move_in_flight(group: &Group) -> Option<MoveInFlight> {
     let change = group.change.as_ref()?;
     let DrivenMove { from, to, rule } = change.driven?;
@@ -62,7 +62,7 @@ pub(super) fn move_in_flight(group: &Group) -> Option<MoveInFlight> {
 }
 
 impl Moves {
-    /// Takes the moves from the catalog, including those of earlier drivers.
+    /// Updates the tracked moves from the catalog, including those of earlier drivers.
     pub(super) fn follow(
         &mut self,
         now: Duration,
@@ -78,7 +78,7 @@ impl Moves {
                 self.failures.remove(&id);
                 self.finished.push(Finished { of, bytes: figures.bytes(id), at: now });
             } else {
-                // The driver cancelled it, or the catalog did because the new replica was broken.
+                // The move was canceled by the driver, or by the catalog because the new replica was broken.
                 let failures = self.failures.entry(id).or_default();
                 let rounds = doubled(AVOID_ROUNDS_MIN, failures.count).min(AVOID_ROUNDS_MAX);
                 failures.avoided_until = now + policy.rounds(rounds);

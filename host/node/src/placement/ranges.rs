@@ -22,7 +22,8 @@ use std::{
 
 /// Neighbors are merged below this fraction of the split thresholds, so that a merge does not cause a split.
 const MERGE_DIVISOR: u64 = 4;
-/// A range with ascending keys keeps all but this fraction of the threshold, as room for its values to grow.
+/// When a range with ascending keys is split, it keeps the threshold size minus this fraction, as headroom
+/// for its values to grow.
 const HEADROOM_DIVISOR: u64 = 10;
 /// The driver leaves two ranges alone for this long after their resharding failed or was stopped.
 const FAILURE_HOLD_MS: u64 = 600_000;
@@ -31,7 +32,7 @@ const FAILURE_HOLD_DOUBLINGS_MAX: usize = 7;
 /// The shortest wait for a merge. A range's load is unknown at first after its bounds have changed.
 const MERGE_DELAY_MIN: Duration = LOAD_WINDOW_MIN.saturating_add(Duration::from_secs(2));
 
-/// Since when a rule's condition has held for a range with this generation.
+/// The time since which a rule's condition has held, keyed by rule, range and the range's generation.
 pub(super) type Streaks = BTreeMap<(PlacementRule, GroupId, u64), Duration>;
 
 /// The resizings, splits and merges that are due, and the obstacles to others.
@@ -92,7 +93,8 @@ pub(super) fn plan_ranges(
     planner.plan
 }
 
-/// The end of a range's hold after failed or stopped reshardings, in milliseconds since the Unix epoch; 0 without any.
+/// Returns when a range's hold after failed or stopped reshardings ends, in milliseconds since the Unix
+/// epoch, or 0 if there is none.
 fn held_until_ms(sharded: &ShardedGroup, range: GroupId) -> u64 {
     let own = sharded.finished.iter().rev().filter(|finished| finished.resharding.involves(range));
     let mut failed = own.take_while(|finished| finished.failure.is_some() || finished.resharding.is_stopping);
@@ -127,7 +129,7 @@ struct Planner<'a> {
 }
 
 impl<'a> Planner<'a> {
-    /// Decides the next step of each group whose number of replicas is not the wanted one.
+    /// Decides the next step for each group that has too few or too many replicas.
     fn resize(&mut self) {
         let (catalog, fill_percent) = (self.catalog, self.facts.settings.disk_fill_percent);
         let mut slots = catalog.free_resizing_slots();
@@ -165,7 +167,8 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Whether as many replicas are on their way to a node, or planned, as the limit on moves allows.
+    /// Returns whether the replicas that are moving to a node, or planned for it, have reached the per-node
+    /// limit on moves.
     fn is_receiving_enough(&self, node: NodeId) -> bool {
         let joins = |group: &&Group| {
             group.replica_on(node).is_some() && group.members.iter().all(|member| member.node != node)
@@ -177,7 +180,8 @@ impl<'a> Planner<'a> {
             >= self.facts.settings.moves_per_node_max as usize
     }
 
-    /// The map, with none for each range that the rules must leave alone.
+    /// Returns the sharded group's ranges in order, with `None` for each range that the rules must not
+    /// change.
     fn measured(&mut self, sharded: &'a ShardedGroup, figures: &'a Figures) -> Vec<Option<Measured<'a>>> {
         let groups = &self.facts.groups;
         let measured = sharded.ranges.iter().map(|entry| {
@@ -190,7 +194,7 @@ impl<'a> Planner<'a> {
         measured.collect()
     }
 
-    /// Notes that a rule's condition holds, and returns whether it has done so for `delay`.
+    /// Records that a rule's condition holds, and returns whether it has held for `delay`.
     fn has_lasted(&mut self, rule: PlacementRule, range: &Measured<'_>, delay: Duration) -> bool {
         let key = (rule, range.entry.group, range.entry.generation);
         let since = self.earlier.get(&key).copied().unwrap_or(self.horizon.now);
@@ -203,7 +207,8 @@ impl<'a> Planner<'a> {
         is_steady && !self.taken.contains(&range.entry.group)
     }
 
-    /// Whether another split or merge may start. One without a quorum moves no data, and holds up only its own group.
+    /// Returns whether another split or merge may start. A resharding without a quorum moves no data, so it
+    /// blocks only its own group.
     fn has_slot(&self, range: &Measured<'_>) -> bool {
         let is_moving = |one: &&Resharding| self.has_quorum(one.source) && self.has_quorum(one.target);
         let moving = self.catalog.driven_reshardings().filter(is_moving).count();
@@ -222,7 +227,7 @@ impl<'a> Planner<'a> {
         voters.clone().filter(|member| is_live(member.node)).count() * 2 > voters.count()
     }
 
-    /// Decides a split if one is due. Fails with the obstacle.
+    /// Decides a split if one is due. The error describes what prevents it.
     fn split(&mut self, policy: &RangePolicy, range: &Measured<'_>) -> Result<(), String> {
         let (size, load) = (range.report.bytes, range.load());
         let delay = Duration::from_millis(policy.split_after_ms);
@@ -338,7 +343,7 @@ impl<'a> Planner<'a> {
         })
     }
 
-    /// All nodes, counting the new replicas of this plan.
+    /// Returns all nodes as candidates, counting the new replicas of this plan.
     fn candidates(&self) -> Vec<Candidate> {
         let planned = self.plan.decisions.iter().filter_map(|decision| match &decision.action {
             PlacementAction::Split { voters, .. } => Some(&voters[..]),

@@ -1,10 +1,11 @@
-//! The driver's rule that gives a group its wanted number of replicas, one replica at a time.
+//! The driver's rule that adds or removes one replica at a time, until a group has its desired number.
 
 use quorate_catalog::Group;
 use quorate_placement::{Candidate, GroupFacts, NodeHealth, Wanted, place, prevailing_engine};
 use quorate_types::{MemberRole, NodeId, PlacementAction};
 
-/// The next step for a group that has too few or too many replicas. Fails with the obstacle.
+/// Returns the next step for a group that has too few or too many replicas. The error describes what prevents
+/// it.
 pub(super) fn next_step(
     candidates: &[Candidate],
     group: &Group,
@@ -23,7 +24,7 @@ pub(super) fn next_step(
         disk_fill_percent,
     };
     if group.compare_replicas().is_lt() {
-        // A node holds one replica of a group, whatever its role.
+        // A node hosts at most one replica of a group, whatever its role.
         let is_usable =
             |one: &&Candidate| voters.contains(&one.node.id) || group.replica_on(one.node.id).is_none();
         let usable: Vec<_> = candidates.iter().filter(is_usable).cloned().collect();

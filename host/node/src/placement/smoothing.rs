@@ -6,12 +6,12 @@ use std::time::Duration;
 const LOAD_WINDOW: Duration = Duration::from_secs(30);
 /// No load is reported before it was measured for this long.
 pub(super) const LOAD_WINDOW_MIN: Duration = Duration::from_secs(5);
-/// A smaller load counts as none, and a smaller change is not reported.
+/// The minimum change of a load that is reported. A load below half of this counts as zero.
 const LOAD_STEP_MICROS_PER_SECOND: u64 = 100;
-/// A figure is reported again when it has changed by more than this percentage.
+/// A measurement is reported again when it has changed by more than this percentage.
 const STEP_PERCENT: u64 = 5;
 
-/// Whether a figure has changed by more than [`STEP_PERCENT`], and by at least `step_min`.
+/// Returns whether a measurement has changed by more than [`STEP_PERCENT`], and by at least `step_min`.
 pub(super) fn differs(reported: u64, current: u64, step_min: u64) -> bool {
     let change = reported.abs_diff(current);
     change >= step_min && change > reported.saturating_mul(STEP_PERCENT) / 100
@@ -32,7 +32,7 @@ impl SmoothedLoad {
         Self { started_at: now, sampled_at: now, total, nanos_per_second: 0, reported: 0 }
     }
 
-    /// Takes the counter's value, and returns the load to report, in microseconds per second.
+    /// Records the counter's current value, and returns the load to report, in microseconds per second.
     pub(super) fn sample(&mut self, now: Duration, total: Duration) -> u64 {
         if now <= self.sampled_at {
             return self.reported;

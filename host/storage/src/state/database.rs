@@ -1,3 +1,6 @@
+//! Opens and writes the RocksDB database that holds the states of all groups on a node, and quarantines it if
+//! damaged.
+
 use super::{
     group::GroupState,
     handle::Handle,
@@ -29,22 +32,23 @@ use std::{
     },
 };
 
-/// Noted in the database's folder when damage is met while it is open.
+/// The marker file that is created in the database's directory when corruption is detected while it is open.
 const DAMAGED: &str = "DAMAGED";
-/// The value cache of a node, in addition to the block cache.
+/// The capacity of a node's value cache, in addition to the block cache.
 const VALUE_CACHE_BYTES_MAX: usize = 16 << 20;
-/// Table files held open of a database that is only looked into.
+/// The maximum number of open table files in a scratch database.
 const LOOKED_INTO_FILES_MAX: i32 = 64;
 /// A range with more keys, or more deleted ones, is removed with a range tombstone.
 const SINGLE_DELETES_MAX: u64 = 64;
-/// The end of the name of a database that was set aside.
+/// The path extension of a quarantined database.
 const ASIDE: &str = "damaged";
-/// The end of the name of the folder for table files that the database is to take in.
+/// The path extension of the directory in which table files are staged for ingestion.
 const LOADING: &str = "loading";
 
-/// Moves a damaged database out of the way, in place of the one that was moved before.
+/// Renames a damaged database, replacing any database that was quarantined earlier. Returns the new path.
 ///
-/// A replica with local snapshots rebuilds its state from them and its log. Any other fails to open, and is replaced.
+/// A replica with local snapshots rebuilds its state from them and its log. Any other fails to open, and is
+/// replaced.
 fn set_aside(path: &Path) -> Result<PathBuf, StorageError> {
     let aside = path.with_extension(ASIDE);
     if path.exists() {
@@ -59,11 +63,11 @@ fn set_aside(path: &Path) -> Result<PathBuf, StorageError> {
     Ok(aside)
 }
 
-/// The database with its path, for messages.
+/// The open RocksDB instance, with the caches and sync state that all groups share.
 pub(crate) struct OpenDatabase {
     pub(super) db: DB,
     pub(super) path: PathBuf,
-    /// How table files are written that the database is to take in.
+    /// The options for writing table files that this database will ingest.
     pub(super) table_options: Options,
     pub(super) values: ValueCache,
     pub(super) tombstones: Tombstones,
@@ -95,7 +99,7 @@ impl OpenDatabase {
         }
     }
 
-    /// A new database, to look into tables that are taken into it. It is of no use to anybody else.
+    /// Creates a private scratch database, used only to ingest table files and read them back.
     pub(crate) fn to_look_into(
         path: &Path,
         cache: &Cache,
@@ -107,7 +111,7 @@ impl OpenDatabase {
         Ok(Self::new(db, path, cache, lock))
     }
 
-    /// The folder for such files: beside the database, on the same disk.
+    /// Returns the staging directory for table files. It is next to the database, so it is on the same disk.
     pub(super) fn loading_folder(&self) -> PathBuf {
         self.path.with_extension(LOADING)
     }
@@ -142,7 +146,7 @@ impl OpenDatabase {
         }
     }
 
-    /// All keys of a range, unless there are many or they cannot be read.
+    /// Returns all keys in a range, or `None` if there are too many or the read fails.
     fn few_keys(&self, first: &[u8], end: &[u8]) -> Option<Vec<Vec<u8>>> {
         let mut options = ReadOptions::default();
         options.set_iterate_upper_bound(end);
@@ -167,7 +171,7 @@ impl OpenDatabase {
         self.unlogged().insert(group);
     }
 
-    /// Writes a commit of this group.
+    /// Writes a group's commit, through the WAL unless the group bypasses it.
     pub(super) fn commit(&self, group: GroupId, writes: WriteBatch) -> Result<(), StorageError> {
         let mut options = WriteOptions::default();
         options.disable_wal(self.unlogged().contains(&group));
@@ -206,8 +210,8 @@ impl OpenDatabase {
             .map_err(|error| self.failed("be synced", error))
     }
 
-    /// Something failed. When that is because of damage, the database is made anew the next time it is
-    /// opened.
+    /// Converts a RocksDB error. Corruption also marks the database as damaged, so that it is recreated at
+    /// the next open.
     pub(super) fn failed(&self, action: &'static str, error: rocksdb::Error) -> StorageError {
         if error.kind() != ErrorKind::Corruption {
             return StorageError::database(action, &self.path)(error);
@@ -216,7 +220,7 @@ impl OpenDatabase {
         StorageError::DamagedStates { path: self.path.clone(), message: error.into_string() }
     }
 
-    /// A read of this group failed.
+    /// Converts the error of a failed read of `group`'s state.
     pub(super) fn read_failed(&self, group: GroupId, error: rocksdb::Error) -> StorageError {
         if error.kind() != ErrorKind::Corruption {
             return read_failed(group, None, &self.path, error);
@@ -232,7 +236,7 @@ impl OpenDatabase {
     }
 }
 
-/// Takes table files into a database as they are, durably. Their names go.
+/// Durably ingests table files without rewriting them. The files are moved, so their old paths disappear.
 pub(crate) fn ingest(database: &OpenDatabase, paths: Vec<PathBuf>) -> Result<(), StorageError> {
     if paths.is_empty() {
         return Ok(());
@@ -243,10 +247,10 @@ pub(crate) fn ingest(database: &OpenDatabase, paths: Vec<PathBuf>) -> Result<(),
     taken.map_err(|error| database.failed("be written", error))
 }
 
-/// The stores of all groups of a node.
+/// The database that holds the key-value stores of all groups on a node.
 pub(crate) struct StateDatabase {
     database: Arc<OpenDatabase>,
-    /// The states that were opened and not destroyed since.
+    /// The handles of the states that have been opened and not yet destroyed.
     handles: Mutex<BTreeMap<GroupId, Weak<Handle>>>,
 }
 
@@ -277,7 +281,7 @@ impl StateDatabase {
         database::clear_scanned_removals(&db, path)?;
         let database = OpenDatabase::new(db, path, &budget.cache, lock);
         database.adapt();
-        // Loads that a crash has ended begin anew.
+        // Loads that a crash interrupted start over.
         remove_folder(&database.loading_folder())?;
         let database = Arc::new(database);
         Ok(Self { database, handles: Mutex::default() })
@@ -293,7 +297,7 @@ impl StateDatabase {
         }
         let incarnation = match Incarnation::read(&self.database, group)? {
             Some((owner, incarnation)) if owner == replica => incarnation,
-            // Another replica's state never becomes this one's.
+            // A replica never inherits the state of an earlier replica of the group.
             Some((_, incarnation)) => incarnation.begin(&self.database, group, replica, false)?,
             None => Incarnation::NONE.begin(&self.database, group, replica, false)?,
         };
@@ -306,7 +310,7 @@ impl StateDatabase {
         self.database.is_damaged.load(Ordering::Relaxed)
     }
 
-    /// The groups that have a state.
+    /// Returns the groups that have a state.
     pub(crate) fn groups(&self) -> Result<BTreeSet<GroupId>, StorageError> {
         let mut options = ReadOptions::default();
         options.set_iterate_lower_bound([keys::GROUP]);

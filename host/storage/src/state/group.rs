@@ -1,3 +1,5 @@
+//! Implements `StateStore` for one replica on top of the node's shared state database.
+
 use super::{
     database::OpenDatabase,
     handle::{Handle, Prepared},
@@ -17,11 +19,11 @@ use quorate_types::{GroupId, ReplicaId};
 use rocksdb::{ReadOptions, WriteBatch};
 use std::{fmt, path::PathBuf, sync::Arc};
 
-/// So many incarnations are between those of states that come in at two indexes: what is loaded between them
-/// has room there.
+/// The spacing between the incarnation numbers of states received at consecutive log indexes. It leaves
+/// numbers free for other loads in between.
 const INCARNATIONS_PER_INDEX: u64 = 1 << 16;
 
-/// The store of one replica of a store machine.
+/// The key-value store of one replica of a store machine.
 pub struct GroupState {
     handle: Arc<Handle>,
 }
@@ -46,34 +48,35 @@ impl GroupState {
         self.handle.replica
     }
 
-    /// Has commits wait in memory from now on, up to a mebibyte, so that many of them are one write. A process that is
-    /// killed loses them, as a power failure does any that were not [flushed](Self::flush). Views show them.
+    /// Starts buffering commits in memory, up to 1 MiB, so that many become one write. Views include buffered
+    /// commits. A process crash loses them, just as a power failure loses commits that were not
+    /// [flushed](Self::flush).
     pub fn gather(&self) {
         self.handle.gathered().is_open = true;
     }
 
-    /// Writes what was gathered, and each commit from now on.
+    /// Writes the buffered commits, and makes later commits write through.
     ///
     /// # Errors
-    /// When the database fails. Nothing is lost: the next commit writes it, or fails as well.
+    /// Fails if the database fails. The commits stay buffered: the next commit writes them, or fails as well.
     pub fn end_gathering(&self) -> Result<(), StorageError> {
         self.handle.gathered().is_open = false;
         self.handle.write_gathered()
     }
 
-    /// Makes everything survive a power failure that a view has shown or that is not gathered, and says how far that
-    /// is: the log may be cut up to there.
+    /// Syncs all commits that have left the buffer, which includes every commit visible to a `view`. Returns
+    /// the last durable applied point, up to which the log may be compacted.
     ///
     /// # Errors
-    /// When the database fails.
+    /// Fails if the database fails.
     pub fn flush(&self) -> Result<Option<AppliedPoint>, StorageError> {
-        // First the point: what is committed meanwhile is synced too, but need not be.
+        // Read the point before syncing, so that it is covered by the sync even if more commits arrive.
         let point = self.applied_point()?;
         self.database().sync_commits(self.group())?;
         Ok(point)
     }
 
-    /// The applied point with its sessions, whose rows are written together with it.
+    /// Returns the applied point with its session rows, which are written atomically with it.
     fn applied_with_sessions(&self) -> Result<Option<AppliedPoint>, StorageError> {
         self.handle.write_gathered()?;
         let Some(mut point) = self.applied_point()? else { return Ok(None) };
@@ -118,25 +121,27 @@ impl GroupState {
         Ok(Loader::new(self.handle.clone(), next))
     }
 
-    /// The database, to write tables for it.
+    /// Returns the shared database, for writing table files that it will ingest.
     pub(crate) fn database(&self) -> &Arc<OpenDatabase> {
         &self.handle.database
     }
 
-    /// The incarnation that a state at this index is to become. Until it does, the current one stays what it
-    /// is.
+    /// Chooses the incarnation number for a state that is being received at `index`. The current incarnation
+    /// is unaffected.
     pub(crate) fn incarnation_for(&self, index: u64) -> Result<u64, StorageError> {
         let current = self.handle.alive(*self.handle.lock())?;
         let spaced = index.saturating_mul(INCARNATIONS_PER_INDEX);
         Ok(current.next(self.handle.group)?.max(spaced).min(u64::MAX - 1))
     }
 
-    /// All of a state is in these tables, with the keys of this incarnation.
+    /// Registers table files that hold the complete state at `point`, keyed under `incarnation`, for later
+    /// ingestion.
     pub(crate) fn prepared(&self, point: AppliedPoint, incarnation: u64, tables: Vec<PathBuf>) {
         *self.handle.prepared() = Some(Prepared { point, incarnation, tables });
     }
 
-    /// Takes in what was prepared for this point. False when nothing was, or it is not to be had any more.
+    /// Ingests the table files prepared for `point`. Returns `false` if there are none, or they can no longer
+    /// be used.
     fn take_prepared(&self, point: &AppliedPoint) -> Result<bool, StorageError> {
         let Handle { database, group, replica, .. } = &*self.handle;
         let prepared = self.handle.prepared().take();
@@ -158,7 +163,8 @@ impl GroupState {
         let next = current.begin_as(prepared.incarnation, database, *group, *replica, true)?;
         *incarnation = Some(next);
         self.handle.gathered().clear();
-        // Were the record lost and the tables not, the next load would find their keys among its own.
+        // Sync the incarnation record first. If a crash lost it but kept the tables, the next load would
+        // reuse the number and inherit their keys.
         database.sync()?;
         tables.take_in(database)?;
         let complete = Incarnation { loading: false, ..next };
@@ -175,7 +181,7 @@ impl GroupState {
     }
 
     fn view_by(&self, make: impl FnOnce(Incarnation, DataKeys) -> View) -> Result<View, StorageError> {
-        // Under the lock, so that the keys of this incarnation are there.
+        // Hold the lock, so that this incarnation's keys are not deleted before the view exists.
         let incarnation = self.handle.lock();
         let current = self.handle.alive(*incarnation)?;
         Ok(make(current, DataKeys::new(self.handle.group, current.number)))

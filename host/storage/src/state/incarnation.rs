@@ -1,4 +1,4 @@
-//! Which keys of a group are its state.
+//! Reads and writes the record that identifies the current incarnation of a group's state.
 
 use super::{database::OpenDatabase, keys};
 use crate::{
@@ -11,7 +11,7 @@ use quorate_proto::storage::v1::StateRecord;
 use quorate_types::{GroupId, ReplicaId};
 use rocksdb::WriteBatch;
 
-/// The keys of a group that are its state.
+/// One generation of a group's state. The number is part of every key, and each load starts a new generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Incarnation {
     pub(super) number: u64,
@@ -19,10 +19,10 @@ pub(super) struct Incarnation {
 }
 
 impl Incarnation {
-    /// Before the first.
+    /// The placeholder that precedes a group's first incarnation.
     pub(super) const NONE: Self = Self { number: 0, loading: false };
 
-    /// The group's record, and whose state it is.
+    /// Reads the group's current incarnation and the replica that owns it.
     pub(super) fn read(
         database: &OpenDatabase,
         group: GroupId,
@@ -36,13 +36,13 @@ impl Incarnation {
         Ok(Some((ReplicaId(replica), Self { number: incarnation, loading })))
     }
 
-    /// The number of the next one.
+    /// Returns the number of the next incarnation.
     pub(super) fn next(self, group: GroupId) -> Result<u64, StorageError> {
         let number = self.number.checked_add(1).filter(|number| *number < u64::MAX);
         number.ok_or_else(|| corruption(group, None, "its state has run out of incarnation numbers"))
     }
 
-    /// Begins the next one, empty, and removes all before it.
+    /// Starts the next incarnation, which is empty, and deletes all earlier ones.
     pub(super) fn begin(
         self,
         database: &OpenDatabase,
@@ -53,7 +53,7 @@ impl Incarnation {
         self.begin_as(self.next(group)?, database, group, replica, loading)
     }
 
-    /// Begins one with a higher number, empty, and removes all before it.
+    /// Like `begin`, but with the given `number`, which must be higher than the current one.
     pub(super) fn begin_as(
         self,
         number: u64,

@@ -1,3 +1,5 @@
+//! Replaces a group's state with key-value pairs loaded from a snapshot.
+
 use super::{handle::Handle, incarnation::Incarnation, keys::DataKeys, tables::Tables};
 use crate::StorageError;
 use bytes::Bytes;
@@ -5,14 +7,13 @@ use quorate_replica::ports::{AppliedPoint, HostFault, StateLoader};
 use rocksdb::WriteBatch;
 use std::{mem, sync::Arc};
 
-/// Up to so many bytes a new state is written like any other change. Table files of their own would only be
-/// small files.
+/// A loaded state up to this size is written as an ordinary batch, to avoid tiny table files.
 const WRITTEN_BYTES_MAX: u64 = 1 << 20;
 
-/// A new state on its way in.
+/// A load of a new state in progress.
 ///
-/// A small one comes in with one write. The keys of a larger one go into table files beside the database,
-/// which are taken in when they are all there: the group's record says that a load is under way until then.
+/// A small state is stored with one write. A larger one is staged in table files, which are ingested once
+/// they are all complete. Until then, the group's record marks the state as loading.
 pub(super) struct Loader {
     handle: Arc<Handle>,
     incarnation: Incarnation,
@@ -20,7 +21,7 @@ pub(super) struct Loader {
     pairs: Pairs,
 }
 
-/// The pairs that came.
+/// The pairs received so far.
 enum Pairs {
     Few(Vec<(Bytes, Bytes)>, u64),
     Many(Tables),
@@ -32,7 +33,7 @@ impl Loader {
         Self { handle, incarnation, data, pairs: Pairs::Few(Vec::new(), 0) }
     }
 
-    /// Refuses to go on when another load was begun, or the state destroyed.
+    /// Fails if another load has started, or the state has been destroyed.
     fn check(&self, current: Option<Incarnation>) -> Result<(), StorageError> {
         if self.handle.alive(current)? == self.incarnation {
             return Ok(());
@@ -74,14 +75,16 @@ impl Loader {
         let mut lasts = true;
         match self.pairs {
             Pairs::Few(pairs, _) => {
-                // One that begins with nothing begins so again when it is lost.
+                // An empty state needs no sync: if a crash loses it, the replica starts from an empty state
+                // again.
                 lasts = !pairs.is_empty();
                 for (key, value) in &pairs {
                     writes.put(self.data.key(key), value);
                 }
             }
             Pairs::Many(tables) => {
-                // Were the record lost and the tables not, the next load would find their keys among its own.
+                // Sync the incarnation record first. If a crash lost it but kept the tables, the next load
+                // would reuse the number and inherit their keys.
                 database.sync()?;
                 tables.take_in(database)?;
             }

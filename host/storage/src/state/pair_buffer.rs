@@ -1,7 +1,8 @@
-//! Keys with their last values, in one buffer.
+//! A map from keys to their latest values, stored in one contiguous buffer.
 //!
-//! A key that is set again is overwritten where it is. To allocate each value and free the one before it would cost a
-//! busy group more than its plugin does: what was allocated a moment ago is in no cache of the processor any more.
+//! Setting a key again overwrites its value in place. Allocating each value and freeing the previous one
+//! would cost a busy group more than its plugin does, because the earlier allocation has left the CPU caches
+//! by then.
 
 use hashbrown::HashTable;
 use std::{
@@ -9,26 +10,26 @@ use std::{
     ops::Range,
 };
 
-/// What a pair takes besides its bytes, in the table here or in a batch of the database: what stands before the key, the
-/// lengths, and the checksum of a session's row.
+/// The estimated overhead of a pair in the hash table or in a write batch: the key prefix, the lengths, and
+/// the checksum of a session row.
 const PAIR_FRAME_BYTES: usize = 40;
 
-/// A key with what it is set to; none: it is removed.
+/// A key and its new value. `None` means that the key is deleted.
 pub(super) type Pair<'a> = (&'a [u8], Option<&'a [u8]>);
 
 #[derive(Default)]
 pub(super) struct PairBuffer {
     buffer: Vec<u8>,
     places: HashTable<Place>,
-    /// Keyed, since plugins choose the keys.
+    /// Randomly seeded, because plugins choose the keys.
     hasher: RandomState,
 }
 
-/// Where a key stands in the buffer, and the room for its value right behind it.
+/// The offsets of a key in the buffer, and of the space for its value, which directly follows the key.
 struct Place {
     start: u32,
     key_end: u32,
-    /// None: the key is removed.
+    /// `None` if the key is deleted.
     value_end: Option<u32>,
     room_end: u32,
 }
@@ -51,7 +52,7 @@ impl Place {
         Self { start, key_end, value_end: value.map(|_| room_end), room_end }
     }
 
-    /// Sets the value if there is room for it. Whether there was.
+    /// Overwrites the value in place. Returns `false` if the new value does not fit.
     fn overwrite(&mut self, buffer: &mut [u8], value: Option<&[u8]>) -> bool {
         let bytes = value.unwrap_or_default();
         let Some(room) = buffer[range(self.key_end, self.room_end)].get_mut(..bytes.len()) else {
@@ -72,7 +73,7 @@ impl Place {
 }
 
 impl PairBuffer {
-    /// The most that a pair adds to [`bytes`](Self::bytes).
+    /// Returns the most that a pair can add to [`bytes`](Self::bytes).
     pub(super) fn bytes_of((key, value): Pair<'_>) -> usize {
         PAIR_FRAME_BYTES + key.len() + value.map_or(0, <[u8]>::len)
     }
@@ -93,7 +94,7 @@ impl PairBuffer {
         }
     }
 
-    /// What is known of a key: nothing, that it is removed, or its value.
+    /// Returns `None` if the key is not in the buffer, and `Some(None)` if it is deleted.
     pub(super) fn get(&self, key: &[u8]) -> Option<Option<&[u8]>> {
         let place = self.places.find(self.hasher.hash_one(key), |place| place.key(&self.buffer) == key)?;
         Some(place.value(&self.buffer))
@@ -103,14 +104,14 @@ impl PairBuffer {
         self.places.iter().map(|place| (place.key(&self.buffer), place.value(&self.buffer)))
     }
 
-    /// All of them in order, in which the database finds their places sooner.
+    /// Returns all pairs in key order, which the database inserts faster.
     pub(super) fn sorted(&self) -> Vec<Pair<'_>> {
         let mut pairs: Vec<_> = self.iter().collect();
         pairs.sort_unstable_by_key(|(key, _)| *key);
         pairs
     }
 
-    /// About how many bytes all pairs take, with the room that longer values have left behind.
+    /// Estimates the size of all pairs, including the space wasted by overwritten values.
     pub(super) fn bytes(&self) -> usize {
         self.buffer.len() + self.places.len() * PAIR_FRAME_BYTES
     }

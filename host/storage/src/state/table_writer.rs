@@ -1,3 +1,5 @@
+//! Writes sorted key-value pairs into RocksDB table files on a background thread.
+
 use super::{database::OpenDatabase, keys::DataKeys};
 use crate::{
     StorageError,
@@ -15,38 +17,39 @@ use std::{
     thread::{self, JoinHandle},
 };
 
-/// A table file takes about so many bytes of keys and values.
+/// The approximate size of the keys and values in one table file.
 const TABLE_BYTES: u64 = 32 << 20;
-/// Pages that wait for the thread that writes, before whoever reads them waits for it.
+/// The number of pages that can be queued for the writer thread before the producer blocks.
 const PAGES_WAITING_MAX: usize = 4;
-/// Tables of which the first shows whether compressing them is worth the time that it takes.
+/// One table in this many is always compressed, to decide whether compressing the following ones is
+/// worthwhile.
 const TABLES_PER_TRIAL: usize = 16;
-/// The most that a compressed table may have, in hundredths of its pairs, for that to be worth it.
+/// Compression is worthwhile if it shrinks a table to at most this percentage of its raw size.
 const COMPRESSED_PERCENT_MAX: u64 = 80;
 
-/// Pairs whose keys ascend.
+/// A batch of pairs in ascending key order.
 pub(crate) type Page = Vec<(Bytes, Bytes)>;
 
-/// A table file that is on disk.
+/// A completely written table file.
 #[derive(Clone, Debug)]
 pub(crate) struct Table {
     pub(crate) path: PathBuf,
     pub(crate) bytes: u64,
 }
 
-/// Writes pairs into table files that a database can take in as they are, on a thread of its own: beside the
-/// one that reads and checks, which takes about as long.
+/// Writes pairs into table files that a database can ingest. It uses its own thread, so that writing overlaps
+/// with reading and verifying the input, which takes about as long.
 pub(crate) struct TableWriter<M> {
     folder: PathBuf,
-    /// The way to the thread; none once all pairs were handed over.
+    /// The channel to the writer thread. `None` once all pairs have been sent.
     pages: Option<SyncSender<(Page, M)>>,
-    /// The thread; none once it was waited for.
+    /// The writer thread. `None` once it has been joined.
     writing: Option<JoinHandle<Result<Vec<Table>, StorageError>>>,
 }
 
 impl<M: Send + 'static> TableWriter<M> {
-    /// Begins to write into this folder, where there are so many tables already. For every table that is on
-    /// disk `written` is told, with the mark of its last page.
+    /// Starts writing into `directory`, which already contains `existing_tables` tables. Calls `on_written`
+    /// for each table that has reached the disk, with the marker of its last page.
     pub(crate) fn begin(
         database: &Arc<OpenDatabase>,
         folder: PathBuf,
@@ -63,13 +66,13 @@ impl<M: Send + 'static> TableWriter<M> {
         Ok(Self { folder, pages: Some(pages), writing: Some(writing) })
     }
 
-    /// Adds pairs behind those before. False when the thread has ended, as it does before it is told to only
-    /// if it fails: [`close`](Self::close) says why.
+    /// Appends a page. Returns `false` if the thread has exited early, which means that it failed:
+    /// [`close`](Self::close) then returns the error.
     pub(crate) fn put(&self, page: Page, mark: M) -> bool {
         self.pages.as_ref().is_some_and(|pages| pages.send((page, mark)).is_ok())
     }
 
-    /// All pairs are there: waits until they are on disk, and gives the tables.
+    /// Ends the input, waits until all pairs are on disk, and returns the tables.
     pub(crate) fn close(&mut self) -> Result<Vec<Table>, StorageError> {
         self.pages = None;
         let failed = || {
@@ -84,13 +87,13 @@ impl<M> Drop for TableWriter<M> {
     fn drop(&mut self) {
         self.pages = None;
         if let Some(writing) = self.writing.take() {
-            // Nobody waits for what came of it, but for its end: the folder is somebody else's then.
+            // The result is ignored, but the thread must exit before the directory is reused or removed.
             let _ = writing.join();
         }
     }
 }
 
-/// Writes pages until no more come.
+/// Writes pages into tables until the channel is closed.
 fn write_all<M>(
     options: &Options,
     folder: &Path,
@@ -120,8 +123,8 @@ fn write_all<M>(
     Ok(tables)
 }
 
-/// Writes one table file that begins with this page, and syncs it meanwhile: the database's own writer would
-/// do so at its end, all at once. Gives the mark of its last page, and how many bytes its pairs have.
+/// Writes one table file, starting with the page `first`. Syncs incrementally, because RocksDB's writer would
+/// sync the whole file at the end. Returns the marker of the last page, and the raw size of the pairs.
 fn write_table<M>(
     options: &Options,
     path: &Path,

@@ -14,28 +14,29 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-/// A scan that skips fewer tombstones is not slow.
+/// A scan counts as slow if it skips at least this many tombstones.
 const SKIPPED_PER_SCAN_MIN: u64 = 2_048;
 /// Slow scans must skip this many tombstones in total to cause a compaction, which can be far more expensive.
 const SKIPPED_PER_COMPACTION: u64 = 1_000_000;
-/// Fewer tombstones take no significant disk space.
+/// The minimum number of stored tombstones that is worth compacting to free disk space.
 const STORED_MIN: u64 = 2_048;
 /// A compaction that only frees disk space may rewrite this many bytes for each tombstone.
 const REWRITTEN_BYTES_PER_TOMBSTONE_MAX: u64 = 256;
-/// A deleted state that is smaller on disk waits for the regular flushes and compactions.
+/// The minimum disk size of a deleted state that is reclaimed eagerly. Smaller ones wait for regular flushes
+/// and compactions.
 const RECLAIMED_BYTES_MIN: u64 = 16 << 20;
 /// The level that RocksDB fills first.
 const LAST_LEVEL: usize = 6;
 
-/// The number of tombstones that this thread's iterators have skipped so far.
+/// Returns the number of tombstones that this thread's iterators have skipped so far.
 pub(super) fn skipped_by_thread() -> u64 {
     PerfContext::default().metric(PerfMetric::InternalDeleteSkippedCount)
 }
 
-/// The cost of one database's tombstones.
+/// Tracks the cost of a database's tombstones, to decide when to compact them.
 #[derive(Default)]
 pub(super) struct Tombstones {
-    /// By slow scans since the last compaction.
+    /// The number of tombstones that slow scans have skipped since the last compaction.
     skipped: AtomicU64,
     /// The size of the table files at the last [review](Self::review).
     reviewed_bytes: AtomicU64,

@@ -1,3 +1,5 @@
+//! Implements `StoreView`, which reads and scans one group's keys in the state database.
+
 use super::{
     database::OpenDatabase, handle::Handle, keys::DataKeys, tombstones::skipped_by_thread,
     value_cache::Version,
@@ -11,7 +13,7 @@ use self_cell::self_cell;
 use std::sync::{Arc, OnceLock};
 
 self_cell!(
-    /// A snapshot of the database, with the database that it is of.
+    /// A RocksDB snapshot that keeps its database alive.
     struct OwnedSnapshot {
         owner: Arc<OpenDatabase>,
 
@@ -20,12 +22,12 @@ self_cell!(
     }
 );
 
-/// The keys and values of one group in the database.
+/// A read-only view of one group's keys and values in the database.
 pub(crate) struct View {
     database: Arc<OpenDatabase>,
-    /// Those of all gets. They point to the snapshot, so they are dropped first.
+    /// The read options that all gets share. They point to the snapshot, so this field must be dropped first.
     get_options: OnceLock<ReadOptions>,
-    /// None: each read shows its own moment.
+    /// If `None`, each read sees the latest writes.
     snapshot: Option<OwnedSnapshot>,
     group: GroupId,
     data: DataKeys,
@@ -34,13 +36,13 @@ pub(crate) struct View {
 }
 
 impl View {
-    /// Shows this moment, for as long as it lives.
+    /// Creates a point-in-time view of the current state.
     pub(crate) fn of_now(database: Arc<OpenDatabase>, group: GroupId, data: DataKeys) -> Self {
         let snapshot = OwnedSnapshot::new(database.clone(), |database| database.db.snapshot());
         Self { database, get_options: OnceLock::new(), snapshot: Some(snapshot), group, data, version: None }
     }
 
-    /// Shows what was written last.
+    /// Creates a view without a snapshot, in which each read sees the latest writes.
     pub(super) fn of_latest(database: Arc<OpenDatabase>, group: GroupId, data: DataKeys) -> Self {
         Self { database, get_options: OnceLock::new(), snapshot: None, group, data, version: None }
     }
@@ -115,7 +117,7 @@ impl View {
         cursor.status().map_err(|error| self.failed(error))
     }
 
-    /// Compacts the part of `range` that a scan has read. `reached` is none if it read all of it.
+    /// Compacts the part of `range` that a scan has read. `reached` is `None` if the scan read all of it.
     fn compact_scanned(&self, range: &ScanRange, reached: Option<&[u8]>) {
         let (start, end) = (self.data.key(&range.keys.start), self.data.end(range.keys.end.as_deref()));
         let (first, last) = if range.reverse {
@@ -150,7 +152,7 @@ impl StoreView for View {
     }
 }
 
-/// All that was committed, gathered or written, for the one who commits.
+/// The writer's view of all commits, both buffered and written to the database.
 pub(super) struct WriterView {
     pub(super) handle: Arc<Handle>,
     pub(super) written: View,
@@ -163,7 +165,7 @@ impl StoreView for WriterView {
     }
 
     fn scan(&self, range: &ScanRange) -> Result<Vec<(Bytes, Bytes)>, HostFault> {
-        // What is gathered has no order.
+        // The buffer is unordered, so write it to the database before scanning.
         self.handle.write_gathered()?;
         self.written.scan(range)
     }

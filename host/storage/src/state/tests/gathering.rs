@@ -1,10 +1,10 @@
-//! Commits that wait in memory.
+//! Tests of commits that are buffered in memory.
 
 use super::*;
 use crate::{state::gathered::GATHERED_BYTES_MAX, testing::Numbers};
 use quorate_replica::in_memory::MemoryStore;
 
-/// How far a process that is killed now has come, and its keys.
+/// Returns the applied index and the keys that would survive if the process were killed now.
 fn after_a_kill(disk: &Disk) -> (Option<u64>, Vec<String>) {
     let again = state(&disk.crash());
     (again.applied().unwrap().map(|point| point.index), all_keys(&again))

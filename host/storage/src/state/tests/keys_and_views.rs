@@ -1,3 +1,5 @@
+//! Tests of commits, range deletions, scans and view isolation.
+
 use super::*;
 use crate::testing::Numbers;
 use quorate_types::GroupId;
@@ -89,7 +91,7 @@ fn scans_keep_their_range_direction_and_limits() {
     assert_eq!(scan("", None, 2, u64::MAX, false), ["a", "b"]);
     assert_eq!(scan("", None, 2, u64::MAX, true), ["d", "c"]);
     assert_eq!(scan("aa", Some("bb"), 9, u64::MAX, false), ["b"]);
-    // Two bytes a pair, and the first always comes.
+    // Each pair has two bytes. The first pair is returned even if it exceeds the limit.
     assert_eq!(scan("", None, 9, 0, false), ["a"]);
     assert_eq!(scan("", None, 9, 5, true), ["d", "c"]);
     assert_eq!(scan("", None, 9, 6, false), ["a", "b", "c"]);

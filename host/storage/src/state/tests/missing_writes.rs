@@ -1,3 +1,5 @@
+//! Tests of recovery from write-ahead files that lost writes in a power failure.
+
 use super::*;
 use crate::testing::files;
 use std::fs::{self, File};
@@ -15,7 +17,7 @@ fn a_state_ends_where_writes_are_missing_amid_others() {
     (2..20).for_each(write);
     first.flush().unwrap();
     let synced = usize::try_from(fs::metadata(log(&disk)).unwrap().len()).unwrap();
-    // More than a block of the file, so that RocksDB finds a record behind the zeros.
+    // Write more than one WAL block, so that RocksDB finds a valid record after the zeros.
     (20..200).for_each(write);
     let after = disk.crash();
     let mut bytes = fs::read(log(&after)).unwrap();

@@ -1,3 +1,5 @@
+//! Tests of the applied point, and of reopening, replacing and destroying a state.
+
 use super::*;
 use crate::{StorageError, state::keys};
 use quorate_types::{GroupId, ReplicaId};
@@ -43,7 +45,7 @@ fn a_point_is_never_newer_or_older_than_the_keys_beside_it() {
         first.commit(puts(&[&format!("{index:03}")]), &point(index)).unwrap();
     }
     drop(first);
-    // Whatever is lost of the unsynced file.
+    // Truncate the unsynced WAL file at many different offsets.
     let wal = |disk: &Disk| {
         let files = crate::testing::files(&disk.path().join("state"), ".log");
         files.into_iter().max_by_key(|file| std::fs::metadata(file).unwrap().len()).unwrap()
@@ -131,7 +133,7 @@ fn a_damaged_record_of_a_group_hurts_only_that_group() {
     let folder = disk.open();
     assert!(matches!(folder.state(G, R), Err(StorageError::Corruption { group: G, .. })));
     folder.state(GroupId(8), R).unwrap();
-    // Its replica can be removed all the same.
+    // The corrupt group's replica can still be removed.
     folder.destroy(G).unwrap();
     folder.state(G, R).unwrap();
 }

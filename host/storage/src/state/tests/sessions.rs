@@ -1,10 +1,10 @@
-//! Rows of sessions beside the machine's keys.
+//! Tests of the session rows that are stored together with the state machine's keys.
 
 use super::*;
 use quorate_replica::ports::{AppliedPoint, TableRows, Tables};
 use quorate_types::ReplicaId;
 
-/// The row of a session, as the replica encodes it: term 2, and a time-out.
+/// Returns a session row in the replica's encoding, with term 2 and the given timeout.
 fn row(number: u8, timeout: u8) -> (Bytes, Bytes) {
     let mut session = [0; 16];
     (session[7], session[15]) = (2, number);
@@ -21,7 +21,7 @@ fn with(index: u64, rows: &[(Bytes, Bytes)]) -> AppliedPoint {
     AppliedPoint { tables: sessions(rows), ..point(index) }
 }
 
-/// Sets these rows, and removes those.
+/// Returns changes that write the rows in `set`, and delete those in `removed`.
 fn changes(set: &[(Bytes, Bytes)], removed: &[(Bytes, Bytes)]) -> StoreChanges {
     let set = set.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
     let removed = removed.iter().map(|(key, _)| (key.clone(), None));
