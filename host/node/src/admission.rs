@@ -80,7 +80,7 @@ mod tests {
         let mut catalog = CatalogState::default();
         for change in changes {
             let command = CatalogCommand { actor: "ada".to_owned(), change, requester: None };
-            catalog.apply(Position::default(), &command).expect("it is in order");
+            catalog.apply(Position::default(), &command).expect("the change is valid");
         }
         catalog
     }
@@ -90,8 +90,8 @@ mod tests {
         let (empty, own) = (CatalogState::default(), own());
         let heard = |greeting| admission(&empty, Some(&own), &greeting);
         assert_eq!(heard(greeting(2, Some(own.id))), Admission::Welcome);
-        assert_eq!(heard(greeting(9, Some(own.id))), Admission::Welcome, "it has been told the id");
-        assert_eq!(heard(greeting(2, None)), Admission::Welcome, "it has yet to write the id down");
+        assert_eq!(heard(greeting(9, Some(own.id))), Admission::Welcome, "the node has adopted the cluster ID");
+        assert_eq!(heard(greeting(2, None)), Admission::Welcome, "the initial node has not stored the cluster ID yet");
         assert_eq!(heard(greeting(9, None)), Admission::Unknown);
         let emptied = Greeting { folder: FolderId(7), ..greeting(2, None) };
         assert_eq!(heard(emptied), Admission::OtherFolder);
@@ -107,10 +107,10 @@ mod tests {
         assert_eq!(
             heard(greeting(2, None)),
             Admission::Welcome,
-            "founders are heard before they are registered"
+            "initial nodes are accepted before they are registered"
         );
         assert_eq!(heard(Greeting { folder: FolderId(7), ..greeting(1, None) }), Admission::OtherFolder);
-        assert_eq!(heard(greeting(1, Some(own().id))), Admission::Welcome, "it knows the id first");
+        assert_eq!(heard(greeting(1, Some(own().id))), Admission::Welcome, "the peer learned the cluster ID first");
     }
 
     #[test]
@@ -151,6 +151,6 @@ mod tests {
         let (own, old) = (own(), Greeting { reads: Level::FIRST, ..greeting(2, None) });
         let heard = |own| admission(&CatalogState::default(), own, &old);
         assert_eq!(heard(Some(&own)), Admission::Behind { level: Level::NAMED });
-        assert_eq!(heard(None), Admission::Welcome, "nobody has an id yet");
+        assert_eq!(heard(None), Admission::Welcome, "the cluster has no ID yet");
     }
 }

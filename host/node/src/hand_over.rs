@@ -43,9 +43,9 @@ mod tests {
             let successor = successor_at_stop(&configuration, NodeId(1), &clocks(wrong), is_reachable);
             successor.map(|member| member.node.0)
         };
-        assert_eq!(successor(&[], &[2, 3, 4, 5]), Some(4), "the second never leads, the third does not vote");
-        assert_eq!(successor(&[4], &[2, 3, 4, 5]), Some(5), "the clock of the fourth is wrong");
-        assert_eq!(successor(&[4], &[2, 3, 4]), Some(4), "nobody else can");
+        assert_eq!(successor(&[], &[2, 3, 4, 5]), Some(4), "node 2 has priority 0, and node 3 is a learner");
+        assert_eq!(successor(&[4], &[2, 3, 4, 5]), Some(5), "node 4 has a wrong clock");
+        assert_eq!(successor(&[4], &[2, 3, 4]), Some(4), "no other voter is eligible");
         assert_eq!(successor(&[], &[2, 3]), None);
     }
 }

@@ -150,7 +150,7 @@ mod tests {
         let elected = RoleChange { role: Role::Leader, term: 5, leader: Some(member(1)) };
         assert_eq!(life.role_changed(elected), []);
         assert_eq!(life.established(5, member(1)), Some(LifecycleEvent::LeaderStart { term: 5 }));
-        assert_eq!(life.established(5, member(1)), None, "told once");
+        assert_eq!(life.established(5, member(1)), None, "the event is emitted only once");
         assert_eq!(life.leading(), Some(5));
         assert_eq!(
             life.role_changed(follows(Some(2), 6)),

@@ -126,7 +126,7 @@ mod tests {
     fn told(work: &[LogWork]) -> Vec<(GroupId, u64)> {
         let told = work.iter().map(|work| match work {
             LogWork::Persist(persist) => (persist.group, persist.number),
-            _ => panic!("nothing else waits"),
+            _ => panic!("the tests queue only `Persist` work"),
         });
         told.collect()
     }
@@ -135,7 +135,7 @@ mod tests {
     fn what_is_not_much_is_written_as_it_came() {
         let mut turns = LogTurns::default();
         let came = vec![persist(BUSY, 1, 9), persist(OTHER, 1, 9), persist(BUSY, 2, 9)];
-        let next = turns.next(came, |_| panic!("nobody asks whose it is"));
+        let next = turns.next(came, |_| panic!("a small batch needs no tenant lookup"));
         assert_eq!(told(&next), [(BUSY, 1), (OTHER, 1), (BUSY, 2)]);
         assert!(turns.is_empty());
     }
@@ -151,7 +151,7 @@ mod tests {
         while !turns.is_empty() {
             busy.extend(told(&turns.next(Vec::new(), owner)));
         }
-        assert_eq!(busy, (3..=10).map(|number| (BUSY, number)).collect::<Vec<_>>(), "in order");
+        assert_eq!(busy, (3..=10).map(|number| (BUSY, number)).collect::<Vec<_>>(), "a group's work stays in order");
     }
 
     #[test]

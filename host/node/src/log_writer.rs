@@ -168,13 +168,13 @@ mod tests {
         assert_eq!(outcome.inputs, [Input::Close { group: ONE }, persisted(OTHER, 1)]);
         assert_eq!(outcome.stopped, [(ONE, "a gap".to_owned())]);
 
-        assert_eq!(writer.begin(vec![persist(ONE, 4)]).len(), 0, "the shard had not heard of it yet");
+        assert_eq!(writer.begin(vec![persist(ONE, 4)]).len(), 0, "the Raft worker sent this before it learned of the refusal");
         assert_eq!(writer.written([]), WriteOutcome::default());
 
         assert_eq!(writer.begin(vec![persist(ONE, 5), remove(ONE)]).len(), 1);
         assert_eq!(writer.written([]), WriteOutcome::default());
         writer.begin(vec![persist(ONE, 1)]);
-        assert_eq!(writer.written([]).inputs, [persisted(ONE, 1)], "another replica");
+        assert_eq!(writer.written([]).inputs, [persisted(ONE, 1)], "a new replica can write again");
     }
 
     #[test]

@@ -165,7 +165,7 @@ mod tests {
     fn queries_share_an_instance_until_a_callback_comes_or_the_turn_ends() {
         let plugin = Arc::new(NativePlugin::new(MachineKind::Store));
         let opened = InMemoryReplica::open(plugin, PluginDigest::of(b"a plugin"), GroupLimits::default());
-        let replica = opened.expect("there is room").replica;
+        let replica = opened.expect("the replica opens").replica;
         let point = replica.read_point().expect("no fault");
         let mut driver = ObserverDriver::new(replica.observer());
         // A query's fuel shows whether its instance has been used before.
@@ -176,7 +176,7 @@ mod tests {
             None,
         ) {
             QueryOutcome::Answered(call) => call.fuel,
-            other => panic!("{other:?} is no answer"),
+            other => panic!("expected an answer, got {other:?}"),
         };
         let fresh = burnt(&mut driver);
         assert_ne!(burnt(&mut driver), fresh);

@@ -46,7 +46,7 @@ pub(crate) fn sync_may_fail(file: &File) -> io::Result<()> {
     }
     let disk = disk.clone();
     failing.remove(&disk);
-    Err(io::Error::new(io::ErrorKind::StorageFull, "a test has this sync fail"))
+    Err(io::Error::new(io::ErrorKind::StorageFull, "injected sync failure"))
 }
 
 /// A temporary location for a data directory, removed at the end of the test.
@@ -97,7 +97,7 @@ impl Disk {
                 return copy;
             }
         }
-        panic!("the files never rest")
+        panic!("the files kept changing during the copy")
     }
 }
 

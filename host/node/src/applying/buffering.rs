@@ -77,7 +77,7 @@ mod tests {
         let store = &mut Buffering::new(MachineKind::Store);
         assert_eq!([0, 5_000, 5_010, 5_020].map(|ms| starts(store, ms)), [false, false, true, false]);
         assert!(flushes(store, &ApplyInput::Woken(Wake::FlushWrites)));
-        assert!(starts(store, 5_030), "it is still busy");
+        assert!(starts(store, 5_030), "the group is still busy");
         assert!(flushes(store, &ApplyInput::Woken(Wake::FlushWrites)));
         assert!(!starts(store, 9_000));
         let memory = &mut Buffering::new(MachineKind::Memory);

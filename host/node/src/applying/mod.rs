@@ -179,7 +179,7 @@ mod tests {
             let plugin = Arc::new(NativePlugin::new(MachineKind::Memory));
             let opened = InMemoryReplica::open(plugin, PluginDigest::of(b"a plugin"), GroupLimits::default());
             let place = ReplicaPlace { group: GroupId(7), replica: ReplicaId(1), node: NodeId(1) };
-            let replica = opened.expect("there is room").replica;
+            let replica = opened.expect("the replica opens").replica;
             let mut applier: Applier<()> = Applier::new(place, ApplyPolicy::default(), replica);
             let (now, mut effects) = (Now { monotonic: Duration::ZERO, wall_ms: 0 }, Vec::new());
             applier.take(now, ApplyInput::ObserverFailed { number: 1, fault }, &mut effects);
@@ -188,8 +188,8 @@ mod tests {
         let gives_up = |effect: &ApplyEffect<()>| matches!(effect, ApplyEffect::GiveUp { .. });
         let stops = |effect: &ApplyEffect<()>| matches!(effect, ApplyEffect::Close);
         let wrong = effects_of(ReplicaFault::Diverged { base: 1, index: 3 });
-        assert!(wrong.iter().any(gives_up) && wrong.iter().any(stops), "it is replaced");
+        assert!(wrong.iter().any(gives_up) && wrong.iter().any(stops), "a diverged replica is replaced");
         let late = effects_of(ReplicaFault::Behind { index: 3 });
-        assert!(matches!(late[..], [ApplyEffect::Renew { number: 1, .. }]), "another observer will do");
+        assert!(matches!(late[..], [ApplyEffect::Renew { number: 1, .. }]), "only the observer is replaced");
     }
 }

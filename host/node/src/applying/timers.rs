@@ -155,12 +155,12 @@ mod tests {
         assert_eq!(timers.time.milliseconds_at(ms(400)), 5_300);
         timers.proposed_ms = 5_300;
         timers.fired(5_400);
-        assert_eq!(timers.time.milliseconds_at(ms(700)), 5_600, "an entry takes a while to be applied");
+        assert_eq!(timers.time.milliseconds_at(ms(700)), 5_600, "a later timestamp needs no correction");
         timers.proposed_ms = 5_600;
         timers.fired(5_550);
         assert_eq!(timers.time.milliseconds_at(ms(700)), 5_550);
         timers.fired(1);
-        assert_eq!(timers.time.milliseconds_at(ms(700)), 5_550, "another leader proposed that one");
+        assert_eq!(timers.time.milliseconds_at(ms(700)), 5_550, "another leader proposed that entry");
     }
 
     #[test]
@@ -172,11 +172,11 @@ mod tests {
             [5_001, 5_009, 5_010, 5_011].map(|due_ms| timers.fires_ms(due_ms, 10)),
             [5_010, 5_010, 5_010, 5_011]
         );
-        assert_eq!(timers.fires_ms(5_001, 1), 5_001, "the group may set them for so soon");
+        assert_eq!(timers.fires_ms(5_001, 1), 5_001, "the group's limits allow such a short delay");
         assert_eq!(
             timers.fires_ms(5_001, 60_000),
             5_010,
-            "others are not held up by what may not be set sooner"
+            "a long minimum delay does not hold up other timers"
         );
     }
 
@@ -185,12 +185,12 @@ mod tests {
         let mut wake_up = WakeUp::default();
         assert_eq!(wake_up.turn(None, 1_000), TimerStep::Nothing);
         assert_eq!(wake_up.turn(Some(1_500), 1_000), sleep(500));
-        assert_eq!(wake_up.turn(Some(1_500), 1_200), TimerStep::Nothing, "it sleeps already");
+        assert_eq!(wake_up.turn(Some(1_500), 1_200), TimerStep::Nothing, "a sleep is already pending");
         wake_up = WakeUp::Idle;
         assert_eq!(wake_up.turn(Some(1_500), 1_500), TimerStep::Propose);
-        assert_eq!(wake_up.turn(Some(1_500), 1_600), TimerStep::Nothing, "it is on its way");
+        assert_eq!(wake_up.turn(Some(1_500), 1_600), TimerStep::Nothing, "the proposal is in flight");
         wake_up = WakeUp::Idle;
-        assert_eq!(wake_up.turn(Some(1_500), 1_700), TimerStep::Propose, "the lead was lost and won again");
+        assert_eq!(wake_up.turn(Some(1_500), 1_700), TimerStep::Propose, "leadership was lost and regained");
     }
 
     #[test]
@@ -200,7 +200,7 @@ mod tests {
         assert_eq!(
             wake_up.turn(Some(9_000), 1_100),
             TimerStep::Nothing,
-            "put off: sleeps on after the first sleep"
+            "a postponed timer does not replace the pending sleep"
         );
         assert_eq!(wake_up.turn(Some(2_000), 1_200), sleep(800));
         wake_up = WakeUp::Idle;

@@ -48,7 +48,7 @@ fn all_that_are_listed_found_the_same_cluster() {
             (1..=3).filter(|other| *other != node).map(|other| (NodeId(other), Ok(new(other)))).collect();
         assert_eq!(bootstrap.hear(&others), BootstrapStep::AskAgain);
         let BootstrapStep::Belong(Some(cluster)) = bootstrap.hear(&others) else {
-            panic!("all have said it twice")
+            panic!("two identical rounds must complete the bootstrap")
         };
         ids.insert(cluster.id);
     }
@@ -67,7 +67,7 @@ fn nobody_founds_while_one_is_missing_older_or_lists_others() {
     let mut bootstrap = bootstrap(1);
     let waits = |bootstrap: &mut Bootstrap, third| {
         let answers = answers([(2, Ok(new(2))), (3, third)]);
-        let BootstrapStep::Wait(wait) = bootstrap.hear(&answers) else { panic!("it does not wait") };
+        let BootstrapStep::Wait(wait) = bootstrap.hear(&answers) else { panic!("expected the node to wait") };
         wait
     };
     assert_eq!(bootstrap.hear(&answers([(2, Ok(new(2))), (3, Ok(new(3)))])), BootstrapStep::AskAgain);
@@ -98,7 +98,7 @@ fn a_new_node_joins_the_cluster_of_one_that_is_listed_with_it() {
     let heard = bootstrap(2).hear(&answers([(1, Ok(member(1, Some(older.clone())))), (3, Ok(new(3)))]));
     assert_eq!(heard, BootstrapStep::Belong(Some(older)));
     let heard = bootstrap(2).hear(&answers([(1, Ok(member(1, None))), (3, silent())]));
-    assert_eq!(heard, BootstrapStep::Belong(None), "it has no id yet");
+    assert_eq!(heard, BootstrapStep::Belong(None), "the cluster has no ID yet");
     let lost = Met { knows: Acquaintance::OtherFolder, ..member(1, None) };
     let heard = bootstrap(2).hear(&answers([(1, Ok(lost)), (3, silent())]));
     assert_eq!(heard, BootstrapStep::FolderLost { by: NodeId(1) });
@@ -215,5 +215,5 @@ fn whatever_the_order_and_whichever_disk_is_emptied_no_second_cluster_can_elect_
         assert!(clusters.len() <= 1, "seed {seed}: {clusters:?}");
     }
     let is_caught = (1..3_000).any(|seed| founded(seed, 1, true).len() > 1);
-    assert!(is_caught, "nodes that ask only once found two clusters, and nobody notices");
+    assert!(is_caught, "the simulation must detect the two clusters that result from skipping the second round");
 }

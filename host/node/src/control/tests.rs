@@ -104,7 +104,7 @@ impl Node {
 
     fn change(&mut self, change: Change) {
         let command = CatalogCommand { actor: "ada".into(), change, requester: None };
-        self.catalog.apply(Position::default(), &command).expect("it is in order");
+        self.catalog.apply(Position::default(), &command).expect("the change is valid");
     }
 
     /// Makes this node the group's leader, with 1,000 entries. Each member is paired with its match index.
@@ -180,7 +180,7 @@ impl Node {
         match self.decide_for_group(false).as_slice() {
             [ControlEffect::Refresh { .. }] => self.decide_for_group(true),
             [] => Vec::new(),
-            other => panic!("what is known may be old, and it does {other:?}"),
+            other => panic!("unexpected effects from a stale view: {other:?}"),
         }
     }
 
@@ -230,9 +230,9 @@ fn a_broken_replica_that_its_group_cannot_spare_is_replaced_once_it_can() {
     let mut node = Node::new(3);
     node.change(broken(2, 2, false));
     node.breaks(3);
-    assert_eq!(node.makes_change(), Some(broken(3, 3, true)), "it is noted");
-    assert_eq!(node.catalog.group(GROUP).expect("the group").change, None, "there would be no majority");
-    assert_eq!(node.makes_change(), None, "nothing can be done");
+    assert_eq!(node.makes_change(), Some(broken(3, 3, true)), "the broken replica is reported");
+    assert_eq!(node.catalog.group(GROUP).expect("the group").change, None, "a replacement would lose the quorum");
+    assert_eq!(node.makes_change(), None, "no further change is possible");
     // An operator replaces the other broken replica.
     let edit = |add: &[u64], remove: &[u64]| Change::ChangeMembers {
         name: "acme/a".parse().expect("a name"),
@@ -245,10 +245,10 @@ fn a_broken_replica_that_its_group_cannot_spare_is_replaced_once_it_can() {
     node.change(edit(&[4], &[2]));
     node.completes();
     assert_eq!(node.makes_change(), Some(broken(3, 3, true)));
-    assert!(node.catalog.group(GROUP).expect("the group").change.is_some(), "it is replaced");
+    assert!(node.catalog.group(GROUP).expect("the group").change.is_some(), "the replacement has started");
     node.completes();
     assert_eq!(node.makes_change(), None);
-    assert_eq!(node.decide_for_group(false), [], "it is forgotten");
+    assert_eq!(node.decide_for_group(false), [], "the replaced replica is no longer tracked");
 }
 
 #[test]
@@ -256,7 +256,7 @@ fn a_replica_that_breaks_again_and_again_is_not_replaced_any_more() {
     let mut node = Node::new(3);
     for _ in 0..ControlPolicy::default().replaced_per_group_max {
         let replica = node.catalog.group(GROUP).and_then(|group| group.replica_on(NodeId(3)));
-        node.breaks(replica.expect("it has one").0);
+        node.breaks(replica.expect("the node has a replica").0);
         // A failed change does not count as a replacement, and is not retried immediately.
         assert!(matches!(node.look().as_slice(), [ControlEffect::Change { .. }]));
         let failed = ControlInput::Changed { change: ChangeId::Broken(GROUP), is_made: false };
@@ -267,7 +267,7 @@ fn a_replica_that_breaks_again_and_again_is_not_replaced_any_more() {
         node.completes();
     }
     let replica = node.catalog.group(GROUP).and_then(|group| group.replica_on(NodeId(3)));
-    node.breaks(replica.expect("it has one").0);
+    node.breaks(replica.expect("the node has a replica").0);
     assert!(matches!(node.makes_change(), Some(Change::NoteBroken { renew: false, .. })));
     assert_eq!(node.makes_change(), None);
 }
@@ -313,18 +313,18 @@ fn a_newcomer_votes_once_it_has_answered_and_lacks_little() {
     let lag_max = ControlPolicy::default().catch_up_lag_entries_max;
     assert!(votes(1_000 - lag_max, |_| {}));
     assert!(!votes(999 - lag_max, |_| {}));
-    let short_log = |node: &mut Node| node.statuses.get_mut(&GROUP).expect("it leads").last.index = 5;
-    assert!(!votes(0, short_log), "it has not answered yet");
+    let short_log = |node: &mut Node| node.statuses.get_mut(&GROUP).expect("the node is the leader").last.index = 5;
+    assert!(!votes(0, short_log), "the learner has not responded yet");
     let lacks_snapshot = |node: &mut Node| {
-        node.statuses.get_mut(&GROUP).expect("it leads").progress[3].awaits_snapshot = true;
+        node.statuses.get_mut(&GROUP).expect("the node is the leader").progress[3].awaits_snapshot = true;
     };
     assert!(!votes(1_000, lacks_snapshot));
     let is_applying = |node: &mut Node| {
-        node.statuses.get_mut(&GROUP).expect("it leads").progress[3].is_apply_lagging = true;
+        node.statuses.get_mut(&GROUP).expect("the node is the leader").progress[3].is_apply_lagging = true;
     };
     assert!(!votes(1_000, is_applying));
     let is_gone = |node: &mut Node| node.reachable = (1..=3).map(NodeId).collect();
-    assert!(!votes(1_000, is_gone), "raft heard of it before the group slept");
+    assert!(!votes(1_000, is_gone), "Raft's last contact predates the group's hibernation");
 }
 
 #[test]
@@ -346,12 +346,12 @@ fn the_catalog_learns_of_a_recovery_before_any_member_changes() {
     let mut node = Node::new(1);
     node.leads(&[(voter(1), 1_000)]);
     let recovered = Configuration { epoch: 1, ..Configuration::new(vec![voter(1)]) };
-    node.statuses.get_mut(&GROUP).expect("it leads").configuration = recovered.clone();
-    assert_eq!(node.look(), [], "raft knows before it is applied");
+    node.statuses.get_mut(&GROUP).expect("the node is the leader").configuration = recovered.clone();
+    assert_eq!(node.look(), [], "Raft knows of the recovery before it is applied");
     node.leading[0].applied = Arc::new(AppliedPoint::initial(recovered));
     let survivors = vec![voter(1)];
     assert_eq!(node.makes_change(), Some(Change::NoteRecovery { group: GROUP, epoch: 1, survivors }));
-    assert_eq!(node.makes_change(), None, "it has the members that are wanted now");
+    assert_eq!(node.makes_change(), None, "the group now has the desired members");
 }
 
 /// Returns whether the leader activates an upgrade that the nodes in `prepared` have compiled.
@@ -368,7 +368,7 @@ fn activates(prepared: &[u64], tune: impl FnOnce(&mut Node)) -> bool {
     match node.look().as_slice() {
         [] => false,
         [ControlEffect::Request { request: Request::ProposeOrder(order), .. }] => {
-            assert!(matches!(order, Order::Activate(_)), "older nodes do not read more");
+            assert!(matches!(order, Order::Activate(_)), "older nodes support only this kind of activation");
             assert_eq!(node.look(), [], "once");
             true
         }
@@ -382,11 +382,11 @@ fn a_version_is_activated_when_all_that_can_be_reached_have_compiled_it() {
     assert!(!activates(&[1, 2], |_| {}));
     let is_gone = |node: &mut Node| {
         node.reachable.remove(&NodeId(3));
-        assert_eq!(node.look(), [], "it may come back in a moment");
+        assert_eq!(node.look(), [], "the node may return soon");
         node.now += ControlPolicy::default().absent_patience;
     };
     assert!(activates(&[1, 2], is_gone));
-    assert!(!activates(&[1], is_gone), "without a majority nothing would be applied");
+    assert!(!activates(&[1], is_gone), "without a majority, nothing would be applied");
 }
 
 #[test]
@@ -402,7 +402,7 @@ fn a_version_is_activated_while_a_witness_votes_in_the_place_of_a_replica_that_i
         node.completes();
         node.leads(&[(voter(1), 1_000), (voter(2), 1_000), (member(4, MemberRole::Witness), 1_000)]);
         node.reachable.remove(&NodeId(2));
-        assert_eq!(node.look(), [], "it may come back in a moment");
+        assert_eq!(node.look(), [], "the node may return soon");
         node.now += ControlPolicy::default().absent_patience;
     };
     assert!(activates(&[1], is_gone));
@@ -449,7 +449,7 @@ fn a_node_that_starts_opens_its_replicas_when_it_knows_the_catalog_or_nobody_lea
     let mut node = Node::new(3);
     assert!(matches!(node.decide(false).as_slice(), [ControlEffect::Refresh { .. }]));
     assert!(opens(&node.decide(true)));
-    assert_eq!(node.decide(false), [], "it is being opened");
+    assert_eq!(node.decide(false), [], "the replica is already being opened");
 
     let mut alone = Node::new(3);
     alone.decide(false);
@@ -464,7 +464,7 @@ fn a_replica_whose_number_is_lost_is_removed_only_by_a_catalog_that_is_up_to_dat
     let mut node = Node::with(4, lost.clone(), "engine");
     node.decide(false);
     node.now += ControlPolicy::default().catalog_patience;
-    assert_eq!(node.decide(false), [], "it may be a member by now");
+    assert_eq!(node.decide(false), [], "the replica may have become a member");
     let removes = [ControlEffect::Remove { group: GROUP, replica: ReplicaId(0) }];
     assert_eq!(node.decide(true), removes);
 
@@ -530,10 +530,10 @@ fn the_pause_before_the_next_attempt_doubles_up_to_a_maximum() {
     });
     assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 64, 64]);
     attempts.end(GROUP, None);
-    assert_eq!(attempts.fail(GROUP, now, first_pause), now + first_pause, "it has come off meanwhile");
+    assert_eq!(attempts.fail(GROUP, now, first_pause), now + first_pause, "a success resets the backoff");
     now += 2 * first_pause;
     attempts.forget_until(now);
-    assert_eq!(attempts.fail(GROUP, now, first_pause), now + first_pause, "nobody tried it again");
+    assert_eq!(attempts.fail(GROUP, now, first_pause), now + first_pause, "an unused backoff expires");
 }
 
 #[test]
@@ -581,13 +581,13 @@ fn a_plugin_that_nothing_refers_to_is_removed_now_and_then_by_a_catalog_that_is_
     let late = plugin(3);
     let unneeded = PluginDigest::of(b"never published");
     node.plugins.extend([late.digest, unneeded]);
-    assert_eq!(node.decide(true), [], "it may be on its way to be published");
+    assert_eq!(node.decide(true), [], "the plugin may be about to be published");
     node.now += ControlPolicy::default().removal_interval;
     assert_eq!(node.decide(false), [ControlEffect::Refresh { statuses: BTreeSet::new() }]);
     // The refresh reveals that one of the plugins has been published.
     node.change(Change::PublishPlugin(late));
     assert_eq!(node.decide(true), [ControlEffect::RemovePlugins([unneeded].into())]);
-    assert_eq!(node.decide(true), [], "it is being removed");
+    assert_eq!(node.decide(true), [], "the removal is in progress");
     node.plugins.remove(&unneeded);
     node.now += ControlPolicy::default().removal_interval;
     assert_eq!(node.decide(false), []);
@@ -622,20 +622,20 @@ impl Node {
 #[test]
 fn what_every_node_reads_is_made_use_of_and_the_id_goes_to_every_disk() {
     let mut node = Node::new(1);
-    assert_eq!(node.changes_cluster(), None, "it does not lead the catalog");
+    assert_eq!(node.changes_cluster(), None, "the node does not lead the catalog");
     node.leads_catalog(&[1, 2, 3, 4]);
     let third = node.reads.insert(NodeId(3), Level::FIRST);
-    assert_eq!(node.changes_cluster(), None, "node 3 is older");
+    assert_eq!(node.changes_cluster(), None, "node 3 runs an older release");
     node.reads.remove(&NodeId(3));
-    assert_eq!(node.changes_cluster(), None, "it may be older");
+    assert_eq!(node.changes_cluster(), None, "the unreachable node may run an older release");
     node.reads.extend(third.map(|reads| (NodeId(3), reads)));
     let Some(Change::RaiseLevel { level, cluster, readers, is_new: false, .. }) = node.changes_cluster()
     else {
-        panic!("all read it")
+        panic!("the level must be raised once all nodes support it")
     };
     assert_eq!((level, readers.len()), (Level::AUTOMATIC_MAX, 4));
     assert!(node.decide(false).contains(&ControlEffect::KeepCluster(cluster)));
-    assert!(!node.decide(false).contains(&ControlEffect::KeepCluster(cluster)), "it is being kept");
+    assert!(!node.decide(false).contains(&ControlEffect::KeepCluster(cluster)), "the write is in flight");
     node.controller.take(node.now, ControlInput::ClusterKept { is_kept: true });
     node.cluster = Some(cluster);
     assert!(!node.decide(false).contains(&ControlEffect::KeepCluster(cluster)));
@@ -672,7 +672,7 @@ fn nodes_that_were_added_to_the_configuration_vote_once_all_of_them_are_there() 
     node.reachable.insert(NodeId(4));
     let voters = (1..=4).map(NodeId).collect();
     assert_eq!(node.changes_cluster(), Some(Change::ChangeOwnVoters { voters, changes: 0 }));
-    assert_eq!(node.changes_cluster(), None, "from now on it is an operator's to say");
+    assert_eq!(node.changes_cluster(), None, "only an operator changes the voters from now on");
 }
 
 #[test]
@@ -692,7 +692,7 @@ fn a_running_replica_is_examined_only_after_news_and_in_sweeps() {
     assert!(!is_examined(&mut node), "an unrelated change");
     let name = || "acme/a".parse().expect("a name");
     node.change(Change::Access(quorate_catalog::AccessChange::PauseGroup { name: name(), paused: true }));
-    assert!(is_examined(&mut node), "its timers must be held");
+    assert!(is_examined(&mut node), "the group's timers must be suspended");
     node.now += ControlPolicy::default().look_interval;
     assert!(is_examined(&mut node));
 

@@ -35,7 +35,7 @@ struct Place {
 }
 
 fn offset(bytes: usize) -> u32 {
-    u32::try_from(bytes).expect("nobody holds more than a mebibyte so")
+    u32::try_from(bytes).expect("callers limit the buffer to 1 MiB")
 }
 
 fn range(start: u32, end: u32) -> Range<usize> {

@@ -327,7 +327,7 @@ mod tests {
         let version = &cache.version(cache.namespace());
         assert!(!hits(&cache, version, b"hot", value));
         for key in 0..20_000_u32 {
-            assert!(hits(&cache, version, b"hot", value), "after {key} others");
+            assert!(hits(&cache, version, b"hot", value), "after {key} other keys");
             assert!(!hits(&cache, version, &key.to_le_bytes(), value));
         }
         let shards = cache.shards.iter().map(|shard| shard.lock().expect("no panic"));

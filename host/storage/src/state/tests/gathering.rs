@@ -17,7 +17,7 @@ fn a_killed_process_loses_what_is_gathered_with_its_point_and_nothing_else() {
     state.commit(puts(&["a"]), &point(2)).unwrap();
     state.gather();
     state.commit(puts(&["b"]), &point(3)).unwrap();
-    assert_eq!(state.flush().unwrap(), Some(point(2)), "the log must keep the entry that is gathered");
+    assert_eq!(state.flush().unwrap(), Some(point(2)), "the log must keep the buffered entry");
     assert_eq!(after_a_kill(&disk), (Some(2), vec!["a".to_owned()]));
     state.end_gathering().unwrap();
     assert_eq!(after_a_kill(&disk).0, Some(3));

@@ -58,7 +58,7 @@ fn a_point_is_never_newer_or_older_than_the_keys_beside_it() {
         let again = state(&after);
         let applied = again.applied().unwrap().map_or(1, |point| point.index);
         let expected: Vec<_> = (2..=applied).map(|index| format!("{index:03}")).collect();
-        assert_eq!(all_keys(&again), expected, "cut at {cut}");
+        assert_eq!(all_keys(&again), expected, "truncated at {cut}");
         seen.insert(applied);
     }
     assert!(seen.len() > 5, "{seen:?}");

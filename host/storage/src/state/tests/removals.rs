@@ -52,7 +52,7 @@ fn leases(store: &mut Overlay, index: u64) {
         store.delete(over.clone()).unwrap();
         ended = over;
     }
-    assert_eq!(scan(store, &ended, key("f"), 1).len(), 1, "the last lease goes on");
+    assert_eq!(scan(store, &ended, key("f"), 1).len(), 1, "the newest lease has not expired");
     store.put(key("t"), ended).unwrap();
 }
 
@@ -85,15 +85,15 @@ impl Instance for Machine {
     }
 
     fn query(&mut self, _: Position, _: &Bytes, _: Arc<dyn StoreView>) -> Result<Call, HostFault> {
-        unreachable!("nobody asks")
+        unreachable!("these tests run no queries")
     }
 
     fn save(&mut self, _: Position, _: Box<dyn Write + Send>) -> Result<Result<(), CallFailure>, HostFault> {
-        unreachable!("a store machine")
+        unreachable!("a store machine is never saved")
     }
 
     fn load(&mut self, _: Position, _: Box<dyn Read + Send>) -> Result<Result<(), CallFailure>, HostFault> {
-        unreachable!("a store machine")
+        unreachable!("a store machine is never loaded")
     }
 
     fn lifecycle(
@@ -102,7 +102,7 @@ impl Instance for Machine {
         _: &LifecycleEvent,
         _: Arc<dyn StoreView>,
     ) -> Result<Callback, HostFault> {
-        unreachable!("it does not want to know")
+        unreachable!("the plugin has no lifecycle callback")
     }
 }
 
@@ -196,7 +196,7 @@ fn assert_walks_no_further(commands: Commands) {
     let (at_first, at_last) = walked(queue, commands);
     assert!(
         at_first > 0 && at_last <= at_first,
-        "100 commands walked over {at_first} keys, then over {at_last}"
+        "100 commands skipped {at_first} keys at the start, and {at_last} at the end"
     );
 }
 
@@ -216,7 +216,7 @@ fn leases_that_have_ended_are_not_walked_over_again() {
     // The first count may be zero, because scans start at the lease that expired last.
     assert!(
         at_last <= at_first.max(ENTRIES),
-        "100 commands walked over {at_first} keys, then over {at_last}"
+        "100 commands skipped {at_first} keys at the start, and {at_last} at the end"
     );
 }
 
@@ -242,7 +242,7 @@ fn removed_keys_are_cleared_away_where_scans_meet_them() {
     // Compaction runs in the background.
     let patience = Instant::now() + Duration::from_secs(60);
     while scan() > WALKED_MAX {
-        assert!(Instant::now() < patience, "they are never cleared away");
+        assert!(Instant::now() < patience, "the tombstones were never compacted");
         thread::sleep(Duration::from_millis(20));
     }
 }
