@@ -1,3 +1,5 @@
+//! Defines the engine's configuration.
+
 use crate::{check::PluginLimits, code_cache::CodeCacheConfig};
 use quorate_replica::ports::TABLE_ELEMENTS_MAX;
 use std::time::Duration;
@@ -5,31 +7,33 @@ use std::time::Duration;
 const KIB: usize = 1 << 10;
 const GIB: u64 = 1 << 30;
 
-/// How a node's engine is built.
+/// The configuration of a node's engine.
 ///
-/// These settings bound the engine's use of the machine. None of them affects the outcome of a command.
+/// These settings bound the engine's resource usage. None of them affects the outcome of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EngineConfig {
-    /// What a plugin may be made of, checked when it is uploaded.
+    /// The limits on a plugin's size and complexity, checked at upload.
     pub plugin: PluginLimits,
-    /// The most plugin instances alive at once. Each takes up to four memory maps, so an engine does not
-    /// start with more than the system's `vm.max_map_count` allows (65,530 unless set otherwise). Memory
-    /// machines that stay leave an eighth to instances that live for one entry, query or checkpoint.
+    /// The maximum number of live plugin instances. Each needs up to four memory maps, and the engine refuses
+    /// to start if the total exceeds `vm.max_map_count` (65,530 by default). An eighth is reserved for
+    /// instances that live for one entry, query or checkpoint, and is not available to long-lived memory
+    /// machine instances.
     pub instances_max: u32,
-    /// The linear memory of all instances past which no further one is started. Those that live may grow on, as
-    /// far as their groups allow.
+    /// The total linear memory of all instances above which no new instance starts. Running instances can
+    /// still grow up to their groups' limits.
     pub instances_memory_bytes_max: u64,
-    /// How long an instance waits for another one to end when as many live as may. Past it that is a fault of
-    /// the host.
+    /// How long a new instance waits for capacity when the pool is full. A timeout is a host fault.
     pub instance_wait: Duration,
-    /// Address space set aside for each linear memory, and the most a group may allow an instance. At 4 GiB
-    /// no access needs a bounds check, which makes code up to 30% faster. It is address space, not memory: of
-    /// 128 TiB that a process has, the slots of 2,000 instances take 9, for each kind of machine and execution version.
+    /// The address space reserved for each linear memory, which is also the highest memory limit that a group
+    /// can have. At 4 GiB, accesses need no bounds checks, which makes code up to 30% faster. It uses no
+    /// physical memory: 2,000 instances reserve 9 TiB of a process's 128 TiB, for each machine kind and
+    /// execution version.
     pub memory_reservation_bytes: u64,
-    /// The most elements one table may ever have, whatever its group's limits say.
+    /// The maximum number of elements in one table, regardless of the group's limits.
     pub table_elements_max: u32,
-    /// How much of a store machine's memory, from its beginning, stays resident and is overwritten when its instance
-    /// ends. The rest goes back to the system, and costs the next instance a page fault for each page that it uses.
+    /// The size of the prefix of a store machine's memory that stays resident and is overwritten when the
+    /// instance ends. The remainder is returned to the system, and costs the next instance one page fault for
+    /// each page that it uses.
     pub memory_keep_resident_bytes: usize,
     /// Whether instances of store machines are rewound and reused where possible.
     pub rewinds: bool,
@@ -37,29 +41,29 @@ pub struct EngineConfig {
     pub scans_pages: bool,
     /// For tests: compare each rewound instance with a new one before its reuse. A difference is a host fault.
     pub verifies_rewinds: bool,
-    /// Where compiled code is kept, if it is.
+    /// The on-disk cache of compiled code. `None` disables it.
     pub code_cache: Option<CodeCacheConfig>,
     /// Memory for compiled functions, which speeds up compiling a plugin that resembles an earlier one. `None` disables
     /// this cache. All tenants share it, and could detect each other's code by timing.
     pub function_cache_bytes_max: Option<usize>,
-    /// Compile one plugin on several threads.
+    /// Whether a plugin is compiled on several threads.
     pub parallel_compilation: bool,
-    /// After how many ticks of the engine the watchdog stops a command. A watchdog's stop is a fault of the
-    /// host: fuel ends every command long before, unless this machine is starved.
+    /// The watchdog timeout for a command, in engine ticks. A timeout is a host fault: a command runs out of
+    /// fuel much earlier, unless the node is starved of CPU.
     pub apply_ticks_max: u64,
-    /// After how many ticks a query is ended.
+    /// The timeout for a query, in engine ticks.
     pub query_ticks_max: u64,
-    /// After how many ticks a lifecycle callback is ended.
+    /// The timeout for a lifecycle callback, in engine ticks.
     pub lifecycle_ticks_max: u64,
-    /// After how many ticks the watchdog stops a save or a load.
+    /// The watchdog timeout for a save or a load, in engine ticks.
     pub snapshot_ticks_max: u64,
-    /// After how many ticks the watchdog stops a migration to another version of a plugin.
+    /// The watchdog timeout for a migration to another plugin version, in engine ticks.
     pub migration_ticks_max: u64,
 }
 
 impl Default for EngineConfig {
-    /// For a tick every 100 ms: a minute for a command, ten seconds for a query or callback, half an hour for
-    /// a snapshot or a migration.
+    /// With a tick every 100 ms, the default timeouts are one minute for a command, ten seconds for a query
+    /// or callback, and half an hour for a snapshot or migration.
     fn default() -> Self {
         Self {
             plugin: PluginLimits::default(),

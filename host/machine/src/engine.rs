@@ -1,3 +1,5 @@
+//! Provides `Engine`, which validates, compiles and links plugins.
+
 use crate::{
     CheckedPlugin, CodeCacheConfig, CompiledPlugin, EngineConfig, EngineFingerprint, PluginLimits,
     PluginRefusal, WASMTIME_VERSION, check,
@@ -23,15 +25,16 @@ use std::{
 };
 use wasmtime::component::Component;
 
-/// A node's engine: checks, compiles and runs plugins. Cheap to clone; every clone is the same engine.
+/// Validates, compiles and runs a node's plugins. Clones are cheap and share the same state.
 ///
-/// Any thread may call instances. Calls are fastest on a stack of [`THREAD_STACK_BYTES`](crate::THREAD_STACK_BYTES).
+/// Any thread may call instances. Calls are fastest on a stack of
+/// [`THREAD_STACK_BYTES`](crate::THREAD_STACK_BYTES).
 #[derive(Clone)]
 pub struct Engine {
     inner: Arc<EngineInner>,
-    /// Where the memory of instances counts whose plugins this one compiles.
+    /// The per-tenant memory accounting for instances of the plugins that this handle compiles.
     memory: MemoryByTenant,
-    /// Held while compiling, so that no number of uploads makes the compiler take several times its memory.
+    /// Serializes compilations, so that concurrent uploads cannot multiply the compiler's memory usage.
     compiling: Arc<Mutex<()>>,
 }
 
@@ -46,48 +49,48 @@ struct EngineInner {
     function_cache: Option<Arc<FunctionCache>>,
 }
 
-/// Why an engine cannot be made.
+/// An error creating an `Engine`.
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {
-    /// wasmtime refused the settings or found no room for its pool of instances.
+    /// wasmtime rejected the settings, or could not reserve address space for its instance pool.
     #[error(
         "failed to start the WebAssembly engine: {reason}. The usual cause is a limit on virtual address space, \
         which uses no physical memory: run `ulimit -v unlimited` first, raise the container's limit, or lower \
         the node's plugin_instances_max"
     )]
     Refused {
-        /// What it said.
+        /// wasmtime's error message.
         reason: String,
     },
-    /// The system allows fewer memory maps than the instances would take.
+    /// The system allows fewer memory maps than the instances would need.
     #[error(
         "{instances_max} plugin instances need up to {needed} memory maps, but this system allows {limit}: run \
         `sysctl -w vm.max_map_count={needed}`, or lower plugin_instances_max"
     )]
     MapLimit {
-        /// How many instances the configuration allows.
+        /// The configured maximum number of instances.
         instances_max: u32,
-        /// How many maps the process needs with them.
+        /// The number of memory maps that the process needs for that many instances.
         needed: u64,
-        /// How many it may have.
+        /// The system's limit on memory maps.
         limit: u64,
     },
-    /// The folder for compiled code cannot be used.
+    /// The code cache directory cannot be used.
     #[error("cannot use the code cache directory {path}: {source}", path = path.display())]
     CodeCache {
-        /// Which.
+        /// The path of the directory.
         path: PathBuf,
-        /// What happened.
+        /// The underlying I/O error.
         source: io::Error,
     },
 }
 
 impl Engine {
-    /// An engine with these settings.
+    /// Creates an engine.
     ///
     /// # Errors
-    /// If wasmtime refuses the settings, there is no address space for the pool of instances, the system
-    /// allows too few memory maps, or the folder for compiled code cannot be used.
+    /// If wasmtime rejects the settings, there is not enough address space for the instance pool, the system
+    /// allows too few memory maps, or the code cache directory cannot be used.
     pub fn new(config: &EngineConfig) -> Result<Self, EngineError> {
         map_limit::check(config.instances_max)?;
         let refused = |error: wasmtime::Error| EngineError::Refused { reason: format!("{error:#}") };
@@ -113,14 +116,15 @@ impl Engine {
         })
     }
 
-    /// The same engine for plugins that are only tried: what their instances have counts for no tenant, whatever
-    /// their groups are called.
+    /// Returns a handle for trial runs of plugins. The memory of their instances is not charged to any
+    /// tenant, regardless of their group names.
     #[must_use]
     pub fn for_trials(&self) -> Self {
         Self { memory: MemoryByTenant::default(), ..self.clone() }
     }
 
-    /// The same engine, which [compiles](Self::compile) one plugin at a time beside the one that `self` compiles.
+    /// Returns a handle with its own compilation lock, so that it can [compile](Self::compile) concurrently
+    /// with `self`.
     #[must_use]
     pub fn compiling_apart(&self) -> Self {
         Self { compiling: Arc::default(), ..self.clone() }
@@ -138,17 +142,17 @@ impl Engine {
         &self.inner.fingerprint
     }
 
-    /// Advances the watchdog's clock. To be called at a steady rate (every 100 ms for the default limits);
-    /// without it no query, callback or command is ever ended by the watchdog, and idle instances do not expire.
+    /// Advances the watchdog's clock. Call this at a steady rate (every 100 ms for the default limits).
+    /// Otherwise the watchdog never interrupts a query, callback or command, and idle instances never expire.
     pub fn tick(&self) {
         self.inner.slots.tick();
         self.inner.instance_pool.tick();
     }
 
-    /// Checks bytes that are uploaded as a plugin, without compiling them.
+    /// Validates an uploaded plugin without compiling it.
     ///
     /// # Errors
-    /// If they are no plugin of this host's contract, or one larger than the limits.
+    /// If the bytes are not a plugin that implements this host's contract, or exceed the limits.
     pub fn check(&self, bytes: &[u8]) -> Result<CheckedPlugin, PluginRefusal> {
         check::check(bytes, &self.inner.config.plugin)
     }
@@ -165,15 +169,15 @@ impl Engine {
         self.inner.instance_pool.instances()
     }
 
-    /// What the instances of each tenant's groups have.
+    /// The memory used by the instances of each tenant's groups.
     #[must_use]
     pub fn memory_by_tenant(&self) -> &MemoryByTenant {
         &self.memory
     }
 
-    /// Checks a plugin against the upload limits, compiles it for the newest execution version that it supports, and
-    /// starts it once. Cached code is reused. Large plugins take seconds and compile one at a time, so never call this
-    /// on a thread that others wait for.
+    /// Checks a plugin against the upload limits, compiles it for the newest execution version that it
+    /// supports, and starts it once. Cached code is reused. Large plugins take seconds and compile one at a
+    /// time, so never call this on a latency-sensitive thread.
     ///
     /// # Errors
     /// If the plugin is refused by [`check`](Self::check), does not compile, or does not start.
@@ -181,10 +185,10 @@ impl Engine {
         self.compile_up_to(bytes, ExecutionVersion::LATEST)
     }
 
-    /// As [`compile`](Self::compile), but for no newer execution version than `newest`.
+    /// Like [`compile`](Self::compile), but uses an execution version no newer than `newest`.
     ///
     /// # Errors
-    /// As [`compile`](Self::compile).
+    /// See [`compile`](Self::compile).
     pub fn compile_up_to(
         &self,
         bytes: &[u8],
@@ -248,8 +252,8 @@ impl Engine {
         Ok(Arc::new(plugin))
     }
 
-    /// Removes the compiled code of a plugin from the disk. Whoever runs the plugin goes on, and other programs that
-    /// share the folder compile it again.
+    /// Removes a plugin's compiled code from the disk cache. Running instances are unaffected, and other
+    /// programs that share the directory will recompile the plugin.
     pub fn remove_code(&self, plugin: PluginDigest) {
         if let Some(cache) = &self.inner.code_cache {
             cache.remove(plugin);
@@ -273,7 +277,7 @@ impl Engine {
             return Ok((component, CodeOrigin::Cached));
         }
         let _one_at_a_time = self.compiling.lock().unwrap_or_else(PoisonError::into_inner);
-        // Somebody else may have compiled it meanwhile.
+        // Another thread may have compiled the plugin while this one waited for the lock.
         if let Some(component) = cached() {
             return Ok((component, CodeOrigin::Cached));
         }
@@ -292,8 +296,8 @@ fn page_map(config: &EngineConfig) -> Option<Arc<PageMap>> {
     opened.inspect_err(log).ok().map(Arc::new)
 }
 
-/// Identifies everything but the plugin that compiled code depends on: the releases of Quorate, which instruments it,
-/// and of wasmtime, and the compiler's target and settings.
+/// Identifies everything that compiled code depends on, other than the plugin: the Quorate release (which
+/// instruments the code), the wasmtime release, and the compiler's target and settings.
 fn build_id(slots: &SlotsByKind) -> String {
     let mut settings = DefaultHasher::new();
     compiler::INSTRUMENTATION_REVISION.hash(&mut settings);

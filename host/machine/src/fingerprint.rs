@@ -11,10 +11,10 @@ pub const WASMTIME_VERSION: &str = "48.0.12";
 pub struct EngineFingerprint(String);
 
 impl EngineFingerprint {
-    /// The fingerprint of this target.
+    /// Returns the fingerprint of the target that this binary was built for.
     ///
-    /// The text is frozen, because groups store it and released nodes compare it. It names the wasmtime release and the
-    /// settings that defined version 1, not the wasmtime that is linked.
+    /// The text must never change, because groups store it and released nodes compare it. It names the
+    /// wasmtime release and the settings that defined version 1, not the wasmtime that is linked.
     pub(crate) fn of_target() -> Self {
         let target = TARGET.map_or_else(|| format!("{}-{}-native", consts::ARCH, consts::OS), str::to_owned);
         Self(format!("wasmtime-48.0.8/{target}/6f0cba947235a787"))

@@ -1,7 +1,8 @@
-//! Compiled functions in memory, so that recompiling an edited plugin skips the functions that did not change.
+//! Caches compiled functions in memory, so that recompiling an edited plugin skips the functions that did not
+//! change.
 //!
-//! Cranelift derives each key from the function's code, the target and the compiler's settings, so a hit yields the
-//! same machine code as a miss.
+//! Cranelift derives each key from the function's code, the target and the compiler's settings, so a hit
+//! yields the same machine code as a miss.
 
 use std::{
     borrow::Cow,
@@ -26,7 +27,7 @@ struct State {
     is_warming: bool,
 }
 
-/// The outcomes of the compiler's lookups.
+/// The hit and miss counts of the compiler's lookups.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Lookups {
     pub(crate) hits: u64,
@@ -34,12 +35,12 @@ pub(crate) struct Lookups {
 }
 
 impl FunctionCache {
-    /// An empty cache for at most `bytes_max` of keys and code.
+    /// Creates an empty cache that holds at most `bytes_max` of keys and code.
     pub(crate) fn new(bytes_max: usize) -> Self {
         Self { generation_bytes_max: bytes_max / 2, state: Mutex::default() }
     }
 
-    /// Counts all lookups so far.
+    /// The hit and miss counts so far.
     pub(crate) fn lookups(&self) -> Lookups {
         self.state().lookups
     }

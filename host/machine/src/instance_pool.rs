@@ -1,10 +1,11 @@
-//! How many instances may live on an engine, of which kind, and who waits for one to end.
+//! Limits the number and the memory of an engine's live instances, and blocks callers until there is
+//! capacity.
 //!
-//! An instance of a store machine lives for an entry or for queries that wait together, so it is worth waiting for
-//! another one to end. One of a memory machine lives as long as its replica is awake. Those that stay never take all the
-//! room: whoever can wait asks first whether there is room to stay. What is left is for store machines, and
-//! for instances that are made in the place of others or go soon, so that a machine that trapped, or is asked
-//! something, does not have to wait until another group sleeps.
+//! A store machine's instance lives for one entry or one batch of queries, so it is worth waiting for one to
+//! end. A memory machine's instance lives until its replica hibernates. These long-lived instances never fill
+//! the pool, because a caller that can postpone its start first checks `has_long_lived_capacity`. The
+//! remaining capacity serves store machines, replacement instances and other short-lived ones, so that a
+//! machine that trapped or received a query does not have to wait for another group to hibernate.
 //!
 //! Idle instances hold no permit. They are evicted as soon as another instance needs their slots.
 
@@ -24,16 +25,18 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Of so many instances, one is left to those that do not stay, and as much of the memory.
+/// Short-lived instances have 1/N of the instance limit and of the memory limit reserved for them, where N is
+/// this value.
 const SHORT_LIVED_SHARE: u32 = 8;
-/// How often it is looked whether there is memory again: nobody says that instances need less.
+/// How often a waiting thread checks whether memory has become available. There is no notification when usage
+/// drops.
 const MEMORY_LOOK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The instances that one engine may hold.
+/// Admission control for the instances of one engine, and its cache of idle instances.
 pub(crate) struct InstancePool {
     instances_max: u32,
     memory_machines_max: u32,
-    /// Past it no instance is made.
+    /// The total linear memory above which no instance is created.
     memory_bytes_max: u64,
     wait: Duration,
     taken: Mutex<Taken>,
@@ -43,7 +46,7 @@ pub(crate) struct InstancePool {
     reused: AtomicU64,
 }
 
-/// How an engine has obtained the instances of groups.
+/// Counts of the group instances that an engine has created and reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InstanceStats {
     /// The total number of new instances.
@@ -58,13 +61,13 @@ pub struct InstanceStats {
 struct Taken {
     all: u32,
     memory_machines: u32,
-    /// How many instances have ended.
+    /// The total number of instances that have ended. A change signals that a slot was freed.
     ended: u64,
-    /// How many wait for one to end.
+    /// The number of threads that are waiting for an instance to end.
     waiting: u32,
 }
 
-/// Permits one instance to live, until it is dropped.
+/// A permit for one live instance, released on drop.
 pub(crate) struct InstancePermit {
     pool: Arc<InstancePool>,
     kind: MachineKind,
@@ -87,7 +90,7 @@ impl InstancePool {
         }
     }
 
-    /// Whether there is memory for one more, and also if so much of it is left to others.
+    /// Whether there is memory for another instance, leaving `reserved_bytes` for others.
     fn has_memory(&self, left: u64) -> bool {
         self.memory_bytes_max == u64::MAX || memory_bytes() < self.memory_bytes_max.saturating_sub(left)
     }
@@ -96,9 +99,8 @@ impl InstancePool {
         self.taken.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes an instance once there is room. `make` gives none when wasmtime's own pool had no room after
-    /// all, being short of another thing than instances, such as memories. Then it is asked again when an
-    /// instance has ended.
+    /// Waits for capacity, and then calls `create`. That returns `None` if wasmtime's own pool has run out of
+    /// another resource, such as memories. It is then retried after an instance has ended.
     pub(crate) fn make<T>(
         self: &Arc<Self>,
         kind: MachineKind,
@@ -117,7 +119,8 @@ impl InstancePool {
         }
     }
 
-    /// Takes a rewound instance that equals a new one for this group. The caller must hold a permit.
+    /// Takes a rewound instance that is equivalent to a new one for this group. The caller must hold a
+    /// permit.
     pub(crate) fn take_idle(
         &self,
         plugin: PluginKey,
@@ -164,7 +167,8 @@ impl InstancePool {
         }
     }
 
-    /// A permit, and how many instances had ended then. With `seen`: only once more than so many have.
+    /// Waits for a permit, and returns it with the current `ended_count`. If `seen_ended` is set, also waits
+    /// until the count has advanced past it.
     fn take(
         self: &Arc<Self>,
         kind: MachineKind,
@@ -191,7 +195,8 @@ impl InstancePool {
         }
     }
 
-    /// Whether there is room for one more instance of this kind that stays as long as such a one does.
+    /// Whether another instance of this kind can start and live for its normal lifetime. A memory machine
+    /// must leave the share of short-lived instances free.
     pub(crate) fn has_room_to_stay(&self, kind: MachineKind) -> bool {
         let taken = self.lock();
         let (fits, left) = match kind {
@@ -228,21 +233,22 @@ impl InstancePool {
         taken.ended += u64::from(used);
         let is_awaited = taken.waiting > 0;
         drop(taken);
-        // To wake nobody would cost a call of the system all the same, for every entry and query.
+        // Notifying costs a system call even if no thread is waiting, and this runs for every entry and
+        // query.
         if is_awaited {
-            // All: whoever is woken may be one that this does not help.
+            // Wake all waiters, because the freed capacity may not help the first one.
             self.freed.notify_all();
         }
     }
 
-    /// How many instances live.
+    /// The number of live instances, excluding idle ones.
     pub(crate) fn instances(&self) -> u32 {
         self.lock().all
     }
 }
 
 impl InstancePermit {
-    /// No instance came to be, so none ends.
+    /// Releases the permit without counting an ended instance, because none was created.
     fn leave_unused(mut self) {
         self.used = false;
     }

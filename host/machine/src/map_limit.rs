@@ -1,17 +1,17 @@
-//! Whether the system lets this process have as many memory maps as its instances will take.
+//! Checks that the system's limit on memory maps is high enough for the configured number of instances.
 
 use crate::EngineError;
 use std::fs;
 
-/// Memory maps of one live instance: its memory, the image it begins with, and what guards both.
+/// The memory maps of one live instance: its linear memory, its initial image and their guard regions.
 pub(crate) const MAPS_PER_INSTANCE: u64 = 4;
-/// Maps for all else in the process: code, threads, databases, the allocator.
+/// The memory maps reserved for the rest of the process: code, threads, databases and the allocator.
 const MAPS_OF_THE_REST: u64 = 8_192;
 const LIMIT_FILE: &str = "/proc/sys/vm/max_map_count";
 
-/// Refuses a number of instances that the system has no maps for.
+/// Fails if `instances_max` instances would exceed `vm.max_map_count`.
 pub(crate) fn check(instances_max: u32) -> Result<(), EngineError> {
-    // Other systems have no such limit.
+    // Only Linux has this limit.
     let limit = fs::read_to_string(LIMIT_FILE).ok().and_then(|text| text.trim().parse().ok());
     limit.map_or(Ok(()), |limit| fits(instances_max, limit))
 }
@@ -25,7 +25,7 @@ fn fits(instances_max: u32, limit: u64) -> Result<(), EngineError> {
 mod tests {
     use super::*;
 
-    /// What a Linux system allows unless it is told otherwise.
+    /// The default `vm.max_map_count` on Linux.
     const LINUX_DEFAULT: u64 = 65_530;
 
     #[test]

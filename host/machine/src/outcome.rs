@@ -1,4 +1,4 @@
-//! How a call into a plugin ended, told from what wasmtime gives back.
+//! Classifies the wasmtime error of a failed call as a trap or a host fault.
 
 use crate::{
     depth,
@@ -8,17 +8,19 @@ use crate::{
 use quorate_replica::ports::{HostFault, LogLevel, LogLine, Trap, TrapKind};
 use wasmtime::{Error, OutOfMemory};
 
-/// wasmtime's words for a call of the host that copies more than `set_hostcall_fuel` allows; the error's type
-/// is private. A test fails if the words change.
+/// wasmtime's error message for a host call that copies more than `set_hostcall_fuel` allows. The error type
+/// is private, so the text is matched. A test fails if it changes.
 const COPIED_TOO_MUCH: &str = "too much data is being copied between the host and the guest";
 
-/// wasmtime's words for a function that is only there to trap. A test fails if the words change.
+/// The prefix of wasmtime's error message for a call to an undefined import that is stubbed with a trap. A
+/// test fails if it changes.
 const NOT_OFFERED: &str = "unknown import: `";
 
-/// The most that the message of a trap repeats of what the plugin said.
+/// The maximum number of bytes of the plugin's log that a trap message quotes.
 const WORDS_BYTES_MAX: usize = 1_000;
 
-/// A trap with the last words of the plugin: an engine knows that it gave up, and the plugin why.
+/// Appends the plugin's logged warnings and errors to the message of an instruction trap. The engine knows
+/// only that the plugin aborted, while the log says why.
 pub(crate) fn with_words(trap: Trap, logs: &[LogLine]) -> Trap {
     let said = logs.iter().filter(|line| line.level >= LogLevel::Warn && !line.message.is_empty());
     let said = said.map(|line| line.message.as_str()).collect::<Vec<_>>().join(" / ");
@@ -28,8 +30,8 @@ pub(crate) fn with_words(trap: Trap, logs: &[LogLine]) -> Trap {
     Trap { message: format!("{}; the plugin logged: {}", trap.message, both_ends(said)), ..trap }
 }
 
-/// A long text without its middle. What a plugin says is an error with the calls that led to it: JavaScript and Go name
-/// the error first, Python last.
+/// Shortens a long text by removing its middle. Plugins log an error with its stack trace: JavaScript and Go
+/// put the error first, and Python puts it last.
 fn both_ends(text: String) -> String {
     if text.len() <= WORDS_BYTES_MAX {
         return text;
@@ -39,17 +41,17 @@ fn both_ends(text: String) -> String {
     format!("{begin} … {end}")
 }
 
-/// Who ends a call when the watchdog does.
+/// How a watchdog timeout is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Watchdog {
-    /// Only this replica's call, so it is a fault of this host.
+    /// As a host fault, because the call is replicated but only this replica timed out.
     IsFault,
-    /// A query or callback, which has no part in what is replicated.
+    /// As a trap, for a query or callback, which does not affect replicated state.
     IsTrap,
 }
 
-/// Tells a trap, which is the plugin's doing, from a fault of the host.
-// By value: the error ends here.
+/// Classifies an error as a trap, which the plugin caused, or as a host fault.
+// Takes the error by value because it is consumed here.
 #[allow(clippy::needless_pass_by_value)]
 pub(crate) fn classify(error: Error, state: &mut State, watchdog: Watchdog) -> Result<Trap, HostFault> {
     match state.take_stop() {
@@ -68,7 +70,8 @@ pub(crate) fn classify(error: Error, state: &mut State, watchdog: Watchdog) -> R
         Some(wasmtime::Trap::UnreachableCodeReached) if depth::is_exceeded(&error) => {
             trap(TrapKind::StackOverflow, "the call exceeded the maximum call depth".into())
         }
-        // With counted depth, only contrived frames get here. As a host fault, this would stop the group for good.
+        // With counted depth, only contrived frames reach this. As a host fault, it would stop the group
+        // permanently.
         Some(wasmtime::Trap::StackOverflow) => {
             trap(TrapKind::StackOverflow, "the call exceeded the maximum stack size".into())
         }

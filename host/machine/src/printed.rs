@@ -1,9 +1,9 @@
-//! What a plugin prints, as lines of the log.
+//! Splits a plugin's standard output and standard error into log lines.
 
 use crate::text;
 use quorate_replica::ports::{GroupLimits, LogLevel, LogLine};
 
-/// The ends of lines that are not yet whole, of standard output and of standard error.
+/// Buffers the incomplete last lines of standard output and standard error.
 #[derive(Default)]
 pub(crate) struct Printed {
     output: Vec<u8>,
@@ -11,8 +11,8 @@ pub(crate) struct Printed {
 }
 
 impl Printed {
-    /// Takes more bytes of one of them, and adds the lines that are whole by now while there is room for
-    /// them.
+    /// Appends bytes to standard error if `level` is `Warn`, and otherwise to standard output. Adds completed
+    /// lines to `logs`, up to the group's limit.
     pub(crate) fn print(
         &mut self,
         level: LogLevel,
@@ -24,7 +24,7 @@ impl Printed {
         let bytes_max = usize::try_from(limits.log_line_bytes_max).unwrap_or(usize::MAX);
         for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
             let whole = piece.strip_suffix(b"\n");
-            // What is longer is cut in any case: none of it is kept.
+            // Longer lines are truncated anyway, so the excess is not buffered.
             let room = bytes_max.saturating_add(1).saturating_sub(rest.len());
             let text = whole.unwrap_or(piece);
             rest.extend_from_slice(&text[..text.len().min(room)]);
@@ -34,7 +34,7 @@ impl Printed {
         }
     }
 
-    /// Adds what has no end yet: the call is over.
+    /// Flushes the incomplete lines at the end of a call.
     pub(crate) fn finish(&mut self, limits: &GroupLimits, logs: &mut Vec<LogLine>) {
         for (level, rest) in [(LogLevel::Info, &mut self.output), (LogLevel::Warn, &mut self.error)] {
             if !rest.is_empty() {

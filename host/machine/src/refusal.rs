@@ -1,131 +1,133 @@
+//! Defines the errors for plugins that are refused at upload.
+
 use quorate_proto::errors::{self, ErrorKind};
 
-/// Why a plugin is refused at upload. The message is for its author: it says what is wrong and what to do,
-/// and text taken from the plugin has its control characters escaped.
+/// The reason that a plugin is refused at upload. The message tells its author what is wrong and how to fix
+/// it. Text taken from the plugin has its control characters escaped.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PluginRefusal {
-    /// More bytes than a plugin may have.
+    /// The plugin exceeds the size limit.
     #[error(
         "the plugin is {bytes} bytes, which exceeds the limit of {bytes_max}: build it optimized for size and \
         without debug information, or raise the limit"
     )]
     TooLarge {
-        /// How many it has.
+        /// The size of the plugin, in bytes.
         bytes: usize,
-        /// How many it may have.
+        /// The size limit, in bytes.
         bytes_max: usize,
     },
-    /// Something else than WebAssembly.
+    /// The file is not a WebAssembly binary.
     #[error(
         "expected a WebAssembly component, but found {found}: upload the .wasm file that `quorate plugin build` \
         writes"
     )]
     NotWasm {
-        /// What it looks like.
+        /// A description of the detected file type.
         found: String,
     },
-    /// A core module instead of a component.
+    /// The file is a core module instead of a component.
     #[error(
         "this is a core WebAssembly module, but a plugin must be a component: build it with `quorate plugin \
         build`, or wrap it with `wasm-tools component embed` and `wasm-tools component new`"
     )]
     CoreModule,
-    /// WebAssembly that breaks its rules or needs a feature that plugins do not have.
+    /// The WebAssembly is invalid, or uses a feature that plugins cannot use.
     #[error(
         "the component is not valid at byte {offset}: {reason}. Plugins cannot use threads, relaxed SIMD, \
         garbage collection or asynchronous calls, which could make replicas diverge"
     )]
     Invalid {
-        /// Where.
+        /// The byte offset of the error.
         offset: usize,
-        /// What is wrong there.
+        /// The validator's error message.
         reason: String,
     },
-    /// Imports from outside the contract.
+    /// The plugin has imports that are not in the contract.
     #[error("the component imports {names}, which quorate:machine@{contract} does not provide: {advice}")]
     ForeignImport {
-        /// The imports, quoted; the first few of them.
+        /// The first few foreign imports, quoted and separated by commas.
         names: String,
-        /// The version of the contract of this host.
+        /// The contract version that this host implements.
         contract: &'static str,
-        /// How to be rid of it.
+        /// Advice on how to remove the imports.
         advice: &'static str,
     },
-    /// An interface of another version of the contract.
+    /// The plugin uses an interface from another version of the contract.
     #[error(
         "the component was built for version {found} of quorate:machine (\"{name}\"), but this host supports \
         {expected}: rebuild it with the WIT files of {expected}"
     )]
     WrongVersion {
-        /// The import or export.
+        /// The name of the import or export.
         name: String,
-        /// Its version.
+        /// The version that the plugin uses.
         found: String,
-        /// The version of this host.
+        /// The version that this host implements.
         expected: &'static str,
     },
-    /// An export every plugin must have is not there.
+    /// A required export is missing.
     #[error(
         "the component does not export \"{name}\": build it for the world store-machine or memory-machine of quorate:machine"
     )]
     MissingExport {
-        /// The export.
+        /// The name of the missing export.
         name: String,
     },
-    /// An import or export of the contract has another type.
+    /// The type of an import or export does not match the contract.
     #[error(
         "\"{name}\" has the type `{found}` instead of `{expected}`: build the component with the unchanged WIT files of quorate:machine"
     )]
     WrongType {
-        /// The import or export.
+        /// The name of the import or export.
         name: String,
-        /// Its type.
+        /// The actual type.
         found: String,
-        /// The type the contract gives it.
+        /// The type that the contract specifies.
         expected: String,
     },
-    /// Neither a store machine nor a memory machine.
+    /// The plugin is neither a store machine nor a memory machine.
     #[error(
         "the component neither imports quorate:machine/store nor exports quorate:machine/snapshot, so it cannot \
         persist its state: build it for the world store-machine or memory-machine; a store machine must use the \
         store"
     )]
     NoKind,
-    /// Both a store machine and a memory machine.
+    /// The plugin is both a store machine and a memory machine.
     #[error(
         "the component imports quorate:machine/store and exports quorate:machine/snapshot, but may use only one \
         of them: build it for the world store-machine or memory-machine"
     )]
     TwoKinds,
-    /// More parts than a plugin may have.
+    /// The plugin exceeds one of the complexity limits in `PluginLimits`.
     #[error(
         "the component has {found} {what}, which exceeds the limit of {max}: make it smaller, or raise the \
         limit"
     )]
     TooMany {
-        /// Of what.
+        /// The resource that is limited, such as "core modules".
         what: &'static str,
-        /// How many it has.
+        /// The count that was found.
         found: u64,
-        /// How many it may have.
+        /// The limit for this resource.
         max: u64,
     },
-    /// The compiler or the linker would not take it.
+    /// Compilation or linking failed.
     #[error("failed to compile the component: {reason}")]
     DoesNotCompile {
-        /// What it said.
+        /// The compiler's or linker's error message.
         reason: String,
     },
-    /// It cannot be instantiated on this engine.
+    /// The plugin cannot be instantiated on this engine.
     #[error("the component cannot be instantiated: {reason}")]
     DoesNotStart {
-        /// Why.
+        /// The trap or host fault that prevented instantiation.
         reason: String,
     },
 }
 
 impl PluginRefusal {
-    /// The row of the table of errors.
+    /// The corresponding entry in the error table.
     #[must_use]
     pub fn kind(&self) -> &'static ErrorKind {
         match self {
@@ -141,7 +143,7 @@ impl PluginRefusal {
         }
     }
 
-    /// What its author can do about it.
+    /// The suggested fix for the plugin's author.
     #[must_use]
     pub fn remedy(&self) -> &'static str {
         match self {

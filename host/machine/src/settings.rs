@@ -1,4 +1,4 @@
-//! The settings of wasmtime.
+//! Builds the wasmtime configuration.
 
 use crate::{
     EngineConfig, WASMTIME_VERSION,
@@ -10,8 +10,8 @@ use std::num::NonZeroUsize;
 use wasmparser::WasmFeatures;
 use wasmtime::{Config, Enabled, ModuleVersionStrategy, PoolingAllocationConfig, Result};
 
-/// Code is compiled for the oldest processors of the architecture, so that nodes with different ones run the
-/// same instructions. Elsewhere (which is for development only) it is compiled for the processor at hand.
+/// The compilation target: the baseline CPU of the architecture, so that nodes with different CPUs run the
+/// same instructions. `None` on other platforms, which are for development only and compile for the host CPU.
 pub(crate) const TARGET: Option<&str> = if cfg!(all(target_arch = "x86_64", target_os = "linux")) {
     Some("x86_64-unknown-linux-gnu")
 } else if cfg!(all(target_arch = "aarch64", target_os = "linux")) {
@@ -22,18 +22,18 @@ pub(crate) const TARGET: Option<&str> = if cfg!(all(target_arch = "x86_64", targ
     None
 };
 
-/// Core instances that wasm-tools makes of a common plugin: its module, a shim and a fixup, and the host's
-/// own.
+/// The core instances in a typical plugin built by wasm-tools: its module, a shim, a fixup, and one for the
+/// host.
 const CORE_INSTANCES_PER_PLUGIN: u32 = 4;
-/// Tables of a common plugin: its module's and the shim's.
+/// The tables in a typical plugin: one for its module and one for the shim.
 const TABLES_PER_PLUGIN: u32 = 2;
-/// How large the bookkeeping of one instance may be: grows with a plugin's imports, types, globals and
-/// functions.
+/// The maximum size of wasmtime's metadata for one instance, which grows with a plugin's imports, types,
+/// globals and functions.
 const INSTANCE_BYTES_MAX: usize = 8 << 20;
-/// Table memory kept resident in each slot that an instance left.
+/// The table memory that stays resident in a slot after its instance ends.
 const TABLE_KEEP_RESIDENT_BYTES: usize = 64 << 10;
 
-/// The settings of an engine that has no [`pool`] yet.
+/// Returns the wasmtime configuration for an execution version, without a [`pool`].
 pub(crate) fn config(config: &EngineConfig, version: ExecutionVersion) -> Result<Config> {
     let rules = Rules::of(version);
     let mut settings = Config::new();
@@ -59,18 +59,19 @@ pub(crate) fn config(config: &EngineConfig, version: ExecutionVersion) -> Result
         .memory_may_move(false)
         .parallel_compilation(config.parallel_compilation)
         .native_unwind_info(false)
-        // One frame tells an exceeded call depth from other traps.
+        // One frame is enough to distinguish an exceeded call depth from other traps.
         .wasm_backtrace_max_frames(rules.counts_depth.then_some(NonZeroUsize::MIN));
     Ok(settings)
 }
 
-/// Slots for all instances. So much of a memory is overwritten when its instance ends, and the rest given back.
+/// Returns the pooling allocator's configuration. When an instance ends, the first `keep_resident_bytes` of
+/// its memory are overwritten, and the remainder is returned to the system.
 pub(crate) fn pool(config: &EngineConfig, keep_resident_bytes: usize) -> PoolingAllocationConfig {
     let instances = config.instances_max;
     let plugin = &config.plugin;
     let mut pool = PoolingAllocationConfig::new();
     pool.total_component_instances(instances)
-        // Room for one large plugin beside any number of common ones.
+        // Capacity for one large plugin in addition to a full pool of typical ones.
         .total_core_instances(
             instances.saturating_mul(CORE_INSTANCES_PER_PLUGIN).saturating_add(plugin.instances_max),
         )
@@ -87,8 +88,9 @@ pub(crate) fn pool(config: &EngineConfig, keep_resident_bytes: usize) -> Pooling
         .table_elements(usize::try_from(config.table_elements_max).unwrap_or(usize::MAX))
         .linear_memory_keep_resident(keep_resident_bytes)
         .table_keep_resident(TABLE_KEEP_RESIDENT_BYTES)
-        // The scan of wasmtime 48.0.8 missed pages that are swapped out, or that the system is moving to compact its
-        // memory. The next instance would find what the last one left there: its data, and the host's pointers in tables.
+        // The page scan in wasmtime 48.0.8 missed pages that are swapped out, or being migrated by memory
+        // compaction. The next instance would see the previous one's data, and the host pointers in its
+        // tables.
         .pagemap_scan(Enabled::No);
     pool
 }

@@ -1,4 +1,4 @@
-//! What the host keeps beside an instance.
+//! Holds the host-side state of an instance and of its current call.
 
 use crate::{copies::Copies, memory::MemoryLimiter, printed::Printed, random::RandomStream};
 use bytes::Bytes;
@@ -13,36 +13,36 @@ use std::{
 };
 use wasmtime::Error;
 
-/// Which call into the plugin runs, which decides what it may call in turn.
+/// The kind of call that is running, which determines the host functions that the plugin may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
     /// The plugin is being instantiated.
     Start,
-    /// A command, or a timer that fires.
+    /// The plugin applies a command or handles a fired timer.
     Apply,
     Query,
     Save,
     Load,
-    /// The plugin is asked for the version of its state.
+    /// The plugin reports the version of its state.
     StateVersion,
-    /// The plugin takes over a state of another version.
+    /// The plugin migrates the state of another version.
     Migrate(MigratedState),
     /// The plugin writes a slice for another range.
     Release,
     /// The plugin reads a slice from another range.
     Adopt,
-    /// A lifecycle callback; whether it may propose.
+    /// A lifecycle callback, and whether it may propose commands.
     Lifecycle {
         leads: bool,
     },
 }
 
-/// Where the state is that is migrated.
+/// The location of the state that is being migrated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MigratedState {
-    /// In the store.
+    /// The store of a store machine.
     Store,
-    /// In what was saved of a memory machine.
+    /// The saved snapshot of a memory machine.
     Memory,
 }
 
@@ -63,7 +63,7 @@ impl Phase {
     }
 }
 
-/// The data of one wasmtime store: one instance and the call that runs on it.
+/// The data of a wasmtime `Store`: the host's state for one instance and its current call.
 pub(crate) struct State {
     group: Arc<GroupInfo>,
     /// Whether the plugin has received a value that depends on the group.
@@ -82,37 +82,37 @@ pub(crate) struct State {
     pub(crate) routing_key: Option<Bytes>,
     /// Taken when a call begins, like `next_caller`.
     pub(crate) next_routing_key: Option<Bytes>,
-    /// None in an unsharded group.
+    /// The range that this group serves. `None` in an unsharded group.
     pub(crate) range: Option<Arc<RangeState>>,
     pub(crate) random: Option<RandomStream>,
     pub(crate) logs: Vec<LogLine>,
     printed: Printed,
     pub(crate) events: Vec<Event>,
     pub(crate) event_key: Option<Bytes>,
-    /// The topic of the last event, which the next one has most often as well.
+    /// The topic of the last event, cached because the next event usually has the same one.
     pub(crate) topic: Option<Arc<str>>,
     pub(crate) copies: Copies,
     pub(crate) timers: TimerChanges,
     pub(crate) proposals: Vec<Bytes>,
     pub(crate) store: Option<Overlay>,
     pub(crate) sink: Option<Box<dyn Write + Send>>,
-    /// What the call wrote to the sink so far.
+    /// The number of bytes that the current call has written to `sink`.
     pub(crate) snapshot_bytes: u64,
     pub(crate) source: Option<Box<dyn Read + Send>>,
-    /// Why a function of the host ended the call, if one did.
+    /// Set if a host function aborted the current call.
     stop: Option<Stop>,
 }
 
-/// Why a function of the host ended the call.
+/// The reason that a host function aborted a call.
 pub(crate) enum Stop {
-    /// The plugin's doing.
+    /// The plugin is at fault.
     Trap(Trap),
-    /// The host's own failure.
+    /// The host failed.
     Fault(HostFault),
 }
 
 impl State {
-    /// For an instance whose memory counts here, too.
+    /// Creates the state of a new instance, whose memory is also charged to `tenant_bytes`.
     pub(crate) fn new(group: Arc<GroupInfo>, limits: Arc<GroupLimits>, of_tenant: Arc<AtomicU64>) -> Self {
         let memory = MemoryLimiter::new(&limits, of_tenant);
         Self::with_memory(group, limits, memory)
@@ -149,7 +149,7 @@ impl State {
         }
     }
 
-    /// Forgets all calls of a rewound instance, and stops counting its memory as in use.
+    /// Clears all call state of a rewound instance, and stops counting its memory as in use.
     pub(crate) fn suspend(&mut self) {
         *self = Self::with_memory(self.group.clone(), self.limits.clone(), self.memory.suspended());
     }
@@ -162,18 +162,19 @@ impl State {
         self.memory.resume();
     }
 
-    /// The group, for the host's own use. Values for the plugin must come from [`Self::read_group`].
+    /// The group that the instance belongs to, for the host's own use. Values for the plugin must come from
+    /// [`Self::read_group`].
     pub(crate) fn owner(&self) -> &GroupInfo {
         &self.group
     }
 
-    /// The group, for a value that the plugin receives.
+    /// Returns the group for a value that the plugin receives, and records that the instance depends on it.
     pub(crate) fn read_group(&mut self) -> &Arc<GroupInfo> {
         self.has_read_group = true;
         &self.group
     }
 
-    /// Forgets the call before this one.
+    /// Resets the per-call state for a new call.
     pub(crate) fn begin(&mut self, phase: Phase, position: Position) {
         self.phase = phase;
         self.position = position;
@@ -193,49 +194,49 @@ impl State {
         self.memory.refused = false;
     }
 
-    /// Takes what the plugin wrote to its standard output or error.
+    /// Logs bytes that the plugin wrote to standard output or standard error.
     pub(crate) fn print(&mut self, level: LogLevel, bytes: &[u8]) {
         self.printed.print(level, bytes, &self.limits, &mut self.logs);
     }
 
-    /// The lines that the call wrote to the log.
+    /// Takes the log lines of the current call, including incomplete lines of output.
     pub(crate) fn take_logs(&mut self) -> Vec<LogLine> {
         self.printed.finish(&self.limits, &mut self.logs);
         std::mem::take(&mut self.logs)
     }
 
-    /// Whether the plugin did what ends a call: a function of the host stopped it, or its memory was not let
-    /// grow.
+    /// Whether the plugin caused the call to fail: a host function trapped, or a growth request was denied.
     pub(crate) fn ended_by_plugin(&self) -> bool {
         self.memory.refused || matches!(self.stop, Some(Stop::Trap(_)))
     }
 
-    /// Takes the reason why a function of the host ended the call.
+    /// Takes the reason that a host function or the memory limiter aborted the call, if any.
     pub(crate) fn take_stop(&mut self) -> Option<Stop> {
         self.memory.fault.take().map(Stop::Fault).or_else(|| self.stop.take())
     }
 
-    /// Ends the call with a trap. What is returned only unwinds the plugin.
+    /// Aborts the call with a trap. The returned error serves only to unwind the plugin.
     pub(crate) fn trap(&mut self, kind: TrapKind, message: String) -> Error {
         let error = Error::msg(message.clone());
         self.stop = Some(Stop::Trap(Trap { kind, message }));
         error
     }
 
-    /// Ends the call because the plugin called `what` where it may not.
+    /// Aborts the call with a trap because `function` is not allowed in the current phase. `detail` completes
+    /// the message.
     pub(crate) fn not_allowed(&mut self, what: &str, but: &str) -> Error {
         let message = format!("{what} may not be called in {}, {but}", self.phase.name());
         self.trap(TrapKind::NotAllowed, message)
     }
 
-    /// Ends the call because the host failed. What is returned only unwinds the plugin.
+    /// Aborts the call with a host fault. The returned error serves only to unwind the plugin.
     pub(crate) fn fault(&mut self, fault: HostFault) -> Error {
         let error = Error::msg(fault.to_string());
         self.stop = Some(Stop::Fault(fault));
         error
     }
 
-    /// Ends the call unless `found` is within a limit of the group.
+    /// Aborts the call with a trap if the size `found` exceeds the group's limit `max`.
     pub(crate) fn at_most(&mut self, what: &str, found: u64, max: u64) -> wasmtime::Result<()> {
         if found <= max {
             return Ok(());
@@ -244,7 +245,7 @@ impl State {
         Err(self.trap(TrapKind::LimitExceeded, message))
     }
 
-    /// The next number of the call's stream.
+    /// Returns the next number of the call's random stream.
     pub(crate) fn draw(&mut self) -> u64 {
         let (group, position) = (self.read_group().id, self.position);
         self.random.get_or_insert_with(|| RandomStream::new(group, position)).next()

@@ -1,9 +1,9 @@
-//! Text that came from a plugin, made fit for messages and logs.
+//! Sanitizes text from a plugin for use in messages and logs.
 
-/// The most a message repeats of a text that came from a plugin.
+/// The maximum number of characters of a plugin's text that a message quotes.
 const SHOWN_CHARACTERS_MAX: usize = 300;
 
-/// A text from outside as it may stand in a message: cut, and with its control characters escaped.
+/// Truncates untrusted text and escapes its control characters, so that it can be quoted in a message.
 pub(crate) fn shown(text: &str) -> String {
     let mut shown = String::with_capacity(text.len().min(SHOWN_CHARACTERS_MAX));
     push_escaped(&mut shown, text.chars().take(SHOWN_CHARACTERS_MAX));
@@ -13,8 +13,8 @@ pub(crate) fn shown(text: &str) -> String {
     shown
 }
 
-/// A log line: cut to a number of bytes at a character, then with its control characters escaped, so that a
-/// plugin can neither forge lines of the log nor steer a terminal.
+/// Truncates `text` to at most `bytes_max` bytes at a character boundary, and then escapes its control
+/// characters, so that a plugin can neither forge log lines nor inject terminal escape sequences.
 pub(crate) fn log_line(text: &str, bytes_max: usize) -> String {
     let text = &text[..text.floor_char_boundary(bytes_max)];
     let mut line = String::with_capacity(text.len());
@@ -24,7 +24,7 @@ pub(crate) fn log_line(text: &str, bytes_max: usize) -> String {
 
 fn push_escaped(target: &mut String, text: impl Iterator<Item = char>) {
     for character in text {
-        // Direction overrides are no control characters, and make a text look like another.
+        // Bidirectional formatting characters are not control characters, but can disguise text.
         let hides =
             matches!(character, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
         if hides || (character.is_control() && character != '\t') {

@@ -1,4 +1,4 @@
-//! Finds out whether the components of a plugin can call each other.
+//! Determines whether the components of a plugin can call each other.
 
 use quorate_types::ExecutionVersion;
 use std::collections::BTreeSet;
@@ -23,13 +23,13 @@ pub fn newest_execution_version(component: &[u8]) -> ExecutionVersion {
     }
 }
 
-/// The findings on one component, without those nested in it.
+/// The properties of one component, excluding its nested components.
 #[derive(Default)]
 struct Scope {
     has_lifted: bool,
-    /// Whether it has a function that is neither empty nor `unreachable`.
+    /// Whether the component has a function that is neither empty nor `unreachable`.
     has_code: bool,
-    /// Whether it has a canonical function that may return even if there is no such code.
+    /// Whether the component has a canonical function that may return even if `has_code` is false.
     is_active: bool,
     instantiated: BTreeSet<u32>,
 }

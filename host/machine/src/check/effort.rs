@@ -1,28 +1,27 @@
-//! An estimate of what the compiler takes for a function.
+//! Estimates the cost of compiling a function.
 //!
-//! The time of register allocation grows with the square of a function's branches and loops and with the
-//! number of locals that are alive across them, and with the cube of the depth of loops: measured, 46 KB of
-//! nested loops took four minutes and 120 KB of branches over 4,000 locals took 19 seconds and a gigabyte.
-//! Functions of real programs, an interpreter's main loop among them, stay far below what the default limits
-//! allow.
+//! Register allocation time grows with the square of a function's branches and loops, with the number of
+//! locals that are live across them, and with the cube of the loop depth. In measurements, 46 KB of nested
+//! loops took four minutes, and 120 KB of branches over 4,000 locals took 19 seconds and a gigabyte. The
+//! functions of real programs, including an interpreter's main loop, stay far below the default limits.
 
 use super::PluginLimits;
 use super::structure::{at_most, invalid};
 use crate::PluginRefusal;
 use wasmparser::{FuncValidator, FunctionBody, Operator, ValidatorResources};
 
-/// What the parts of a function take, each unit about 0.2 microseconds; fitted to measurements on wasmtime
-/// 48.
+/// The compilation cost of each part of a function, in units of about 0.2 microseconds. Fitted to
+/// measurements on wasmtime 48.
 mod units {
-    /// A function, however short it is.
+    /// The fixed cost of each function.
     pub(super) const FUNCTION: u64 = 500;
-    /// A parameter or local of a function.
+    /// The cost of each parameter or local.
     pub(super) const LOCAL: u64 = 1;
-    /// An instruction, and each value it makes.
+    /// The cost of each instruction, and of each value that it produces.
     pub(super) const VALUE: u64 = 8;
-    /// A value that is alive where control flow parts.
+    /// The cost of each value that is live at a branch.
     pub(super) const ALIVE: u64 = 4;
-    /// The square of the branches is divided by this.
+    /// The divisor of the squared branch count.
     pub(super) const BRANCHES_SQUARED_PER_UNIT: u64 = 32;
 }
 
@@ -32,7 +31,7 @@ struct Effort {
     alive: u64,
     branches: u64,
     loops: u64,
-    /// The control frames that are open, and whether each is a loop.
+    /// For each open control frame, whether it is a loop.
     open: Vec<bool>,
     loop_depth: u64,
     loop_depth_most: u64,
@@ -80,7 +79,7 @@ impl Effort {
     }
 }
 
-/// Validates a function and says what compiling it takes, if that is within the limits.
+/// Validates a function and returns its estimated compilation effort. Fails if the function exceeds `limits`.
 pub(crate) fn validate(
     function: &mut FuncValidator<ValidatorResources>,
     body: &FunctionBody<'_>,

@@ -1,35 +1,38 @@
-/// What a plugin may be made of. Bounds what a hostile upload can make a node compile, and keeps plugins
-/// within what the instance pool has room for.
+//! Defines the limits on a plugin's size and complexity.
+
+/// Limits on a plugin's size and complexity. They bound the compilation work that a hostile upload can cause,
+/// and keep plugins within the capacity of the instance pool.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PluginLimits {
-    /// The longest a plugin may be.
+    /// The maximum size of a plugin, in bytes.
     pub bytes_max: usize,
-    /// Core modules, counting those of nested components.
+    /// The maximum number of core modules, including those of nested components.
     pub modules_max: u32,
-    /// Instances of core modules and nested components that instantiating the plugin may make, estimated from
-    /// above.
+    /// The maximum number of core module and nested component instances that instantiating the plugin may
+    /// create. Compared with an upper-bound estimate.
     pub instances_max: u32,
-    /// Linear memories of one instance of the plugin.
+    /// The maximum number of linear memories in one instance of the plugin.
     pub memories_max: u32,
-    /// Tables of one instance of the plugin.
+    /// The maximum number of tables in one instance of the plugin.
     pub tables_max: u32,
-    /// Functions with a body, over all modules.
+    /// The maximum number of functions with a body, across all modules.
     pub functions_max: u32,
-    /// The longest body of one function.
+    /// The maximum size of one function body, in bytes.
     pub function_bytes_max: u32,
-    /// The most compiling one function may take, in estimated units of about 0.2 microseconds on one core.
-    /// Bounds memory as well: a gigabyte at about a hundred million.
+    /// The maximum estimated compilation effort of one function, in units of about 0.2 microseconds on one
+    /// core. Also bounds the compiler's memory: a hundred million units need about a gigabyte.
     pub function_effort_max: u64,
-    /// The most compiling all functions together may take, in the same units.
+    /// The maximum total compilation effort of all functions, in the units of `function_effort_max`.
     pub effort_max: u64,
-    /// How deep loops may be nested in one function.
+    /// The maximum nesting depth of loops in one function.
     pub loop_depth_max: u32,
-    /// Components nested in the plugin.
+    /// The maximum number of nested components.
     pub components_max: u32,
 }
 
 impl PluginLimits {
-    /// For plugins that were accepted at upload: a lower limit must not stop the groups that already run them.
+    /// No limits, for plugins that were already accepted at upload. Lowering a limit must not stop the groups
+    /// that run them.
     pub(crate) const NONE: Self = Self {
         bytes_max: usize::MAX,
         modules_max: u32::MAX,
@@ -46,8 +49,8 @@ impl PluginLimits {
 }
 
 impl Default for PluginLimits {
-    /// Room for interpreters of Python and JavaScript, which are the largest plugins known: some 40 MB in
-    /// some dozen modules.
+    /// The defaults fit Python and JavaScript interpreters, which are the largest known plugins: about 40 MB
+    /// in a few dozen modules.
     fn default() -> Self {
         Self {
             bytes_max: 64 << 20,

@@ -1,5 +1,5 @@
-//! One pass over a plugin's bytes: is it valid, is it small enough to be compiled, and what does it import
-//! and export?
+//! Validates a plugin in one pass over its bytes, checks that it is small enough to compile, and collects its
+//! imports and exports.
 
 use super::{PluginLimits, effort, features::FEATURES};
 use crate::{PluginRefusal, text::shown};
@@ -8,14 +8,14 @@ use wasmparser::{
     ValidPayload, Validator, types::Types,
 };
 
-/// What the pass found.
+/// The types, imports and exports of a plugin's outermost component.
 pub(crate) struct Structure {
     pub(crate) types: Types,
     pub(crate) imports: Vec<String>,
     pub(crate) exports: Vec<String>,
 }
 
-/// Reads and validates a component. Anything over the limits is refused as soon as it is met.
+/// Parses and validates a component. Fails as soon as a limit is exceeded.
 pub(crate) fn read(bytes: &[u8], limits: &PluginLimits) -> Result<Structure, PluginRefusal> {
     let mut validator = Validator::new_with_features(FEATURES);
     let mut parser = Parser::new(0);
@@ -52,7 +52,7 @@ pub(crate) fn read(bytes: &[u8], limits: &PluginLimits) -> Result<Structure, Plu
             }
         }
     }
-    // The parser fails on bytes that stop before the end, so the last `End` was the outermost one.
+    // The parser fails on truncated input, so the last `End` belonged to the outermost component.
     let types = outermost.ok_or_else(|| PluginRefusal::Invalid {
         offset: bytes.len(),
         reason: "unexpected end of file".into(),
@@ -60,18 +60,19 @@ pub(crate) fn read(bytes: &[u8], limits: &PluginLimits) -> Result<Structure, Plu
     Ok(Structure { types, imports, exports })
 }
 
-// By value, as `map_err` hands it over.
+// Takes the error by value so that it can be passed to `map_err`.
 #[allow(clippy::needless_pass_by_value)]
 pub(super) fn invalid(error: BinaryReaderError) -> PluginRefusal {
     PluginRefusal::Invalid { offset: error.offset(), reason: shown(error.message()) }
 }
 
-/// How many there are of what the limits count.
+/// Running totals of everything that `PluginLimits` restricts.
 struct Counts<'a> {
     limits: &'a PluginLimits,
-    /// What is being read, the outermost first: for components, how much instantiating them makes.
+    /// The modules and components being parsed, outermost first. A component has its instantiation counts,
+    /// and a module has `None`.
     open: Vec<Option<Weight>>,
-    /// The most core instances that instantiating any component read so far makes.
+    /// The largest number of core instances that any component parsed so far creates when instantiated.
     heaviest: u64,
     modules: u64,
     components: u64,
@@ -111,7 +112,7 @@ impl<'a> Counts<'a> {
             Payload::Version { encoding: Encoding::Component, .. } => {
                 self.components += 1;
                 self.open.push(Some(Weight::default()));
-                // The outermost one is no nested one.
+                // The outermost component does not count as nested.
                 at_most("nested components", self.components - 1, self.limits.components_max)
             }
             Payload::Version { encoding: Encoding::Module, .. } => {
@@ -172,9 +173,10 @@ impl<'a> Counts<'a> {
         }
     }
 
-    /// An upper bound of the core instances a component makes. It can only instantiate components that were
-    /// read before it ends, none of which makes more than the heaviest. Without this, a few nested components
-    /// that each instantiate the next a few times would make the compiler unfold millions of instances.
+    /// Returns an upper bound on the core instances that a component creates. A component can only
+    /// instantiate components that were parsed before it ends, and none of those creates more than
+    /// `peak_instances`. Without this bound, a few nested components that each instantiate the next several
+    /// times would make the compiler expand millions of instances.
     fn total(&self, weight: &Weight) -> u64 {
         let nested = weight.component_instances.saturating_mul(self.heaviest.max(1));
         weight.core_instances.saturating_add(nested)

@@ -1,4 +1,4 @@
-//! A plugin's request that its trapped timers be retried.
+//! Detects whether a plugin requests retries of its trapped timers.
 
 use wasmparser::{Parser, Payload};
 

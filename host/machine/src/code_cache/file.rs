@@ -1,4 +1,5 @@
-//! One file: a checksum over all the rest, what the code is of, the code.
+//! Reads and writes code cache files. A file holds a checksum of the remainder, a header that identifies the
+//! code, and the code.
 
 use sha2::{Digest, Sha256};
 use std::{
@@ -9,18 +10,18 @@ use std::{
     time::SystemTime,
 };
 
-/// How a file begins; the last byte is the version of the format.
+/// The first bytes of a file. The last byte is the format version.
 const MAGIC: &[u8; 8] = b"QRTCODE\x01";
 const CHECKSUM_BYTES: usize = 32;
 const LENGTH_BYTES: usize = 8;
-/// How the names of all whole files end.
+/// The extension of complete files.
 const EXTENSION: &str = ".code";
-/// How those end that are being written.
+/// The extension of files that are still being written.
 const UNFINISHED_EXTENSION: &str = ".new";
-/// The digits in a name that stand for the terms.
+/// The number of hex digits of the hashed fingerprint in a file name.
 const TERMS_DIGITS: usize = 16;
 
-/// Why a file is not used.
+/// The reason that a cache file cannot be used.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Refused {
     #[error("the cache file does not exist")]
@@ -35,14 +36,14 @@ pub(super) enum Refused {
     Engine(String),
 }
 
-/// How the names of files end that are written under these terms.
+/// Returns the file name suffix for code compiled under `fingerprint`.
 pub(super) fn suffix(terms: &str) -> String {
     let digest = Sha256::digest(terms.as_bytes());
     let short: String = digest.iter().take(TERMS_DIGITS / 2).map(|byte| format!("{byte:02x}")).collect();
     format!("-{short}{EXTENSION}")
 }
 
-/// Whether a whole file may have this name, under any terms.
+/// Whether `name` is the name of a complete cache file, with any fingerprint.
 pub(super) fn is_whole(name: &str) -> bool {
     let terms = name.strip_suffix(EXTENSION).and_then(|name| name.rsplit_once('-'));
     terms.is_some_and(|(_, terms)| {
@@ -50,7 +51,7 @@ pub(super) fn is_whole(name: &str) -> bool {
     })
 }
 
-/// Whether one may have it that is being written.
+/// Whether `name` is the name of a temporary file created by `write`.
 pub(super) fn is_unfinished(name: &str) -> bool {
     let writer = name.strip_suffix(UNFINISHED_EXTENSION).and_then(|name| name.rsplit_once('.'));
     let numbers = writer.and_then(|(_, writer)| writer.split_once('-'));
@@ -58,9 +59,9 @@ pub(super) fn is_unfinished(name: &str) -> bool {
     numbers.is_some_and(|(process, number)| is_number(process) && is_number(number))
 }
 
-/// Writes a file in one step.
+/// Writes a file atomically.
 ///
-/// It is not synced: one that a power failure cuts off has a wrong checksum.
+/// The file is not synced: if a power failure truncates it, its checksum fails.
 pub(super) fn write(path: &Path, header: &str, code: &[u8]) -> io::Result<()> {
     static NUMBER: AtomicU64 = AtomicU64::new(0);
     let mut rest = Vec::with_capacity(LENGTH_BYTES + header.len() + code.len());
@@ -80,15 +81,15 @@ pub(super) fn write(path: &Path, header: &str, code: &[u8]) -> io::Result<()> {
     written
 }
 
-/// Notes that a file is used now. Many systems do so by themselves only once a day, or never.
+/// Sets the file's access time to now. Many systems update it only once a day, or never.
 pub(super) fn note_use(path: &Path) {
     let opened = fs::File::options().write(true).open(path);
     let now = fs::FileTimes::new().set_accessed(SystemTime::now());
-    // What cannot be noted passes for older than it is.
+    // If this fails, the file merely appears older than it is.
     let _ = opened.and_then(|file| file.set_times(now));
 }
 
-/// The code in a file, if it is whole and of what `header` says.
+/// Returns the code in a file, if the file is intact and its header equals `header`.
 pub(super) fn read(path: &Path, header: &str) -> Result<Vec<u8>, Refused> {
     let mut bytes = match fs::read(path) {
         Ok(bytes) => bytes,

@@ -1,7 +1,7 @@
-//! What this machine's processor can do.
+//! Detects the features of this machine's CPU.
 
-/// The features that code may be compiled for, as text: code that was compiled where there were others
-/// crashes.
+/// Returns the architecture and the CPU features that compiled code may depend on, separated by commas. Code
+/// compiled for different features can crash.
 pub(super) fn features() -> String {
     let mut found = vec![std::env::consts::ARCH];
     macro_rules! detect {

@@ -1,7 +1,8 @@
-//! The depth that one call of a function uses, and the instructions that count it.
+//! Computes the call depth that a function's frame uses, and inserts the instructions that count it.
 //!
-//! A frame costs [`FRAME_COST`], plus its parameters and locals (a `v128` counts twice), plus the greatest height of its
-//! operand stack. Counting adds 12 units of fuel to a call, and one more to an explicit `return`.
+//! A frame costs [`FRAME_COST`], plus its parameters and locals (a `v128` counts twice), plus the maximum
+//! height of its operand stack. Counting adds 12 units of fuel to a call, and one more to an explicit
+//! `return`.
 
 use super::DEPTH_MAX;
 use std::ops::Range;
@@ -17,14 +18,14 @@ const UNCOUNTED_LEAF_COST_MAX: i32 = 1024;
 /// The indexes of the global and the function that are appended to a module.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Counter {
-    /// Holds the remaining depth.
+    /// The index of the global that holds the remaining depth.
     pub(super) global: u32,
     pub(super) overflow_function: u32,
 }
 
 /// An instruction that leaves the function without reaching the end of its body.
 enum Exit {
-    /// A `return` in this range of the body, inside so many blocks.
+    /// A `return` at this byte range of the body, nested inside `blocks` blocks.
     Return { at: Range<usize>, blocks: u32 },
     /// A tail call that starts at this offset of the body.
     TailCall { at: usize },
@@ -82,10 +83,11 @@ impl Frame {
         self.makes_calls || self.cost > UNCOUNTED_LEAF_COST_MAX
     }
 
-    /// The body with counting. `results` is the type of a block that yields the function's results.
+    /// Returns the body with depth counting added. `results` is the type of a block that yields the
+    /// function's results.
     ///
-    /// The original code goes into such a block, which takes the place of the function's own label. Branches therefore
-    /// keep their depths, and all of them pass the instructions that release the frame.
+    /// The original code is wrapped in such a block, which replaces the function's own label. Branches
+    /// therefore keep their depths, and all of them reach the instructions that release the frame.
     pub(super) fn rewrite(&self, body: &FunctionBody<'_>, results: BlockType, counter: Counter) -> Vec<u8> {
         let (original, Counter { global, overflow_function }) = (body.as_bytes(), counter);
         let release = |code: &mut Vec<u8>| {

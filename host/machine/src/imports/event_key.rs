@@ -1,4 +1,4 @@
-//! `quorate:machine/event-key`.
+//! Implements `quorate:machine/event-key`, which sets the routing key of emitted events.
 
 use super::{copied_for_entry, length};
 use crate::{

@@ -1,4 +1,4 @@
-//! The functions of the host that plugins import.
+//! Implements the host functions that plugins import.
 
 mod caller;
 mod event_key;
@@ -15,8 +15,8 @@ use wasmtime::{
     component::{Linker, WasmList},
 };
 
-/// A linker with every function of the contract. Whether a plugin may call one, and when, is decided as it
-/// does.
+/// Creates a linker with every function of the contract. Each function checks at call time whether the plugin
+/// may call it.
 pub(crate) fn linker(engine: &Engine) -> Result<Linker<State>> {
     let mut linker = Linker::new(engine);
     host::add(&mut linker)?;
@@ -28,17 +28,17 @@ pub(crate) fn linker(engine: &Engine) -> Result<Linker<State>> {
     Ok(linker)
 }
 
-/// Copies a list of bytes out of the plugin's memory. Check its length first.
+/// Copies a byte list out of the plugin's memory. The caller must check its length first.
 fn copied(context: &StoreContextMut<'_, State>, list: &WasmList<u8>) -> Bytes {
     Bytes::copy_from_slice(list.as_le_slice(context))
 }
 
-/// The same for what is held no longer than its entry is applied.
+/// Like `copy_bytes`, but uses the shared arena. Only for data that is dropped once its entry is applied.
 fn copied_for_entry(context: &StoreContextMut<'_, State>, list: &WasmList<u8>) -> Bytes {
     context.data().copies.of(list.as_le_slice(context))
 }
 
-/// A length as the limits count it.
+/// Converts a length to `u64`, the type of the group's limits.
 fn length(length: usize) -> u64 {
     u64::try_from(length).unwrap_or(u64::MAX)
 }

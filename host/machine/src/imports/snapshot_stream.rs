@@ -1,4 +1,5 @@
-//! `quorate:machine/snapshot-stream`.
+//! Implements `quorate:machine/snapshot-stream`, through which a plugin writes and reads its serialized
+//! state.
 
 use super::length;
 use crate::{
@@ -13,7 +14,7 @@ use wasmtime::{
     component::{Linker, WasmList},
 };
 
-/// The most bytes one call writes or reads, as the contract says.
+/// The maximum number of bytes that one call writes or reads, as specified by the contract.
 pub(crate) const CHUNK_BYTES_MAX: u32 = 1 << 20;
 
 type Context<'a> = StoreContextMut<'a, State>;
@@ -31,7 +32,7 @@ fn write(mut context: Context<'_>, chunk: &WasmList<u8>) -> Result<()> {
     }
     state.at_most("a snapshot chunk", length(chunk.len()), u64::from(CHUNK_BYTES_MAX))?;
     state.snapshot_bytes = state.snapshot_bytes.saturating_add(length(chunk.len()));
-    // The replica limits the size of a slice.
+    // In `release`, the replica limits the size of the slice instead.
     if state.phase == Phase::Save {
         state.at_most("a snapshot", state.snapshot_bytes, state.limits.snapshot_bytes_max)?;
     }
@@ -39,7 +40,8 @@ fn write(mut context: Context<'_>, chunk: &WasmList<u8>) -> Result<()> {
     let Some(mut sink) = context.data_mut().sink.take() else {
         return Err(context.data_mut().fault(HostFault::because("no snapshot is open for writing")));
     };
-    // Written from the plugin's memory without a copy: the sink is out of the way for as long.
+    // Write directly from the plugin's memory. The sink is moved out of the state meanwhile, because the
+    // memory borrows the context.
     let written = sink.write_all(chunk.as_le_slice(&context));
     context.data_mut().sink = Some(sink);
     written.map_err(|error| context.data_mut().fault(HostFault::new("writing a snapshot", error)))
@@ -54,11 +56,11 @@ fn read(mut context: Context<'_>, limit: u32) -> Result<(Vec<u8>,)> {
     let Some(source) = context.data_mut().source.as_mut() else {
         return Err(context.data_mut().fault(HostFault::because("no snapshot is open for reading")));
     };
-    // As many bytes as are asked for, however the source hands them out: the size of a chunk decides what the
-    // plugin allocates, so it must be the same on every replica.
+    // Fill the chunk even if the source returns short reads. The chunk size determines what the plugin
+    // allocates, so it must be the same on every replica.
     let mut chunk = Vec::with_capacity(usize::try_from(limit).unwrap_or_default());
     let read = match limit {
-        // Handed on: the source notes that the plugin is done with it.
+        // Forward an empty read: it signals to the source that the plugin has finished reading.
         0 => source.read(&mut []),
         _ => source.take(limit).read_to_end(&mut chunk),
     };

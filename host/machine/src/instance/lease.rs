@@ -13,23 +13,24 @@ use std::{
 /// The reason for starting an instance.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// It runs a group's calls, and its memory counts for the group's tenant.
+    /// The instance runs a group's calls, and its memory is charged to the group's tenant.
     Group,
-    /// It shows that a plugin can start. It is always new, is short-lived, and counts for no tenant.
+    /// The instance only verifies that a plugin can start. It is always new, is short-lived, and is charged
+    /// to no tenant.
     Trial,
 }
 
 /// The exclusive use of a sandbox.
 pub(super) struct Lease {
     plugin: Arc<Inner>,
-    /// `None` only while the lease is dropped.
+    /// `None` only while the lease is being dropped.
     sandbox: Option<Box<Sandbox>>,
     /// Released last, so that a waiting thread finds the slot free or the sandbox idle.
     _permit: InstancePermit,
 }
 
 impl Lease {
-    /// Waits for capacity, and returns a sandbox or the trap that ended its start.
+    /// Waits for capacity, and returns a sandbox, or the trap raised during instantiation.
     pub(super) fn acquire(
         plugin: &Arc<Inner>,
         group: &GroupInfo,

@@ -1,3 +1,5 @@
+//! Implements the `Instance` trait of the crate `replica` by calling the exports of a wasmtime instance.
+
 mod lease;
 mod lifecycle;
 mod resharding;
@@ -33,21 +35,21 @@ use wasmtime::{
     component::{ComponentExportIndex, ComponentNamedList, Lift, Lower, TypedFunc},
 };
 
-/// What `apply` and `query` answer.
+/// The return type of `apply` and `query`: a reply or a rejection.
 type Answer = (Result<Vec<u8>, Vec<u8>>,);
-/// What `apply` takes: for a function that is kept, of any lifetime, since it can be called with any shorter
-/// one.
+/// The parameters of `apply`: index, ordinal, log time and command. A cached function uses `'static`, and can
+/// be called with any shorter lifetime.
 type Command<'a> = (u64, u32, u64, &'a [u8]);
-/// What `query` takes, likewise.
+/// The parameters of `query`. The lifetime works as in `ApplyParams`.
 type Query<'a> = (&'a [u8],);
 
-/// One instance of a plugin. Its user cannot tell whether it is new or rewound.
+/// One instance of a plugin. Callers cannot observe whether it is new or rewound.
 pub(crate) struct WasmInstance {
     plugin: Arc<Inner>,
     sandbox: Lease,
 }
 
-/// How one call is run.
+/// The context and the resource limits of one call into a plugin.
 struct Terms {
     phase: Phase,
     position: Position,
@@ -61,7 +63,7 @@ pub(crate) use sandbox::Sandbox;
 pub(crate) use trapped_on_start::TrappedOnStart;
 
 impl WasmInstance {
-    /// Returns an instance in its initial state, or the trap that ended its start.
+    /// Returns an instance in its initial state, or the trap raised during instantiation.
     pub(crate) fn start(
         plugin: Arc<Inner>,
         group: &GroupInfo,
@@ -83,7 +85,7 @@ impl WasmInstance {
         found.map_err(|error| HostFault::because(format!("calling a plugin: {error:#}")))
     }
 
-    /// Finds and calls an exported function. On a trap or fault the instance is spent.
+    /// Looks up and calls an exported function. A trap or a fault poisons the instance.
     fn call<P, R>(
         &mut self,
         function: &ComponentExportIndex,
@@ -98,7 +100,8 @@ impl WasmInstance {
         self.call_found(&function, parameters, terms)
     }
 
-    /// Calls an exported function. On a trap or fault the instance is spent.
+    /// Calls an exported function, and returns its result and the fuel used. A trap or a fault poisons the
+    /// instance.
     fn call_found<P, R>(
         &mut self,
         function: &TypedFunc<P, R>,
@@ -127,7 +130,7 @@ impl WasmInstance {
         }
     }
 
-    /// Calls `apply` or `query` and holds the answer to the group's limit.
+    /// Calls `apply` or `query`, and enforces the group's limit on the size of the response.
     fn answer<P>(
         &mut self,
         function: &TypedFunc<P, Answer>,
@@ -153,7 +156,8 @@ impl WasmInstance {
         Ok(self.ended(outcome, fuel))
     }
 
-    /// What a call gave and did.
+    /// Collects the outcome, logs and effects of a finished call. Events and timer changes are kept only if
+    /// the call replied.
     fn ended(&mut self, outcome: Outcome, fuel: u64) -> Call {
         let state = self.sandbox.store.data_mut();
         let (events, timers) = (mem::take(&mut state.events), mem::take(&mut state.timers));
@@ -170,7 +174,7 @@ impl WasmInstance {
         }
     }
 
-    /// How a call is run that may change what is replicated.
+    /// Returns the options for a command or a timer, which may change replicated state.
     fn apply_terms(&self, position: Position) -> Terms {
         Terms {
             phase: Phase::Apply,
@@ -181,7 +185,7 @@ impl WasmInstance {
         }
     }
 
-    /// What is left of the fuel of the last call, or of the start.
+    /// The fuel remaining after the last call, or after instantiation.
     #[cfg(test)]
     pub(crate) fn fuel_left(&self) -> u64 {
         self.sandbox.store.get_fuel().expect("fuel is counted")
@@ -212,7 +216,8 @@ impl WasmInstance {
         })
     }
 
-    /// The failure of a call that gives back no lines: they stay for whoever takes them.
+    /// Converts a trap into a `CallFailure` whose message quotes the plugin's logged errors. The log lines
+    /// remain available to `take_logs`.
     fn trapped(&mut self, trap: Trap) -> CallFailure {
         let state = self.sandbox.store.data_mut();
         let logs = state.take_logs();
@@ -222,7 +227,7 @@ impl WasmInstance {
     }
 }
 
-/// Runs code of a plugin under the rules of its execution version.
+/// Runs plugin code under the rules of its execution version.
 fn run<T>(
     execution: ExecutionVersion,
     store: &mut Store<State>,
@@ -236,7 +241,8 @@ fn run<T>(
     Ok(result)
 }
 
-/// The pool must have room for whatever the group allows, or a growth would fail on this node alone.
+/// Fails if the group's limits exceed the size of the pool's slots. Otherwise a memory or table could fail to
+/// grow on this node alone.
 fn check_limits(plugin: &Inner, limits: &GroupLimits) -> Result<(), HostFault> {
     let config = &plugin.config;
     if limits.memory_bytes_max > config.memory_reservation_bytes {
@@ -288,7 +294,7 @@ impl Instance for WasmInstance {
         };
         let parameters = (position.index, position.ordinal, position.time_ms, command.as_ref());
         if self.plugin.checked.kind == MachineKind::Memory {
-            // It has no use for the store.
+            // A memory machine does not use the store.
             return Ok((self.answer(&function, parameters, &terms)?, store));
         }
         self.sandbox.store.data_mut().store = Some(store);
@@ -404,7 +410,8 @@ impl Instance for WasmInstance {
     }
 
     fn set_limits(&mut self, limits: &GroupLimits) {
-        // The start might have gone differently under the new limits.
+        // Instantiation might have had a different result under the new limits, so the instance must not be
+        // rewound.
         self.sandbox.baseline = None;
         self.sandbox
             .store
@@ -420,13 +427,14 @@ impl Instance for WasmInstance {
 }
 
 impl WasmInstance {
-    /// Gets back what an instance was lent for a call.
+    /// Takes back the store overlay that was lent to the instance for a call.
     fn take_overlay(&mut self) -> Result<Overlay, HostFault> {
         let store = self.sandbox.store.data_mut().store.take();
         store.ok_or_else(|| HostFault::because("the command's store overlay is missing"))
     }
 
-    /// Lets a query or callback read the store. The overlay stays empty: writes are refused by the phase.
+    /// Gives a query or callback read access to the store. The overlay stays empty, because writes trap in
+    /// these phases.
     fn lend_view(&mut self, view: Arc<dyn StoreView>) {
         if self.plugin.checked.kind == MachineKind::Store {
             let state = self.sandbox.store.data_mut();

@@ -1,4 +1,4 @@
-//! An instantiated component, which may serve many log entries if it is rewound between them.
+//! Manages an instantiated component, which may serve many log entries if it is rewound between them.
 
 use super::{Answer, Command, Query, run};
 use crate::{
@@ -17,17 +17,17 @@ use wasmtime::{
     ensure,
 };
 
-/// A sandbox, or the trap that ended its start.
+/// A sandbox, or the trap raised during instantiation.
 pub(super) type Started = Result<Box<Sandbox>, Trap>;
 
 pub(crate) struct Sandbox {
     pub(super) store: Store<State>,
     pub(super) instance: Instance,
-    /// Looked up and type-checked at the first command.
+    /// The `apply` export, looked up and type-checked at the first command.
     pub(super) apply: Option<TypedFunc<Command<'static>, Answer>>,
-    /// The same at the first query.
+    /// The `query` export, looked up and type-checked at the first query.
     pub(super) query: Option<TypedFunc<Query<'static>, Answer>>,
-    /// Whether a call trapped or met a fault, after which nothing may be called.
+    /// Whether a call trapped or hit a host fault. No further calls are allowed after that.
     pub(super) spent: bool,
     /// `None` if the sandbox will not be rewound.
     pub(super) baseline: Option<Baseline>,
@@ -54,7 +54,7 @@ impl Sandbox {
                     Self { store, instance, apply: None, query: None, spent: false, baseline: None };
                 Ok(Some(Ok(Box::new(sandbox))))
             }
-            // Memories and tables that begin too large for the group are refused without a trap.
+            // An initial memory or table size above the group's limits is denied without a wasmtime trap.
             Err(error) if error.is::<wasmtime::Trap>() || store.data().ended_by_plugin() => {
                 classify(error, store.data_mut(), Watchdog::IsFault).map(|trap| Some(Err(trap)))
             }
@@ -70,7 +70,7 @@ impl Sandbox {
         self.baseline = baseline.inspect_err(|reason| self.log_discard(reason)).ok();
     }
 
-    /// Restores the state after the start. If it returns false, the sandbox must be dropped.
+    /// Restores the state just after instantiation. Returns `false` if the sandbox must be dropped instead.
     pub(super) fn rewind(&mut self, plugin: &Inner, rewinder: &Rewinder) -> bool {
         let Some(baseline) = self.baseline.as_mut().filter(|_| !self.spent) else { return false };
         if let Err(reason) = stack::call(plugin.execution, || baseline.restore(rewinder, &mut self.store)) {
@@ -85,7 +85,8 @@ impl Sandbox {
         tracing::debug!(group = %self.store.data().owner().name, %reason, "cannot rewind a plugin instance");
     }
 
-    /// Whether this rewound sandbox may replace a new one. As a second line of defense, it never changes tenants.
+    /// Whether this rewound sandbox may replace a new one. As a second line of defense, a sandbox is never
+    /// reused for another tenant.
     pub(crate) fn can_serve(&self, group: &GroupInfo, limits: &GroupLimits) -> bool {
         let state = self.store.data();
         let is_portable = self.baseline.as_ref().is_some_and(|baseline| !baseline.depends_on_group);

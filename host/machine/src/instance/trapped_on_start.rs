@@ -1,3 +1,5 @@
+//! Provides a stand-in for an instance that trapped during instantiation.
+
 use bytes::Bytes;
 use quorate_replica::{
     Overlay,
@@ -9,10 +11,10 @@ use std::{
     sync::Arc,
 };
 
-/// An instance that trapped as it started: whatever it is asked, that is the answer.
+/// An instance that trapped during instantiation. Every call returns that trap.
 ///
-/// Starting hangs on the plugin, the group and its limits alone, so it is no fault of this host but an
-/// outcome that every replica comes to.
+/// Instantiation depends only on the plugin, the group and its limits. The trap is therefore a deterministic
+/// outcome on every replica, and not a host fault.
 pub(crate) struct TrappedOnStart {
     trap: Trap,
 }

@@ -16,11 +16,12 @@ use wasmtime::{
 
 /// Larger instances are not rewound, because the search for modified pages takes time in proportion to the size.
 const MEMORY_BYTES_MAX: u64 = 256 << 20;
-/// An instance that has modified more memory is discarded.
+/// An instance that has modified more than this many bytes is discarded.
 const SAVED_BYTES_MAX: usize = 16 << 20;
-/// The first trim drops the pages that the previous user of the slot left resident.
+/// The number of rewinds before the first trim, which drops the pages that the slot's previous instance left
+/// resident.
 const FIRST_TRIM_REWINDS: u64 = 16;
-/// Later trims drop the pages that only unusual calls have used.
+/// The number of rewinds between later trims, which drop the pages that only unusual calls have used.
 const TRIM_INTERVAL_REWINDS: u64 = 1_024;
 
 /// The state of one instance just after its start.
@@ -29,7 +30,7 @@ pub(crate) struct Baseline {
     memories: Vec<(WasmList<u8>, SavedPages)>,
     memory_bytes: u64,
     rewinds: u64,
-    /// Whether the start depended on the group, so that no other group may use the instance.
+    /// Whether instantiation depended on the group's identity, so that no other group may use the instance.
     pub(crate) depends_on_group: bool,
 }
 
@@ -83,7 +84,8 @@ impl Baseline {
         self.controls.run(store, Operation::Restore).map(drop)
     }
 
-    /// Unmaps the pages of zeros that reading a rewound instance has mapped, which would count as modified.
+    /// Unmaps the zero pages that were mapped by reading a rewound instance, because they would count as
+    /// modified.
     pub(crate) fn forget_reads(&self, store: &mut Store<State>) -> Result<()> {
         for (view, saved) in &self.memories {
             let memory = writable(view, store);
@@ -99,7 +101,7 @@ impl Baseline {
     }
 }
 
-/// Write access to a linear memory, which wasmtime's API for components lacks.
+/// Returns write access to a linear memory, which wasmtime's component API does not offer.
 #[allow(unsafe_code)]
 fn writable<'a>(view: &WasmList<u8>, store: &'a mut Store<State>) -> &'a mut [u8] {
     let address = view.as_le_slice(&*store).as_ptr().addr();

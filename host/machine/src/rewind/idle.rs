@@ -1,4 +1,4 @@
-//! The bounded list of rewound instances that wait to be reused.
+//! Caches rewound instances until they are reused, within limits on their number, memory and idle time.
 
 use crate::{EngineConfig, instance::Sandbox};
 use quorate_replica::ports::{GroupInfo, GroupLimits};
@@ -7,15 +7,16 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
 };
 
-/// Few, because each slot that was ever used keeps its first pages resident.
+/// The maximum number of idle instances. It is low because each slot that was ever used keeps its first pages
+/// resident.
 const INSTANCES_MAX: usize = 64;
-/// The most memory that idle instances occupy together.
+/// The maximum total memory of idle instances.
 const BYTES_MAX: u64 = 256 << 20;
-/// They occupy at most one part in this many of the node's limit on the memory of instances.
+/// Idle instances use at most 1/N of the node's limit on instance memory, where N is this value.
 const MEMORY_SHARE: u64 = 8;
-/// An instance is dropped after this many ticks of the engine without use.
+/// An instance is dropped after this many engine ticks without use.
 const IDLE_TICKS_MAX: u64 = 30;
-/// Bounds the time that one tick takes.
+/// The maximum number of instances that one tick drops, which bounds its duration.
 const EXPIRIES_PER_TICK_MAX: usize = 8;
 
 /// Identifies one loaded plugin, without keeping it loaded.
@@ -35,9 +36,10 @@ pub(crate) struct Idle {
     since_tick: u64,
 }
 
-/// Methods return evicted instances, so that the caller can drop them without holding a lock.
+/// An LRU cache of rewound instances. Methods return evicted instances, so that the caller can drop them
+/// without holding a lock.
 pub(crate) struct IdleInstances {
-    /// The least recently used first.
+    /// Ordered from least to most recently used.
     instances: VecDeque<Idle>,
     bytes: u64,
     bytes_max: u64,
@@ -54,7 +56,7 @@ impl IdleInstances {
         self.instances.len()
     }
 
-    /// Removes the most recently used instance that equals a new one for this group.
+    /// Removes the most recently used instance that is equivalent to a new one for this group.
     pub(crate) fn take(
         &mut self,
         plugin: PluginKey,

@@ -27,7 +27,7 @@ pub(crate) use page_map::PageMap;
 
 use std::sync::Arc;
 
-/// The data that a plugin needs to rewind its instances.
+/// The per-plugin state for rewinding instances.
 pub(crate) struct Rewinder {
     pub(crate) key: PluginKey,
     pub(crate) accessors: Accessors,

@@ -1,8 +1,9 @@
-//! The initial content of the pages of a linear memory that its instance modifies.
+//! Saves and restores the initial content of the linear memory pages that an instance modifies.
 //!
-//! A linear memory is a private mapping whose *backing* is the plugin's data, followed by zeros. The invariant is that
-//! the initial content of every page is either saved here or equal to the backing. Pages are saved when they are first
-//! found modified, so the cost depends on the working set and not on the size of the memory.
+//! A linear memory is a private mapping whose *backing* is the plugin's data, followed by zeros. The
+//! invariant is that the initial content of every page is either saved here or equal to the backing. Pages
+//! are saved when they are first found modified, so the cost depends on the working set and not on the size
+//! of the memory.
 
 use super::page_map::{PageMap, revert_to_backing};
 use memmap2::MmapMut;
@@ -10,7 +11,8 @@ use std::ops::Range;
 use wasmtime::{Result, ensure};
 
 pub(super) struct SavedPages {
-    /// Holds each saved page at its own offset. Unlike the heap, a mapping is sparse and is freed at once.
+    /// Holds each saved page at its original offset. Unlike heap memory, a mapping is sparse and is returned
+    /// to the system immediately.
     content: MmapMut,
     /// The offsets of the saved pages, in ascending order.
     offsets: Vec<usize>,
@@ -18,7 +20,8 @@ pub(super) struct SavedPages {
 }
 
 impl SavedPages {
-    /// Takes the current content of `memory` as the initial one. Fails if that means saving more than `bytes_max`.
+    /// Saves the current content of `memory` as its initial content. Fails if that means saving more than
+    /// `bytes_max`.
     pub(super) fn capture(memory: &[u8], page_map: &PageMap, bytes_max: usize) -> Result<Self> {
         let mut saved = Self::empty(memory, page_map.page_bytes())?;
         let offsets = saved.unsaved_private_pages(memory, page_map, bytes_max)?;
@@ -49,7 +52,7 @@ impl SavedPages {
         Ok(offsets.len() * self.page_bytes)
     }
 
-    /// Reverts all of `memory`, and forgets the saved pages that equal the backing.
+    /// Reverts all of `memory`, and drops the saved pages that equal the backing.
     pub(super) fn trim(&mut self, memory: &mut [u8]) -> Result<()> {
         revert_to_backing(memory)?;
         let differs = |&offset: &usize| memory[self.page(offset)] != self.content[self.page(offset)];
@@ -57,7 +60,7 @@ impl SavedPages {
         let mut trimmed = Self::empty(memory, self.page_bytes)?;
         trimmed.save(&self.content, &needed);
         *self = trimmed;
-        // The comparison has mapped pages of zeros, which would count as private.
+        // The comparison has mapped zero pages, which would count as private.
         Ok(revert_to_backing(memory)?)
     }
 

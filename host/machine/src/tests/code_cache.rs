@@ -1,3 +1,5 @@
+//! Tests of the on-disk cache of compiled code.
+
 use super::kit::{Guest, apply, group, reply, small};
 use crate::{CodeCacheConfig, CodeOrigin, CompiledPlugin, Engine, EngineConfig};
 use quorate_replica::ports::{GroupLimits, Plugin as _};
@@ -15,7 +17,7 @@ fn cache(folder: &TempDir, owner: Option<&str>, bytes_max: u64) -> CodeCacheConf
     CodeCacheConfig { folder: folder.path().join("code"), owner: owner.map(str::to_owned), bytes_max }
 }
 
-/// An engine that keeps its code in this folder.
+/// Creates an engine that caches its code in `directory`.
 fn engine(folder: &TempDir, owner: &str, bytes_max: u64) -> Engine {
     let code_cache = Some(cache(folder, Some(owner), bytes_max));
     Engine::new(&EngineConfig { code_cache, ..small() }).expect("starts")
@@ -49,7 +51,7 @@ fn a_plugin_is_compiled_once_and_loaded_from_then_on() {
     let first = engine(&folder, "node 1", ROOM);
     assert_eq!(compile(&first, 7).origin(), CodeOrigin::Compiled);
     assert_eq!(compile(&first, 7).origin(), CodeOrigin::Cached);
-    // As after a restart of the node.
+    // A new engine simulates a restart of the node.
     let second = engine(&folder, "node 1", ROOM);
     assert_eq!(compile(&second, 7).origin(), CodeOrigin::Cached);
     assert_eq!(compile(&second, 8).origin(), CodeOrigin::Compiled, "another plugin");
@@ -110,7 +112,7 @@ fn what_another_node_compiled_is_never_loaded() {
     let other = engine(&folder, "node 2", ROOM);
     assert!(files(&folder).is_empty(), "the folder is another's now, and what was in it is removed");
     compile(&other, 7);
-    // Not even under the name that this node's own file would have.
+    // The foreign code is also rejected under this node's own file name.
     let [own] = &files(&folder)[..] else { panic!("one file") };
     fs::write(own, bytes).expect("writable");
     assert_eq!(compile(&other, 7).origin(), CodeOrigin::Compiled);
@@ -159,7 +161,7 @@ fn damaged_files_are_refused_and_written_anew() {
         assert_eq!(compile(&engine, 7).origin(), CodeOrigin::Compiled, "damage {number}");
         assert_eq!(fs::read(file).expect("readable").len(), whole.len());
     }
-    // Not even a folder in the place of the file ends it.
+    // Compilation succeeds even if a directory is in place of the file.
     fs::remove_file(file).expect("removed");
     fs::create_dir(file).expect("made");
     assert_eq!(compile(&engine, 7).origin(), CodeOrigin::Compiled);
@@ -190,11 +192,11 @@ fn programs_of_one_user_share_what_they_compile_and_leave_what_is_of_others() {
     let now = SystemTime::now();
     let old = now - Duration::from_secs(24 * 60 * 60);
     let others = [
-        // Of another version, one that is being written, and one that was cut off.
+        // Another version's code, a write in progress, and an interrupted write.
         ("a-0123456789abcdef.code", old),
         ("b.1-1.new", now),
         ("b.1-2.new", old),
-        // Somebody's own.
+        // The user's own files.
         ("letter", old),
         ("letter.new", old),
         ("secret.code", old),

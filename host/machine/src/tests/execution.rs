@@ -1,4 +1,4 @@
-//! The rules of execution version 2. The crate `quorate-execution` records their exact values.
+//! Tests of the rules of execution version 2. The crate `quorate-execution` records their exact values.
 
 use super::kit::{Guest, Run as _, apply, engine, group, query, reply, small, trapped, wat};
 use crate::{Engine, EngineConfig, PluginLimits, newest_execution_version};

@@ -1,7 +1,6 @@
-//! What every kind of call of fixed components burns, to the unit.
+//! Golden tests of the exact fuel that each kind of call consumes on fixed components.
 //!
-//! Replicas agree on outcomes only where they count fuel alike, so these numbers are part of what a group
-//! relies on.
+//! Replicas agree on outcomes only if they count fuel identically, so groups depend on these values.
 
 use super::kit::{Guest, MapView, Sink, at, data, engine, group};
 use crate::{CompiledPlugin, fuel, instance::WasmInstance};
@@ -18,7 +17,7 @@ const ON_CHANGE: &str = "fuel is counted otherwise than before, so commands that
 
 const BUDGET: u64 = 1_000_000_000;
 
-/// Counts to a thousand, with branches and numbers of every width.
+/// A loop of a thousand iterations, with branches and with integer, float and bulk memory instructions.
 const WORK: &str = "(local.set $i (i32.const 1000))
     (loop $again
         (i64.store (i32.const 512) (i64.add (i64.load (i32.const 512)) (i64.mul (i64.extend_i32_u (local.get $i)) (i64.const 31))))
@@ -43,7 +42,7 @@ const PROPOSES: &str =
 const OK: &str = "(call $ok (i32.const 600) (i32.const 5))";
 const DONE: &str = "(call $answer (i32.const 0) (i32.const 0) (i32.const 0))";
 
-/// "hello" for whoever needs a few bytes, and something to do at the start.
+/// Returns module fields that put "hello" at address 600, and run `WORK` during instantiation.
 fn module() -> String {
     let hello = data(600, "hello");
     format!("{hello} (func $begin (local $i i32) {WORK}) (start $begin)")
@@ -99,7 +98,7 @@ fn events() -> Vec<LifecycleEvent> {
     ]
 }
 
-/// What each call of one instance burns, by name.
+/// Makes each kind of call on one instance, and returns the name and fuel consumption of each.
 fn burnt(guest: &Guest) -> Vec<(String, u64)> {
     let view = || MapView::of(&[("hello", "world"), ("help", "me")]);
     let mut instance = on_version_1(guest).start_measured(&group(), &limits());
@@ -107,7 +106,7 @@ fn burnt(guest: &Guest) -> Vec<(String, u64)> {
     let mut note = |name: &str, instance: &WasmInstance| {
         burnt.push((name.to_owned(), BUDGET - instance.fuel_left()));
     };
-    // The second finds the memory as the first has left it.
+    // The second command sees the memory that the first one left behind.
     for name in ["first command", "second command"] {
         let overlay = Overlay::new(view(), &limits());
         let (call, _) = instance.apply(at(10), &Bytes::from_static(b"command"), overlay).expect("no fault");

@@ -1,3 +1,5 @@
+//! Tests of the instance pool's limits, and of waiting for capacity.
+
 use super::kit::{Guest, apply, group, reply, small};
 use crate::{Engine, EngineConfig, instance_pool::InstancePool, map_limit::MAPS_PER_INSTANCE};
 use quorate_replica::ports::{GroupLimits, HostFault, Instance, Plugin};
@@ -9,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-/// Longer than any test takes.
+/// A timeout that no test reaches.
 const LONG: Duration = Duration::from_secs(600);
 
 fn engine(instances_max: u32, instance_wait: Duration) -> Engine {
@@ -58,7 +60,7 @@ fn memory_machines_that_stay_leave_room_for_what_goes_soon() {
     let mut held: Vec<_> = (0..14).map(|_| start(memory.as_ref()).expect("there is room")).collect();
     assert!(!memory.has_room(), "the rest is for what goes soon");
     assert!(store.has_room());
-    // In the place of another, or for one query.
+    // A short-lived instance, such as a replacement or one for a single query.
     let short = start(memory.as_ref()).expect("there is room");
     held.push(start(store.as_ref()).expect("there is room"));
     let fault = start(memory.as_ref()).err().expect("no room is left at all");
@@ -74,7 +76,7 @@ fn memory_machines_that_stay_leave_room_for_what_goes_soon() {
 
 #[test]
 fn a_pool_that_is_short_of_memories_is_waited_for_as_well() {
-    // Room for four instances of one memory each, and the 32 memories of one large plugin.
+    // The pool has slots for four instances with one memory each, plus the 32 memories of one large plugin.
     let engine = engine(4, Duration::from_millis(20));
     let modules: String = (0..17)
         .map(|number| format!("(core module $M{number} (memory 1)) (core instance (instantiate $M{number}))"))
@@ -103,7 +105,7 @@ fn an_instance_takes_no_more_memory_maps_than_the_engine_counts_with() {
     }
     let after = fs::read_to_string("/proc/self/maps").expect("it could be read before");
     let taken = after.lines().count().saturating_sub(before.lines().count());
-    // Other tests of this process come and go.
+    // Allow for the maps of other tests that run concurrently in this process.
     let others = 1_000;
     assert!(u64::try_from(taken).expect("few") <= 200 * MAPS_PER_INSTANCE + others, "{taken}");
 }

@@ -1,3 +1,5 @@
+//! Tests of lifecycle callbacks.
+
 use super::kit::{Guest, Run as _, at, data, group, small};
 use crate::Engine;
 use quorate_replica::ports::{Callback, EmptyView, GroupLimits, LifecycleEvent, Plugin, TrapKind};
@@ -8,8 +10,8 @@ fn call(guest: &Guest, event: &LifecycleEvent) -> Callback {
     guest.start().lifecycle(at(10), event, Arc::new(EmptyView)).expect("no fault")
 }
 
-/// Logs which callback it is, in letters that tell its parameters: `which`, then `a`, `b` and `count` from
-/// '0'.
+/// A plugin whose callbacks log four digits: the callback's index (`which`), and its parameters `a`, `b` and
+/// `count`.
 fn teller() -> Guest {
     Guest::store().lifecycle(
         "(i32.store8 (i32.const 512) (i32.add (i32.const 48) (local.get $which)))
@@ -41,7 +43,7 @@ fn every_event_reaches_its_callback() {
     }
 }
 
-/// Proposes "hi" as often as the term says.
+/// A plugin whose callbacks propose "hi" as many times as their first parameter, such as the term.
 fn proposer() -> Guest {
     Guest::store().module(&data(512, "hi")).lifecycle(
         "(loop $again

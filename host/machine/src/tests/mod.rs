@@ -1,5 +1,4 @@
-//! Plugins written by hand in the text format of WebAssembly, each a few instructions that do what a test is
-//! about.
+//! Tests of the engine. Each uses a small plugin written in the WebAssembly text format.
 
 mod caller;
 mod code_cache;

@@ -1,4 +1,4 @@
-//! Plugins that try to carry state from one use of an instance to the next.
+//! Tests of rewinding, with plugins that try to carry state from one use of an instance to the next.
 
 use super::{
     kit::{Guest, apply, group, query, reply, small, trapped},
@@ -45,7 +45,8 @@ fn named(id: u64, name: &str) -> GroupInfo {
     GroupInfo { id: GroupId(id), name: name.parse().expect("a name") }
 }
 
-/// Asserts that every way of rewinding gives the replies and fuel of new instances, and reuses this many instances.
+/// Asserts that every rewinding mode yields the same replies and fuel as new instances, and reuses an
+/// instance `reused` times.
 #[track_caller]
 fn assert_like_new(component: &[u8], entries: &[(GroupInfo, Bytes)], reused: u64) {
     let run = |config: EngineConfig| {
@@ -55,7 +56,8 @@ fn assert_like_new(component: &[u8], entries: &[(GroupInfo, Bytes)], reused: u64
     };
     let (expected, never) = run(EngineConfig { rewinds: false, ..small() });
     assert_eq!(never, 0);
-    // Verification reads all pages, which could hide a fault. The plugin's own view is therefore tested without it too.
+    // Verification reads all pages, which could hide a bug. The plugin's own view is therefore also tested
+    // without it.
     for (scans_pages, verifies_rewinds) in [(true, true), (true, false), (false, true), (false, false)] {
         let found = run(EngineConfig { scans_pages, verifies_rewinds, ..small() });
         assert_eq!(
@@ -73,7 +75,7 @@ fn three_entries() -> Vec<(GroupInfo, Bytes)> {
 #[test]
 fn scattered_writes_are_undone_in_every_memory() {
     const ENTRIES: u64 = 60;
-    // The second memory begins with data, has a page that the start zeroes, and pages that the start fills.
+    // The second memory has initial data, a page that the start function zeroes, and pages that it fills.
     let module = format!(
         r#"(memory $second 32) (data (memory $second) (i32.const 0) "{}")
         (func $begin
@@ -210,7 +212,7 @@ fn memory_machines_and_execution_version_1_are_not_rewound() {
     assert_eq!(subject.engine.instance_stats().idle, 0);
 }
 
-/// Uses an instance three times for each of this many tenants.
+/// Uses an instance three times for each of `tenants` tenants.
 fn serve_tenants(subject: &Subject, tenants: u64) {
     for tenant in (0..3 * tenants).map(|entry| entry / 3) {
         reply(subject.entry(&named(tenant, &format!("tenant{tenant}/a")), &Bytes::new()));

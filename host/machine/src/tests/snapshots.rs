@@ -1,10 +1,12 @@
+//! Tests of saving and loading the state of memory machines.
+
 use super::kit::{Guest, Run as _, Sink, apply, at, data, group, query, reply, trapped};
 use quorate_replica::ports::{CallFailure, GroupLimits, Instance, LogLevel, LogLine, Plugin, TrapKind};
 use std::io::{self, Read, Write};
 
-/// Fills so many KiB as the number in the command says, at 16 MiB, which is behind what its allocator hands
-/// out here. Saves them with their length before them, in chunks of 1 MiB, loads them back, and answers a
-/// query with a sum over them.
+/// A memory machine whose command fills the given number of KiB, starting at 16 MiB, beyond the range of its
+/// allocator. It saves that data with a length prefix in 1 MiB chunks, loads it back, and answers queries
+/// with its checksum.
 fn keeper() -> Guest {
     const MEMORY: &str = "(global $kept (mut i32) (i32.const 0))";
     Guest::memory()
@@ -56,7 +58,7 @@ fn saved(instance: &mut dyn Instance) -> Vec<u8> {
     sink.0.lock().expect("not poisoned").clone()
 }
 
-/// Hands out a few bytes at a time, as a file behind a network may.
+/// A reader that returns at most the given number of bytes per read, as a network file system may.
 struct Trickle(io::Cursor<Vec<u8>>, usize);
 
 impl Read for Trickle {
@@ -71,7 +73,7 @@ fn a_state_of_many_chunks_goes_round() {
     let plugin = keeper().compile();
     let start = || plugin.start(&group(), &GroupLimits::default()).expect("starts");
     let mut first = start();
-    // 9,000, little-endian.
+    // Fill 9,000 KiB. The command is a little-endian `u16`.
     apply(first.as_mut(), b"\x28\x23");
     let sum = reply(query(first.as_mut(), b""));
     let state = saved(first.as_mut());
@@ -178,7 +180,7 @@ impl Read for Full {
     }
 }
 
-/// A sink that only tells when it is flushed, as a buffered file does.
+/// A writer that fails only when it is flushed, like a buffered file on a full disk.
 struct LateFull;
 
 impl Write for LateFull {

@@ -1,3 +1,5 @@
+//! Tests of setting, canceling and firing timers.
+
 use super::kit::{Guest, Run as _, apply, at, query, reply, trapped};
 use bytes::Bytes;
 use quorate_replica::{
@@ -6,7 +8,7 @@ use quorate_replica::{
 };
 use std::sync::Arc;
 
-/// Sets timers 7 and 8, and cancels 8, in every call that may.
+/// WAT that sets timers 7 and 8, and then cancels timer 8.
 const SETS: &str =
     "(call $set-timer (i64.const 7) (i64.const 5000)) (call $set-timer (i64.const 8) (i64.const 1))
     (call $cancel-timer (i64.const 8))";

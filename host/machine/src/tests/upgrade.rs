@@ -1,3 +1,5 @@
+//! Tests of state versions and migrations.
+
 use super::kit::{Guest, Run as _, at, data, engine};
 use quorate_replica::{
     Overlay,
@@ -11,7 +13,7 @@ fn overlay(limits: &GroupLimits) -> Overlay {
     Overlay::for_migration(Arc::new(EmptyView), limits)
 }
 
-/// What a store machine's migration comes to.
+/// Migrates an empty store from state version 3, and returns the result and the changes.
 fn migrated(guest: &Guest, limits: &GroupLimits) -> (Result<(), CallFailure>, Overlay) {
     let mut instance = guest.start_with(limits);
     instance.migrate_store(at(10), 3, overlay(limits)).expect("no fault")

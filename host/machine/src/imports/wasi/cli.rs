@@ -1,5 +1,5 @@
-//! `wasi:cli` and `wasi:filesystem/preopens`: no arguments, no variables, no files, and streams that end in
-//! the log.
+//! Implements `wasi:cli` and `wasi:filesystem/preopens`. There are no arguments, environment variables or
+//! files, and the output streams write to the log.
 
 use super::resources::{Descriptor, InputStream, OutputStream, TerminalInput, TerminalOutput, new_handle};
 use crate::{fuel, state::State};

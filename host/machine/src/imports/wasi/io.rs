@@ -1,5 +1,5 @@
-//! `wasi:io`: an input that is at its end, outputs that become lines of the log, and waits that are over at
-//! once.
+//! Implements `wasi:io`. Input streams are always at end of file, output streams write log lines, and
+//! pollables are always ready.
 
 use super::resources::{InputStream, OutputStream, Pollable, StreamFailure, new_handle};
 use crate::{fuel, imports::copied, state::State};
@@ -9,7 +9,7 @@ use wasmtime::{
     component::{ComponentType, LinkerInstance, Lower, Resource, WasmList},
 };
 
-/// How much an output takes at once.
+/// The write size that `check-write` permits.
 const WRITE_BYTES_MAX: u64 = 64 << 10;
 
 type Instance<'a> = LinkerInstance<'a, State>;
@@ -19,7 +19,7 @@ type Streamed<T> = std::result::Result<T, StreamError>;
 #[derive(ComponentType, Lower)]
 #[component(variant)]
 enum StreamError {
-    // Part of the type; no stream in here fails.
+    // Required by the WIT type, but never constructed: these streams cannot fail.
     #[allow(dead_code)]
     #[component(name = "last-operation-failed")]
     LastOperationFailed(Resource<StreamFailure>),

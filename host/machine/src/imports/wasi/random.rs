@@ -1,10 +1,10 @@
-//! `wasi:random`: the numbers of `host.random`, the same on every replica and no secret.
+//! Implements `wasi:random` with the stream of `host.random`, which is deterministic and not secret.
 
 use crate::{fuel, state::State};
 use quorate_replica::ports::TrapKind;
 use wasmtime::{Result, StoreContextMut, component::LinkerInstance};
 
-/// The most bytes one call gives.
+/// The maximum number of bytes that one call returns.
 const BYTES_MAX: u64 = 1 << 20;
 
 type Instance<'a> = LinkerInstance<'a, State>;

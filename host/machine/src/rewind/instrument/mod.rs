@@ -14,11 +14,11 @@ use wasmtime::{Result, bail};
 
 /// Returns the component with accessors for all its core instances.
 ///
-/// The component must support execution version 2. It then instantiates only modules and components that it defines
-/// itself, and completes no call between components.
+/// The component must support execution version 2. It then instantiates only modules and components that it
+/// defines itself, and completes no call between components.
 ///
 /// # Errors
-/// With the reason, if the component has state that rewinding cannot restore.
+/// If the component has state that rewinding cannot restore. The error gives the reason.
 pub(crate) fn instrument(bytes: &[u8], plugin: PluginDigest) -> Result<Vec<u8>> {
     let mut validator = Validator::new_with_features(FEATURES);
     let mut parser = Parser::new(0);
