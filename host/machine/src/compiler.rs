@@ -1,4 +1,4 @@
-//! Compiles components, and gives back the memory that this took.
+//! Compiles components, and then returns the compiler's memory to the system.
 
 use crate::{
     CheckedPlugin, EngineConfig, depth, execution::Rules, function_cache::FunctionCache, rewind, settings,
@@ -10,10 +10,10 @@ use wasmtime::{Engine, Result, component::Component};
 /// Part of the code cache's key. Increment it when plugins are rewritten differently within a release.
 pub(crate) const INSTRUMENTATION_REVISION: u32 = 1;
 
-/// Compiles a component for this engine, which was made with this configuration.
+/// Compiles a component for `engine`, which must have been created with `config`.
 ///
-/// An engine keeps what its compiler needed for the largest function, for each thread and for good. So another one
-/// compiles, which has no pool of instances, and goes.
+/// An engine permanently retains, for each thread, the memory that its compiler needed for the largest
+/// function. The work is therefore done by a temporary engine without an instance pool.
 #[allow(unsafe_code)]
 pub(crate) fn compile(
     engine: &Engine,
@@ -25,11 +25,11 @@ pub(crate) fn compile(
 ) -> Result<Component> {
     let build = |rewind_as| {
         let code = precompile(config, functions, version, bytes, rewind_as)?;
-        // SAFETY: the bytes are those that wasmtime has just made.
+        // SAFETY: wasmtime has just produced these bytes.
         unsafe { Component::deserialize(engine, code) }
     };
     let component = if may_rewind(checked, version) {
-        // This also covers a component that its accessors push over a limit of the engine.
+        // The fallback also covers a component that exceeds an engine limit once the accessors are added.
         build(Some(checked.digest)).or_else(|reason| {
             tracing::debug!(plugin = %checked.digest, %reason, "cannot rewind a plugin's instances");
             build(None)
@@ -44,7 +44,8 @@ pub(crate) fn compile(
     component
 }
 
-/// The instances of a memory machine are long-lived, and version 1 runs components unchanged.
+/// Whether the plugin's instances can be rewound. Memory machines are excluded because their instances are
+/// long-lived, and execution version 1 because it runs components without instrumentation.
 fn may_rewind(checked: &CheckedPlugin, version: ExecutionVersion) -> bool {
     checked.kind == MachineKind::Store
         && Rules::of(version).counts_depth
@@ -72,7 +73,8 @@ pub(crate) fn warm_up(
     }
 }
 
-/// Instruments and compiles a component. With `rewind_as`, its digest, it also gets the accessors for rewinding.
+/// Instruments and compiles a component. If `rewind_digest` holds the plugin's digest, also adds the
+/// accessors for rewinding.
 pub(crate) fn precompile(
     config: &EngineConfig,
     functions: Option<&Arc<FunctionCache>>,
@@ -95,11 +97,13 @@ pub(crate) fn precompile(
     }
 }
 
-/// The node's allocator returns freed memory only during later activity, which an idle node lacks.
+/// Returns freed memory to the system. The allocator would do so only during later activity, which an idle
+/// node lacks.
 fn return_free_memory(config: &EngineConfig) {
     mimalloc::collect(true);
     if config.parallel_compilation {
-        // Only its own thread can collect a heap. Do not wait: the threads may be compiling another plugin.
+        // A heap can only be collected by its own thread. Do not wait: the threads may be compiling another
+        // plugin.
         rayon::spawn_broadcast(|_| mimalloc::collect(true));
     }
 }

@@ -1,16 +1,17 @@
-//! Copies of the keys, values and events that a plugin hands over.
+//! Allocates the copies of the keys, values and events that a plugin passes to the host.
 //!
-//! All of them are held until their entry is applied. Small ones share blocks of memory, which spares the allocator
-//! thousands of pieces an entry. So whoever keeps one for longer copies it again, or else keeps its whole block.
+//! The copies live until their entry is applied. Small copies share blocks of memory, which saves thousands
+//! of allocations per entry. Code that retains one for longer must copy it again, or it pins the whole block.
 
 use bytes::{Bytes, BytesMut};
 use std::cell::RefCell;
 
 const BLOCK_BYTES: usize = 8 << 10;
-/// A larger copy has memory of its own, so that little of a block stays unused.
+/// Larger copies are allocated separately, which limits the unused space in a block.
 const SHARING_BYTES_MAX: usize = BLOCK_BYTES / 8;
 
-/// What is left of the last block. In a cell, since the plugin's memory is borrowed from the same store.
+/// A bump allocator that holds the free remainder of the current block. Uses a `RefCell` because the plugin's
+/// memory is borrowed from the same wasmtime store.
 #[derive(Default)]
 pub(crate) struct Copies(RefCell<BytesMut>);
 

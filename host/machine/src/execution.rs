@@ -1,14 +1,16 @@
-//! The rules of each execution version, as far as the engine enforces them.
+//! Defines the rules of each execution version that the engine enforces.
 //!
-//! Every value here decides outcomes. Do not change one: add a version instead.
+//! Every value here affects command outcomes. Do not change one: add a version instead.
 //!
 //! Version 1 is the behavior of wasmtime 48. Version 2 does not depend on the engine:
 //!
 //! 1. Call depth is [counted](crate::depth), not measured in bytes of native stack.
 //! 2. Every operator has a [pinned fuel cost](operator_costs).
-//! 3. A call that returns with no fuel left has trapped, so success does not depend on where the engine checks fuel.
+//! 3. A call that returns with no fuel left has trapped, so success does not depend on where the engine
+//!    checks fuel.
 //! 4. The kind of a trap is reported but not replicated. The crate `replica` implements this rule.
-//! 5. The components of a plugin do not call each other, because the engine's adapters between them consume fuel.
+//! 5. The components of a plugin do not call each other, because the engine's adapters between them consume
+//!    fuel.
 
 use quorate_types::ExecutionVersion;
 use wasmtime::OperatorCost;
@@ -19,9 +21,9 @@ const MIB: usize = 1 << 20;
 pub(crate) struct Rules {
     /// The native stack that WebAssembly frames may use.
     pub(crate) stack_bytes: usize,
-    /// Whether rule 1 applies. The native stack is then only a safety net.
+    /// Whether call depth is counted (rule 1). The native stack limit is then only a safety net.
     pub(crate) counts_depth: bool,
-    /// Whether rules 2 and 3 apply.
+    /// Whether fuel costs are pinned, and a call that returns with no fuel left traps (rules 2 and 3).
     pub(crate) pins_fuel: bool,
 }
 

@@ -1,38 +1,40 @@
-//! What calls of the host cost.
+//! Defines the fuel costs of host calls.
 //!
-//! One unit of fuel is one WebAssembly instruction, and wasmtime charges bulk instructions by the byte. Calls
-//! of the host are charged here, by what they copy and by what they make the host do, so that a loop of them
-//! ends about as soon as a loop of anything else. Every number here decides where commands trap, so a
-//! different cost needs a new [execution version](crate::execution).
+//! One unit of fuel is one WebAssembly instruction, and wasmtime charges bulk instructions by the byte. Host
+//! calls are charged for the bytes that they copy and the work that they cause, so that a loop of host calls
+//! runs out of fuel about as quickly as any other loop. Every value here determines where commands trap, so
+//! changing a cost requires a new [execution version](crate::execution).
 
 use crate::state::State;
 use wasmtime::{AsContextMut, Result, Trap};
 
-/// Any call of the host.
+/// The base cost of every host call.
 pub(crate) const CALL: u64 = 100;
-/// Each byte that is copied into or out of the plugin's memory.
+/// The cost of each byte copied into or out of the plugin's memory.
 const BYTE: u64 = 1;
-/// A read of the store, which may go to the disk.
+/// The cost of a store read, which may access the disk.
 pub(crate) const STORE_READ: u64 = 2_000;
-/// A write to the store, which every replica keeps in memory and then writes.
+/// The cost of a store write, which every replica buffers in memory and then persists.
 pub(crate) const STORE_WRITE: u64 = 1_000;
-/// Each pair that a scan gives.
+/// The cost of each key-value pair that a scan returns.
 pub(crate) const STORE_PAIR: u64 = 200;
-/// A log line, an event or a proposal, which others handle.
+/// The cost of a log line, an event, a proposal or a timer change, which the host processes after the call.
 pub(crate) const EFFECT: u64 = 1_000;
 
-/// Each 64-byte block that SHA-256 processes for a position in a hashed group.
+/// The cost of each 64-byte block that SHA-256 processes to compute a key's position in a hash-partitioned
+/// group.
 pub(crate) const HASH_BLOCK: u64 = 500;
 
-/// What instantiating a plugin may burn, whatever the group's limits: it happens outside of any command.
+/// The fuel budget for instantiating a plugin. The group's limits do not apply, because instantiation is not
+/// part of any command.
 pub(crate) const START: u64 = 100_000_000;
 
-/// What copying so many bytes costs.
+/// Returns the cost of copying `count` bytes.
 pub(crate) fn bytes(count: usize) -> u64 {
     u64::try_from(count).unwrap_or(u64::MAX).saturating_mul(BYTE)
 }
 
-/// Takes fuel from the call that runs, which traps when there is not enough.
+/// Deducts `cost` from the current call's fuel. Traps if not enough is left.
 pub(crate) fn charge(mut context: impl AsContextMut<Data = State>, cost: u64) -> Result<()> {
     let mut context = context.as_context_mut();
     match context.get_fuel()?.checked_sub(cost) {

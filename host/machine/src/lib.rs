@@ -1,10 +1,10 @@
-//! Plugins at work: the wasmtime engine, the contract, the limits and the sandbox.
+//! Validates, compiles and runs plugins in a wasmtime sandbox, under the contract and the groups' limits.
 //!
-//! A node makes one [`Engine`]. [`Engine::check`] judges uploaded bytes, [`Engine::compile`] makes a
-//! [`CompiledPlugin`] of them, which is the `Plugin` of the crate `replica`.
+//! A node creates one [`Engine`]. [`Engine::check`] validates an upload, and [`Engine::compile`] turns it
+//! into a [`CompiledPlugin`], which implements the `Plugin` trait of the crate `replica`.
 //!
-//! What is not in here, on purpose: nothing decides which instance a call runs on, or what a trap means for a
-//! group (`replica` does), and no code a plugin could reach reads a clock, a file or the network.
+//! This crate does not decide which instance runs a call, or what a trap means for a group: `replica` does.
+//! No code that a plugin can reach reads a clock, a file or the network.
 
 mod check;
 mod code_cache;
@@ -49,5 +49,5 @@ pub use plugin::{CodeOrigin, CompiledPlugin};
 pub use refusal::PluginRefusal;
 pub use stack::{THREAD_STACK_BYTES, on_plugin_stack};
 
-/// The version of the contract (`wit/machine.wit`) this host keeps.
+/// The version of the contract (`wit/machine.wit`) that this host implements.
 pub const CONTRACT_VERSION: &str = "0.1.0";

@@ -1,3 +1,5 @@
+//! Enforces a group's limits on memory and tables, and tracks linear memory usage per process and per tenant.
+
 use quorate_replica::ports::{GroupLimits, HostFault};
 use std::{
     collections::BTreeMap,
@@ -8,29 +10,29 @@ use std::{
 };
 use wasmtime::{Error, ResourceLimiter, Result};
 
-/// The linear memory of all instances that live in this process.
+/// The total linear memory of all live instances in this process.
 static MEMORY_BYTES: AtomicU64 = AtomicU64::new(0);
 
-/// How much linear memory the instances of plugins have in this process, in bytes.
+/// Returns the total linear memory of all live plugin instances in this process, in bytes.
 #[must_use]
 pub fn memory_bytes() -> u64 {
     MEMORY_BYTES.load(Ordering::Relaxed)
 }
 
-/// How much linear memory the instances of plugins have in the groups of each tenant, in bytes. Clones are the same.
+/// The linear memory of each tenant's plugin instances, in bytes. Clones share the same counters.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryByTenant(Arc<Mutex<BTreeMap<String, Weak<AtomicU64>>>>);
 
 impl MemoryByTenant {
-    /// What those of this tenant have, now and later.
+    /// Returns the live counter of a tenant's linear memory, in bytes.
     #[must_use]
     pub fn of(&self, tenant: &str) -> Arc<AtomicU64> {
         let mut tenants = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        // Asked for every instance that is made.
+        // The fast path: this runs for every new instance.
         if let Some(bytes) = tenants.get(tenant).and_then(Weak::upgrade) {
             return bytes;
         }
-        // A counter that nobody holds stands at 0, and begins there anew.
+        // A counter without references was at zero, so it can be dropped and recreated later.
         tenants.retain(|_, bytes| bytes.strong_count() > 0);
         let bytes = Arc::new(AtomicU64::new(0));
         tenants.insert(tenant.to_owned(), Arc::downgrade(&bytes));
@@ -38,25 +40,26 @@ impl MemoryByTenant {
     }
 }
 
-/// wasmtime's words for a growth past what the memory's type can address, which is the plugin's doing and
-/// which it does not ask [`ResourceLimiter::memory_growing`] about. A test fails if the words change.
+/// wasmtime's error message for growth beyond what the memory's type can address. The plugin is at fault, but
+/// wasmtime does not call [`ResourceLimiter::memory_growing`] in this case. A test fails if the message
+/// changes.
 const PAST_TYPE: &str = "memory growth exceeds memory type's limits";
 
-/// Holds an instance to its group's limits on memory and tables.
+/// Enforces the group's memory and table limits on one instance.
 #[derive(Debug)]
 pub(crate) struct MemoryLimiter {
     memory_bytes_max: u64,
     memory_bytes: u64,
-    /// What all instances of the tenant have, this one among them.
+    /// The total linear memory of the tenant's instances, including this one.
     of_tenant: Arc<AtomicU64>,
-    /// Whether the instance is idle, and its memory is left out of the counters.
+    /// Whether the instance is idle, so that its memory is excluded from the counters.
     is_suspended: bool,
     table_elements_max: u64,
     table_elements: u64,
-    /// Whether a growth was refused since the call began. A trap after that is taken for the plugin's running
-    /// out of memory, because that is how its allocator says so.
+    /// Whether a growth request was denied during the current call. A later trap is then reported as out of
+    /// memory, because trapping is how the plugin's allocator signals that.
     pub(crate) refused: bool,
-    /// A growth that was allowed and failed: this machine is out of memory or address space.
+    /// Set if a growth within the limits failed, which means that the node is out of memory or address space.
     pub(crate) fault: Option<HostFault>,
 }
 
@@ -84,7 +87,8 @@ impl MemoryLimiter {
         self.table_elements * size_of::<usize>() as u64
     }
 
-    /// A limiter for the same instance that does not count its memory until it is [resumed](Self::resume).
+    /// Returns a limiter for the same instance that does not count its memory until it is
+    /// [resumed](Self::resume).
     pub(crate) fn suspended(&self) -> Self {
         Self { of_tenant: self.of_tenant.clone(), is_suspended: true, refused: false, fault: None, ..*self }
     }
@@ -96,13 +100,13 @@ impl MemoryLimiter {
         }
     }
 
-    /// Applies other limits to future growth.
+    /// Sets the limits for future growth.
     pub(crate) fn set_limits(&mut self, limits: &GroupLimits) {
         (self.memory_bytes_max, self.table_elements_max) =
             (limits.memory_bytes_max, limits.table_elements_max);
     }
 
-    /// Where the memory of the instance counts.
+    /// The process and tenant counters that include this instance's memory.
     fn counters(&self) -> [&AtomicU64; 2] {
         [&MEMORY_BYTES, &self.of_tenant]
     }
@@ -119,10 +123,11 @@ impl Drop for MemoryLimiter {
     }
 }
 
-/// The total after one of its parts grew, if it may.
+/// Returns the new total after one memory or table grows from `current` to `desired`, or `None` if that
+/// exceeds a limit.
 ///
-/// The maximum here is the memory's or table's own or the pool's, whichever is less; `Engine` sees to it that
-/// the pool's is never less than the group's, so that this does not depend on the node.
+/// `maximum` is the lower of the declared maximum and the pool's. An instance starts only if the pool's
+/// maximum is at least the group's limit, so the result is the same on every node.
 fn grown(total: u64, current: usize, desired: usize, maximum: Option<usize>, limit: u64) -> Option<u64> {
     let added = u64::try_from(desired.checked_sub(current)?).ok()?;
     let total = total.checked_add(added)?;

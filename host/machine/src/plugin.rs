@@ -1,3 +1,5 @@
+//! Provides `CompiledPlugin`, which implements the `Plugin` trait of the crate `replica`.
+
 use crate::{
     CheckedPlugin, EngineConfig, PluginRefusal,
     check::{LIFECYCLE, MACHINE, RESHARDING, SNAPSHOT, TIMERS, UPGRADE},
@@ -16,19 +18,19 @@ use std::{
 };
 use wasmtime::component::{Component, ComponentExportIndex, InstancePre};
 
-/// A plugin's compiled code, linked with the host's functions: what instances are made of. Cheap to clone;
-/// every clone is the same code.
+/// A plugin's compiled code, linked with the host functions and ready to instantiate. Clones are cheap and
+/// share the code.
 #[derive(Clone)]
 pub struct CompiledPlugin {
     inner: Arc<Inner>,
 }
 
-/// Where a plugin's native code comes from.
+/// Whether a plugin's native code was compiled or loaded from the cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CodeOrigin {
-    /// It was compiled just now.
+    /// The code was just compiled.
     Compiled,
-    /// This node had compiled it before.
+    /// The code was loaded from the node's code cache.
     Cached,
 }
 
@@ -39,16 +41,16 @@ pub(crate) struct Inner {
     pub(crate) pre: InstancePre<State>,
     pub(crate) exports: Exports,
     pub(crate) config: Arc<EngineConfig>,
-    /// The version of its state, known once it was started.
+    /// The state version that the plugin reports. Set by the trial start.
     pub(crate) state_version: OnceLock<u32>,
     pub(crate) instance_pool: Arc<InstancePool>,
-    /// Where the memory of its instances counts.
+    /// The per-tenant counters that the memory of the plugin's instances is charged to.
     pub(crate) memory: MemoryByTenant,
-    /// `None` if its instances are never rewound.
+    /// `None` if the plugin's instances are never rewound.
     pub(crate) rewinder: Option<Rewinder>,
 }
 
-/// Where the plugin's functions are, so that no call looks up a name.
+/// The indexes of the plugin's exported functions, resolved once so that calls need no lookup by name.
 pub(crate) struct Exports {
     pub(crate) apply: ComponentExportIndex,
     pub(crate) query: ComponentExportIndex,
@@ -81,7 +83,7 @@ pub(crate) struct LifecycleExports {
 }
 
 impl Exports {
-    /// None when a function is missing, which the checks before exclude.
+    /// Resolves the exports. Returns `None` if a required function is missing, which validation rules out.
     pub(crate) fn of(component: &Component) -> Option<Self> {
         let find = |interface: &str, name: &str| {
             let interface = component.get_export_index(None, interface)?;
@@ -128,8 +130,8 @@ impl CompiledPlugin {
         Self { inner: Arc::new(inner) }
     }
 
-    /// Starts one instance and drops it, so that what never starts is refused at upload rather than stop
-    /// replicas.
+    /// Starts and drops one instance, so that a plugin that cannot start is refused at upload instead of
+    /// stopping replicas. Also records the plugin's state version.
     pub(crate) fn try_start(&self) -> Result<(), PluginRefusal> {
         let name = "check/start".parse().map_err(|error: NameError| refused(&error))?;
         let group = GroupInfo { id: GroupId::CATALOG, name };
@@ -144,7 +146,7 @@ impl CompiledPlugin {
             Ok(Ok(mut instance)) => {
                 let version = instance.state_version().map_err(|fault| refused(&fault))?;
                 let version = version.map_err(|trap| refused(&format!("state-version: {trap}")))?;
-                // Set once, here.
+                // This is the only writer, so it cannot fail.
                 let _ = self.inner.state_version.set(version);
                 Ok(())
             }
@@ -153,7 +155,7 @@ impl CompiledPlugin {
         }
     }
 
-    /// An instance whose fuel can be looked at.
+    /// Starts a concrete `WasmInstance`, so that a test can read its remaining fuel.
     #[cfg(test)]
     pub(crate) fn start_measured(&self, group: &GroupInfo, limits: &GroupLimits) -> WasmInstance {
         WasmInstance::start(self.inner.clone(), group, limits, Purpose::Trial)
@@ -161,19 +163,19 @@ impl CompiledPlugin {
             .expect("it starts")
     }
 
-    /// What its bytes said of it.
+    /// The properties that validation found.
     #[must_use]
     pub fn checked(&self) -> &CheckedPlugin {
         &self.inner.checked
     }
 
-    /// Where its native code comes from.
+    /// Whether the native code was compiled or loaded from the cache.
     #[must_use]
     pub fn origin(&self) -> CodeOrigin {
         self.inner.origin
     }
 
-    /// The digest of its bytes.
+    /// The hash of the plugin's file.
     #[must_use]
     pub fn digest(&self) -> PluginDigest {
         self.inner.checked.digest
@@ -236,7 +238,7 @@ impl Plugin for CompiledPlugin {
         }
         Ok(match WasmInstance::start(self.inner.clone(), group, limits, Purpose::Group)? {
             Ok(instance) => Box::new(instance),
-            // It started when it was uploaded: something in this group is different, such as its limits.
+            // The plugin started at upload, so the cause is specific to this group, such as its limits.
             Err(trap) => Box::new(TrappedOnStart::new(trap)),
         })
     }

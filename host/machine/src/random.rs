@@ -1,14 +1,18 @@
+//! Generates the deterministic random numbers of `host.random`.
+
 use quorate_types::{GroupId, Position};
 use sha2::{Digest, Sha256};
 
-/// What the seed is derived under, so that no other use of SHA-256 over the same bytes gives it.
+/// The domain separator of the seed, so that no other use of SHA-256 over the same bytes yields the same
+/// value.
 const DOMAIN: &[u8] = b"quorate:machine/host#random@1";
 
-/// The numbers that `host.random` gives to one call: the same on every replica, and no secret.
+/// The random numbers that `host.random` returns during one call. They are the same on every replica, and not
+/// secret.
 ///
-/// The seed is the first eight bytes, little-endian, of the SHA-256 of [`DOMAIN`], the number of the group,
-/// the index and the ordinal (all little-endian, 8, 8 and 4 bytes). The stream is SplitMix64 from that seed
-/// (Steele, Lea and Flood, "Fast splittable pseudorandom number generators", 2014).
+/// The seed is the first eight bytes, little-endian, of the SHA-256 of [`DOMAIN`], the group ID, the index
+/// and the ordinal (all little-endian, 8, 8 and 4 bytes). The stream is SplitMix64 from that seed (Steele,
+/// Lea and Flood, "Fast splittable pseudorandom number generators", 2014).
 #[derive(Clone, Debug)]
 pub(crate) struct RandomStream(u64);
 

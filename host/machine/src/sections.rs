@@ -92,7 +92,7 @@ impl<'a> ModuleSections<'a> {
         index
     }
 
-    /// The encoded module.
+    /// Encodes the module.
     pub(crate) fn finish(self) -> Vec<u8> {
         let mut module = Module::HEADER.to_vec();
         for id in SECTION_ORDER {

@@ -1,18 +1,18 @@
-//! The slots in which instances live: those of each kind of machine on an engine of wasmtime, with its own way to
-//! reset them.
+//! Reserves the slots that instances run in. Each machine kind has its own wasmtime engines, which reset
+//! slots differently.
 //!
-//! A store machine that is not rewound has a new instance for every entry, so its slot keeps its first pages, and they
-//! are overwritten. That writes also to pages that no instance has touched. The slots of memory machines are thousands, and are seldom
-//! left: they give all pages back to the system.
+//! A store machine that is not rewound gets a new instance for every entry, so its slot keeps its first pages
+//! resident and overwrites them. That also writes to pages that no instance has touched. Memory machines
+//! occupy thousands of slots and seldom release them, so their slots return all pages to the system.
 
 use crate::{EngineConfig, imports, settings, state::State};
 use quorate_types::{ExecutionVersion, MachineKind};
 use wasmtime::{Engine, Result, component::Linker};
 
-/// The least address space that is set aside for a memory: what a group allows that does not say.
+/// The minimum address space reserved for a linear memory, which equals a group's default memory limit.
 const MEMORY_RESERVATION_BYTES_MIN: u64 = 256 << 20;
 
-/// An engine of wasmtime, and the host's functions for it.
+/// A wasmtime engine with its pool of instance slots, and a linker with the host functions.
 pub(crate) struct Slots {
     pub(crate) engine: Engine,
     pub(crate) linker: Linker<State>,
@@ -49,13 +49,14 @@ impl SlotsByVersion {
 
 pub(crate) struct SlotsByKind {
     memory: SlotsByVersion,
-    /// None: address space is short, and store machines live in those of memory machines.
+    /// `None` if address space is limited. Store machines then use the slots of memory machines.
     store: Option<SlotsByVersion>,
 }
 
 impl SlotsByKind {
-    /// Sets address space aside, and gives the configuration for which there was enough. Where there is too little for
-    /// all memories, each gets less: plugins then run slower, and those of groups that allow more do not run here.
+    /// Reserves address space, and returns the slots and the effective configuration. If there is too little,
+    /// the reservation per memory is halved until it fits. Plugins then run slower, and groups with a higher
+    /// memory limit cannot run on this node.
     pub(crate) fn reserve(wanted: &EngineConfig) -> Result<(Self, EngineConfig)> {
         let mut config = wanted.clone();
         let memory = loop {
@@ -89,7 +90,7 @@ impl SlotsByKind {
         }
     }
 
-    /// Advances the watchdog's clock for the instances in all of them.
+    /// Advances the watchdog's clock in every wasmtime engine.
     pub(crate) fn tick(&self) {
         for slots in self.store.iter().chain([&self.memory]) {
             for version in ExecutionVersion::ALL {

@@ -1,24 +1,25 @@
-//! The contract of `wit/machine.wit` as text, in the form that [`super::type_text`] writes types.
+//! Lists the interfaces and function signatures of `wit/machine.wit`, in the format that [`super::type_text`]
+//! produces.
 
-/// An interface of the contract: its name in the package and its functions with their types.
+/// An interface of the contract: its name within the package, and the names and signatures of its functions.
 pub(crate) struct Interface {
     pub(crate) name: &'static str,
     pub(crate) functions: &'static [(&'static str, &'static str)],
 }
 
 impl Interface {
-    /// The type of one of its functions.
+    /// Returns the signature of the function `name`, if the interface has one.
     pub(crate) fn function(&self, name: &str) -> Option<&'static str> {
         self.functions.iter().find(|(known, _)| *known == name).map(|(_, function)| *function)
     }
 
-    /// The name of the interface as components import and export it.
+    /// The qualified, versioned name under which components import or export the interface.
     pub(crate) fn full_name(&self) -> String {
         format!("{PACKAGE}{}@{}", self.name, crate::CONTRACT_VERSION)
     }
 }
 
-/// What every name of the contract begins with.
+/// The prefix of every interface name in the contract.
 pub(crate) const PACKAGE: &str = "quorate:machine/";
 
 pub(crate) const MACHINE: Interface = Interface {
@@ -120,8 +121,8 @@ pub(crate) const SNAPSHOT_STREAM: Interface = Interface {
     functions: &[("write", "func(chunk: list<u8>)"), ("read", "func(limit: u32) -> list<u8>")],
 };
 
-/// What the host offers.
+/// The interfaces that the host provides.
 pub(crate) const IMPORTS: &[Interface] = &[HOST, CALLER, EVENT_KEY, RANGE, STORE, SNAPSHOT_STREAM];
 
-/// What a plugin may export; other exports mean nothing to the host.
+/// The interfaces that a plugin may export. The host ignores other exports.
 pub(crate) const EXPORTS: &[Interface] = &[MACHINE, SNAPSHOT, LIFECYCLE, TIMERS, UPGRADE, RESHARDING];

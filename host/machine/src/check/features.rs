@@ -1,10 +1,12 @@
+//! Defines the WebAssembly features that plugins may use.
+
 use wasmparser::WasmFeatures;
 
-/// The WebAssembly that plugins are written in: version 2.0, tail calls, extended constants and several
+/// The WebAssembly features that plugins may use: version 2.0, tail calls, extended constants and multiple
 /// memories.
 ///
-/// Not in it, because replicas could differ by them: threads, relaxed SIMD, component-model asynchrony. Not
-/// in it, because this engine is built without them: garbage collection, exceptions, 64-bit memories.
+/// Threads, relaxed SIMD and component-model async are excluded because they are nondeterministic. Garbage
+/// collection, exceptions and 64-bit memories are excluded because this engine is built without them.
 pub(crate) const FEATURES: WasmFeatures = WasmFeatures::WASM2
     .union(WasmFeatures::BULK_MEMORY_OPT)
     .union(WasmFeatures::CALL_INDIRECT_OVERLONG)
@@ -12,5 +14,5 @@ pub(crate) const FEATURES: WasmFeatures = WasmFeatures::WASM2
     .union(WasmFeatures::EXTENDED_CONST)
     .union(WasmFeatures::MULTI_MEMORY)
     .union(WasmFeatures::COMPONENT_MODEL)
-    // In every version since the first, for references that only a collector could free.
+    // `WASM2` includes this flag, which allows reference types that need a garbage collector.
     .difference(WasmFeatures::GC_TYPES);

@@ -1,4 +1,4 @@
-//! What is known of a plugin before any of its code is compiled or run.
+//! Validates a plugin statically, before any of its code is compiled or run.
 
 mod composition;
 mod contract;
@@ -27,39 +27,39 @@ use quorate_types::{ExecutionVersion, MachineKind, PluginDigest};
 use structure::Structure;
 use wasmparser::component_types::{ComponentAnyTypeId, ComponentEntityType, ComponentInstanceTypeId};
 
-/// A plugin whose bytes keep the contract.
+/// The properties of a plugin that passed validation against the contract.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckedPlugin {
-    /// The SHA-256 of its bytes.
+    /// The SHA-256 hash of the plugin's file.
     pub digest: PluginDigest,
-    /// How many bytes it has.
+    /// The size of the plugin's file, in bytes.
     pub bytes: usize,
-    /// Where it keeps its state.
+    /// Whether the plugin keeps its state in the store or in its own memory.
     pub kind: MachineKind,
-    /// The interfaces of WASI that it imports.
+    /// The WASI interfaces that the plugin imports.
     pub wasi: Vec<String>,
-    /// Whether it wants to be told about its replica.
+    /// Whether the plugin exports the `lifecycle` callbacks.
     pub has_lifecycle: bool,
-    /// Whether it is to be called when its timers fire.
+    /// Whether the plugin exports `timers`, which is called when a timer fires.
     pub has_timers: bool,
-    /// Whether it takes over states of other versions.
+    /// Whether the plugin exports `upgrade`, which migrates the state of other versions.
     pub has_upgrade: bool,
-    /// Whether it imports `caller`.
+    /// Whether the plugin imports `caller`.
     pub imports_caller: bool,
-    /// Whether it imports `event-key`.
+    /// Whether the plugin imports `event-key`.
     pub imports_event_key: bool,
-    /// Whether it imports `range`.
+    /// Whether the plugin imports `range`.
     pub imports_range: bool,
-    /// Whether it exports `resharding`, so that its ranges can split and merge.
+    /// Whether the plugin exports `resharding`, so that its ranges can split and merge.
     pub has_resharding: bool,
-    /// The newest execution version that can run it.
+    /// The newest execution version that can run the plugin.
     pub newest_execution: ExecutionVersion,
 }
 
-/// The most foreign imports that a refusal names.
+/// The maximum number of foreign imports that an error message lists.
 const NAMES_MAX: usize = 5;
 
-/// Judges bytes that are uploaded as a plugin.
+/// Validates an uploaded plugin against the contract and `limits`.
 pub(crate) fn check(bytes: &[u8], limits: &PluginLimits) -> Result<CheckedPlugin, PluginRefusal> {
     if bytes.len() > limits.bytes_max {
         return Err(PluginRefusal::TooLarge { bytes: bytes.len(), bytes_max: limits.bytes_max });
@@ -109,13 +109,15 @@ fn check_header(bytes: &[u8]) -> Result<(), PluginRefusal> {
     }
 }
 
-/// The interface and the version of a name of the contract's package.
+/// Splits a qualified name into its interface and version. Returns `None` if it is not in the contract's
+/// package.
 fn split(name: &str) -> Option<(&str, &str)> {
     let name = name.strip_prefix(PACKAGE)?;
     Some(name.split_once('@').unwrap_or((name, "none")))
 }
 
-/// Another version explains whatever else would be wrong, so this is looked at first.
+/// Checks the contract version of every import and export. Runs first, because a version mismatch would
+/// explain any other error.
 fn check_versions(plugin: &Structure) -> Result<(), PluginRefusal> {
     let known = |interfaces: &[Interface], name: &str| interfaces.iter().any(|known| known.name == name);
     let imports = plugin.imports.iter().map(|name| (name, IMPORTS));
@@ -146,7 +148,7 @@ fn check_imports(plugin: &Structure) -> Result<(), PluginRefusal> {
                 check_imported_functions(plugin, interface, id, &mut foreign)?;
             }
             (None, ComponentEntityType::Instance(_)) if wasi::offers(name) => {}
-            // A type that is imported by value needs nothing from the host.
+            // Importing a value type needs nothing from the host.
             (_, ComponentEntityType::Type { created, .. }) if is_value_type(created) => {}
             _ => foreign.push(name.clone()),
         }

@@ -1,3 +1,5 @@
+//! Tests of the static validation of plugins.
+
 use super::{PluginLimits, check};
 use crate::{
     PluginRefusal,
@@ -9,7 +11,7 @@ fn refusal(bytes: &[u8]) -> PluginRefusal {
     check(bytes, &PluginLimits::default()).expect_err("it is refused")
 }
 
-/// A store machine with a part of its text replaced.
+/// Returns a store machine with `from` replaced by `to` in its WAT source.
 fn changed(from: &str, to: &str) -> Vec<u8> {
     let text = Guest::store().lifecycle("").text();
     assert!(text.contains(from), "{text}");
@@ -240,14 +242,14 @@ fn an_import_of_another_type_is_refused() {
 
 #[test]
 fn unknown_exports_are_let_be() {
-    // QuickJS adds one.
+    // QuickJS adds an extra export.
     let guest = Guest::store().top(r#"(component $extra) (export "extra" (component $extra))"#);
     check(&guest.bytes(), &PluginLimits::default()).expect("more than is asked for");
 }
 
 #[test]
 fn a_plugin_is_of_exactly_one_kind() {
-    // Both: a store machine that exports `snapshot` as well, made of the parts of a memory machine.
+    // Both kinds: a memory machine, which exports `snapshot`, that also imports `store`.
     let text = Guest::memory().text();
     let store = r#"(component (import "quorate:machine/store@0.1.0" (instance))"#;
     assert_eq!(refusal(&wat(&text.replacen("(component", store, 1))), PluginRefusal::TwoKinds);
@@ -282,7 +284,8 @@ fn every_part_is_counted() {
 
 #[test]
 fn components_that_unfold_into_millions_of_instances_are_refused() {
-    // Each instantiates the one before it ten times: ten million modules from a few hundred bytes.
+    // Each component instantiates the previous one ten times, so a few hundred bytes yield ten million module
+    // instances.
     let mut text = String::from("(component $c0 (core module $m) (core instance (instantiate $m)))");
     for level in 1..8 {
         let instances = "(instance (instantiate $below))".repeat(10);
@@ -293,7 +296,8 @@ fn components_that_unfold_into_millions_of_instances_are_refused() {
     assert!(matches!(refusal, PluginRefusal::TooMany { what: "instances", .. }), "{refusal}");
 }
 
-/// A function whose body repeats a text, over locals of its own.
+/// Builds a component with one function that has `locals` locals. Its body is `before`, `text` and `after`,
+/// each repeated `count` times.
 fn repeated(locals: usize, before: &str, count: usize, text: &str, after: &str) -> Vec<u8> {
     let locals = "i32 ".repeat(locals);
     let body = before.repeat(count) + &text.repeat(count) + &after.repeat(count);
@@ -307,7 +311,7 @@ fn functions_that_take_minutes_to_compile_are_refused_in_no_time() {
         assert!(matches!(refusal, PluginRefusal::TooMany { what, .. } if what == expected), "{refusal}");
     };
     let one = "units of compilation effort in one function";
-    // Each took between twenty seconds and minutes, from 30 to 250 KB.
+    // These functions of 30 to 250 KB each take between twenty seconds and several minutes to compile.
     refused(&repeated(4_000, "", 8_000, "local.get 3 if i32.const 1 local.set 9 end ", ""), one);
     refused(&repeated(20_000, "", 4_000, "loop local.get 3 br_if 0 end ", ""), one);
     refused(&repeated(1, "", 12_000, "loop local.get 0 br_if 0 end ", ""), one);
@@ -322,7 +326,8 @@ fn functions_that_take_minutes_to_compile_are_refused_in_no_time() {
 
 #[test]
 fn functions_that_do_nothing_take_their_time_as_well() {
-    // Measured: thousands of empty functions take seconds, and so do millions of locals in a few kilobytes.
+    // In measurements, thousands of empty functions take seconds to compile, and so do millions of locals
+    // declared in a few kilobytes.
     let limits = PluginLimits { effort_max: 300_000, ..PluginLimits::default() };
     let empty = wat(&format!("(component (core module {}))", "(func) ".repeat(1_000)));
     let locals = wat(&format!(
@@ -347,7 +352,8 @@ fn large_ordinary_functions_pass() {
             "only what is not there is missed: {refusal}"
         );
     };
-    // A switch of 1,000 cases over 200 locals, 100,000 straight instructions, and loops 20 deep.
+    // A switch with 1,000 cases over 200 locals, 100,000 straight-line instructions, and loops nested 20
+    // deep.
     let cases: String = (0..1_000).map(|case| format!("{case} ")).collect();
     let switch = format!("local.get 0 br_table {cases} end ");
     passes(&wat(&format!(
@@ -366,7 +372,7 @@ fn types_that_unfold_exponentially_are_cut() {
     for level in 1..16 {
         types += &format!("(type $t{level} (tuple $t{0} $t{0}))", level - 1);
     }
-    // As a parameter of a function that the contract has.
+    // Use the type as a parameter of a function in the contract.
     let import =
         r#"(import "quorate:machine/host@0.1.0" (instance (export "random" (func (param "t" $t15)))))"#;
     let refusal = refusal(&wat(&format!("(component {types} {import})")));

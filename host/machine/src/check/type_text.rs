@@ -1,15 +1,16 @@
-//! Component types as text, the way WIT writes them, so that they can be compared with the contract and shown
-//! to the author of a plugin.
+//! Formats component types in WIT syntax, so that they can be compared with the contract and shown to a
+//! plugin's author.
 
 use wasmparser::component_types::{
     ComponentDefinedType, ComponentEntityType, ComponentFuncTypeId, ComponentValType,
 };
 use wasmparser::types::TypesRef;
 
-/// Types may be nested so that their text grows exponentially. Nothing in the contract is as long as this.
+/// The length at which a formatted type is truncated, because nesting can make it grow exponentially. Every
+/// type in the contract is shorter.
 const TEXT_BYTES_MAX: usize = 512;
 
-/// The type of a function; of anything else, what it is.
+/// Formats a function's signature. For any other item, returns the name of its kind.
 pub(crate) fn entity(types: TypesRef<'_>, item: ComponentEntityType) -> String {
     match item {
         ComponentEntityType::Func(id) => function(types, id),

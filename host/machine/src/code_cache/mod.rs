@@ -1,8 +1,8 @@
-//! Compiled code on this node's disk, so that a plugin is compiled once and not at every start.
+//! Caches compiled code on disk, so that a plugin is not recompiled at every start.
 //!
-//! Native code is run as it is, so a file is only ever taken when it says that an owner of the folder wrote it,
-//! for this plugin, with this engine, on this kind of processor, and when its checksum holds. Nothing depends on
-//! the cache: what cannot be read or written is compiled.
+//! Cached native code runs unchecked, so a file is loaded only if its checksum is valid and its header
+//! matches the directory's owner, the plugin, the engine and the CPU features. The cache is only an
+//! optimization: after a read or write failure, the plugin is compiled again.
 
 mod file;
 mod processor;
@@ -16,36 +16,38 @@ use std::{
 };
 use wasmtime::{Engine, Result, component::Component};
 
-/// Nobody writes a file for so long: one that is not whole by then was cut off.
+/// The age at which a temporary file counts as left over from an interrupted write.
 const WRITTEN_WITHIN: Duration = Duration::from_secs(60 * 60);
 
-/// How many bytes of code a shared folder has, unless somebody says it.
+/// The default size limit of a shared cache directory.
 const SHARED_BYTES_MAX: u64 = 1 << 30;
 
-/// Where compiled code is kept, and how much of it.
+/// The location and size of the on-disk cache of compiled code.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CodeCacheConfig {
-    /// A folder for nothing else.
+    /// A directory dedicated to the cache.
     pub folder: PathBuf,
-    /// Whose folder it is. Code that another owner compiled is never loaded, and removed with whatever else is there.
-    /// None: all programs of one user share it, and nobody else may write to it.
+    /// Identifies the directory's owner. Code compiled by another owner is never loaded, and is removed along
+    /// with all unrelated files. With `None`, all programs of one user share the directory, and no other user
+    /// may write to it.
     pub owner: Option<String>,
-    /// How many bytes the files may have, all together, whoever wrote them; what was used last is kept.
+    /// The maximum total size of the cache files, including those of other programs. The least recently used
+    /// are evicted first.
     pub bytes_max: u64,
 }
 
 impl CodeCacheConfig {
-    /// A folder that all programs of one user share.
+    /// Returns the configuration for a directory that all programs of one user share.
     #[must_use]
     pub fn shared(folder: impl Into<PathBuf>) -> Self {
         Self { folder: folder.into(), owner: None, bytes_max: SHARED_BYTES_MAX }
     }
 }
 
-/// The files of one engine.
+/// One engine's on-disk cache of compiled plugins.
 pub(crate) struct CodeCache {
     folder: PathBuf,
-    /// What a file must say of itself, but for the plugin: engine, processor and owner.
+    /// Identifies the engine build, the CPU features and the owner. A file's header must match it.
     terms: String,
     bytes_max: u64,
 }
@@ -55,7 +57,7 @@ impl CodeCache {
     pub(crate) fn open(config: &CodeCacheConfig, build: &str) -> io::Result<Self> {
         create_private(&config.folder)?;
         if let Err(error) = check_private(&config.folder) {
-            // A directory that the user has named is not this program's to delete.
+            // The contents of a shared directory, which the user chose, must not be deleted.
             if config.owner.is_none() || error.kind() != io::ErrorKind::PermissionDenied {
                 return Err(error);
             }
@@ -73,10 +75,11 @@ impl CodeCache {
             }
             let name = entry.file_name().to_string_lossy().into_owned();
             let is_useless = if config.owner.is_some() {
-                // What else is there is of an older version, another processor or another owner, or was cut off.
+                // Any other file comes from another version, CPU or owner, or from an interrupted write.
                 !name.ends_with(&suffix)
             } else {
-                // What this engine cannot use may be of use to others, and what is no code is somebody's.
+                // Other engines may need the code that this one cannot use, and unrelated files belong to the
+                // user.
                 let is_old = metadata.modified()?.elapsed().is_ok_and(|elapsed| elapsed > WRITTEN_WITHIN);
                 is_old && file::is_unfinished(&name)
             };
@@ -89,8 +92,8 @@ impl CodeCache {
         Ok(cache)
     }
 
-    /// Removes what was used the longest ago, until the rest has no more bytes than it may. Looks into the folder each
-    /// time: several programs may write to it.
+    /// Evicts the least recently used files until the cache fits in `bytes_max`. Scans the directory each
+    /// time, because several programs may write to it.
     fn make_room(&self) -> io::Result<()> {
         let mut files = Vec::new();
         for entry in fs::read_dir(&self.folder)? {
@@ -113,7 +116,7 @@ impl CodeCache {
         Ok(())
     }
 
-    /// The component of this plugin, if it was compiled here before.
+    /// Returns the plugin's cached component, if there is a usable one. Removes an unusable file.
     pub(crate) fn load(&self, engine: &Engine, plugin: CodeId) -> Option<Component> {
         let path = self.path(plugin);
         let loaded = match file::read(&path, &self.header(plugin)) {
@@ -135,7 +138,7 @@ impl CodeCache {
         }
     }
 
-    /// Keeps a component's code. What fails costs the time of compiling it again, and is told.
+    /// Caches a component's code. A failure is only logged, because it costs no more than a recompilation.
     pub(crate) fn keep(&self, plugin: CodeId, component: &Component) {
         if let Err(error) = self.try_keep(plugin, component) {
             tracing::warn!(%plugin, error = %format!("{error:#}"), "failed to cache compiled code; the plugin \
@@ -152,7 +155,7 @@ impl CodeCache {
         Ok(())
     }
 
-    /// Removes the code of this plugin, if it is there. What cannot be removed goes once its room is needed.
+    /// Removes a plugin's cached code, if any. A file that cannot be removed now is evicted later.
     pub(crate) fn remove(&self, plugin: PluginDigest) {
         for execution in ExecutionVersion::ALL {
             let _ = fs::remove_file(self.path(CodeId { plugin, execution }));
@@ -168,7 +171,7 @@ impl CodeCache {
     }
 }
 
-/// What became of a file that another process, which opens the same folder, may have removed.
+/// Maps `NotFound` to `None`, because another process that opens the directory may have removed the file.
 fn unless_gone<T>(done: io::Result<T>) -> io::Result<Option<T>> {
     match done {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -176,7 +179,7 @@ fn unless_gone<T>(done: io::Result<T>) -> io::Result<Option<T>> {
     }
 }
 
-/// Nobody but this node's user is to put code into it.
+/// Creates a directory that only the current user can access, so that no other user can plant code in it.
 fn create_private(folder: &Path) -> io::Result<()> {
     let mut builder = fs::DirBuilder::new();
     builder.recursive(true);
@@ -185,7 +188,8 @@ fn create_private(folder: &Path) -> io::Result<()> {
     builder.create(folder)
 }
 
-/// Empties a directory and removes the access of other users. It may be a mount point or a link, so it is not replaced.
+/// Empties a directory and revokes other users' access. The directory may be a mount point or a link, so it
+/// is not replaced.
 fn make_private(directory: &Path) -> io::Result<()> {
     #[cfg(unix)]
     fs::set_permissions(directory, std::os::unix::fs::PermissionsExt::from_mode(0o700))?;
@@ -198,10 +202,10 @@ fn make_private(directory: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Refuses a folder that was there before, if others may put code into it.
+/// Fails if other users can write to the directory, which is possible if it already existed.
 #[cfg(unix)]
 fn check_private(folder: &Path) -> io::Result<()> {
-    /// Who may write beside the owner: its group, and everybody.
+    /// The write permission bits for the group and for others.
     const WRITTEN_BY_OTHERS: u32 = 0o022;
     let mode = std::os::unix::fs::PermissionsExt::mode(&fs::metadata(folder)?.permissions());
     if mode & WRITTEN_BY_OTHERS == 0 {
@@ -218,11 +222,11 @@ fn check_private(_: &Path) -> io::Result<()> {
 
 #[allow(unsafe_code)]
 fn load_code(engine: &Engine, code: &[u8]) -> Result<Component> {
-    // SAFETY: the bytes must be what `Component::serialize` gave, or arbitrary code runs. They come from
-    // `file::read`, which takes them only from a file whose checksum holds and which says that it was written
-    // by the owner of this folder, for this plugin, engine and processor; that owner writes nothing there but
-    // what `Component::serialize` gives it. Whoever can write such a file on purpose is the user that this
-    // process runs as, and could replace the program as well. wasmtime itself refuses code of another
-    // version, other settings or missing features of the processor.
+    // SAFETY: the bytes must be the output of `Component::serialize`, or arbitrary code runs. They come from
+    // `file::read`, which accepts only a file with a valid checksum and a header that matches this
+    // directory's owner, the plugin, the engine and the CPU. That owner writes only the output of
+    // `Component::serialize` there. Only the user that runs this process can forge such a file, and that user
+    // could also replace the program. wasmtime itself rejects code compiled for another version, other
+    // settings or missing CPU features.
     unsafe { Component::deserialize(engine, code) }
 }

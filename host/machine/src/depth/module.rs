@@ -26,7 +26,7 @@ pub(super) struct ModuleRewriter<'a> {
 }
 
 impl<'a> ModuleRewriter<'a> {
-    /// Takes a payload that `validator` has already seen.
+    /// Adds a payload that `validator` has already processed.
     pub(super) fn add_section(
         &mut self,
         payload: &Payload<'_>,
@@ -84,7 +84,7 @@ impl<'a> ModuleRewriter<'a> {
         })
     }
 
-    /// The rewritten module.
+    /// Encodes the rewritten module.
     pub(super) fn finish(mut self) -> Vec<u8> {
         let mut names = NameMap::new();
         if self.sections.code.count > 0 {

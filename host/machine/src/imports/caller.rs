@@ -1,4 +1,4 @@
-//! `quorate:machine/caller`.
+//! Implements `quorate:machine/caller`, which identifies the sender of the current request.
 
 use crate::{check::CALLER, fuel, state::State};
 use quorate_types::Caller;

@@ -1,4 +1,4 @@
-//! `quorate:machine/host`.
+//! Implements `quorate:machine/host`: group identity, logging, events, random numbers, proposals and timers.
 
 use super::{copied, copied_for_entry, length};
 use crate::{
@@ -21,7 +21,7 @@ struct Group {
     name: String,
 }
 
-// wasmtime makes the variants from their numbers.
+// Only wasmtime constructs the variants, from their discriminants.
 #[allow(dead_code)]
 #[derive(Clone, Copy, ComponentType, Lift)]
 #[component(enum)]
@@ -114,7 +114,7 @@ fn emit(mut context: Context<'_>, topic: &WasmStr, payload: &WasmList<u8>) -> Re
         state.topic = Some(topic.clone());
     }
     if state.events.is_empty() {
-        // Most commands have one, and all of an entry are held at once.
+        // Most commands emit a single event, and the events of a whole entry are held in memory together.
         state.events.reserve_exact(1);
     }
     state.events.push(Event { topic, payload });
@@ -151,8 +151,8 @@ fn propose(mut context: Context<'_>, command: &WasmList<u8>) -> Result<()> {
     Ok(())
 }
 
-/// The replica, which knows the timers that are pending, holds them to the group's limit once the call has
-/// ended.
+/// Sets a timer, or cancels it if `at_ms` is `None`. Only the replica knows the pending timers, so it checks
+/// their total against the group's limit after the call.
 fn change_timer(mut context: Context<'_>, what: &str, id: u64, at_ms: Option<u64>) -> Result<()> {
     if !matches!(context.data().phase, Phase::Apply | Phase::Release | Phase::Adopt) {
         return Err(context.data_mut().not_allowed(what, "only in apply and when a timer fires"));

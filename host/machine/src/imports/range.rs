@@ -1,4 +1,5 @@
-//! `quorate:machine/range`.
+//! Implements `quorate:machine/range`: the current routing key, key positions and the bounds of the group's
+//! range.
 
 use super::length;
 use crate::{
@@ -50,7 +51,8 @@ fn bounds(mut context: Context<'_>) -> Result<(StartAndEnd,)> {
     Ok(((start.into(), end.map(Vec::from)),))
 }
 
-/// An instance learns its range after it has started. An earlier answer would be wrong, and might be cached.
+/// Traps unless the range is known. An instance learns its range after it has started, so an earlier answer
+/// would be wrong, and the plugin might cache it.
 fn require_range(context: &mut Context<'_>, function: &str) -> Result<()> {
     match context.data().phase {
         Phase::Start | Phase::StateVersion => {

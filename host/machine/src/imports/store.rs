@@ -1,4 +1,4 @@
-//! `quorate:machine/store`.
+//! Implements `quorate:machine/store`, the ordered key-value store of a store machine.
 
 use super::{copied, copied_for_entry};
 use crate::{
@@ -40,7 +40,8 @@ pub(super) fn add(linker: &mut Linker<State>) -> Result<()> {
 
 fn get(mut context: Context<'_>, key: &Bytes) -> Result<(Option<Vec<u8>>,)> {
     fuel::charge(&mut context, fuel::CALL + fuel::STORE_READ + fuel::bytes(key.len()))?;
-    // Read from the plugin's memory without a copy: the store is out of the way for as long.
+    // Read the key directly from the plugin's memory. The store is moved out of the state meanwhile, because
+    // the memory borrows the context.
     let Some(store) = context.data_mut().store.take() else {
         return Err(no_store(&mut context, "store.get"));
     };
@@ -89,7 +90,7 @@ fn scan(
     Ok((pairs.collect(),))
 }
 
-/// Pays for a range and copies its ends.
+/// Charges fuel for a range operation, and copies the bounds out of the plugin's memory.
 fn range(context: &mut Context<'_>, cost: u64, start: &Bytes, end: Option<&Bytes>) -> Result<KeyRange> {
     let bytes = start.len().saturating_add(end.map_or(0, WasmList::len));
     fuel::charge(&mut *context, fuel::CALL + cost + fuel::bytes(bytes))?;
@@ -116,7 +117,7 @@ fn no_store(context: &mut Context<'_>, what: &str) -> wasmtime::Error {
     context.data_mut().not_allowed(what, "where the store is not available")
 }
 
-// By value, as `map_err` hands it over.
+// Aborts the call: an exceeded limit becomes a trap, and a storage failure a host fault.
 fn stopped(context: &mut Context<'_>, error: StoreError) -> wasmtime::Error {
     match error {
         StoreError::Host(fault) => context.data_mut().fault(fault),

@@ -1,3 +1,5 @@
+//! Calls a plugin's `quorate:machine/lifecycle` callbacks.
+
 use super::{Terms, WasmInstance};
 use crate::{outcome::Watchdog, state::Phase};
 use quorate_replica::ports::{Callback, HostFault, LifecycleEvent, StoreView, Trap};
@@ -5,7 +7,7 @@ use quorate_types::{MemberRole, Position};
 use std::{mem, sync::Arc};
 
 impl WasmInstance {
-    /// Runs the callback of an event.
+    /// Runs the callback for a lifecycle event. A callback that traps proposes nothing.
     pub(super) fn tell(
         &mut self,
         at: Position,
@@ -28,8 +30,8 @@ impl WasmInstance {
     fn call_back(&mut self, at: Position, event: &LifecycleEvent) -> Result<Result<(), Trap>, HostFault> {
         let plugin = self.plugin.clone();
         let Some(exports) = plugin.exports.lifecycle.as_ref() else { return Ok(Ok(())) };
-        // A change of members is told to leaders and followers alike; the replica drops what a follower
-        // proposes.
+        // Leaders and followers are both notified of membership changes. The replica drops a follower's
+        // proposals.
         let leads = matches!(
             event,
             LifecycleEvent::LeaderStart { .. } | LifecycleEvent::ConfigurationCommitted { .. }

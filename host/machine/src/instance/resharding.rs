@@ -1,4 +1,5 @@
-//! Calls of `quorate:machine/resharding`. The replica validates the border and limits the slice.
+//! Calls a plugin's `quorate:machine/resharding` exports. The replica validates the returned boundary and
+//! limits the size of the slice.
 
 use super::{Terms, WasmInstance};
 use crate::{outcome::Watchdog, state::Phase, text::shown};

@@ -1,3 +1,5 @@
+//! Calls a plugin's `quorate:machine/timers` export.
+
 use super::WasmInstance;
 use bytes::Bytes;
 use quorate_replica::{
@@ -6,11 +8,11 @@ use quorate_replica::{
 };
 use quorate_types::Position;
 
-/// What `fired` answers.
+/// The return type of `fired`: success or a rejection.
 type Answer = (Result<(), Vec<u8>>,);
 
 impl WasmInstance {
-    /// Tells the plugin that a timer fires.
+    /// Calls the plugin's `fired` export for the timer `id`.
     pub(super) fn fire(
         &mut self,
         position: Position,

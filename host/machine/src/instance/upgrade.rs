@@ -1,3 +1,5 @@
+//! Calls a plugin's `quorate:machine/upgrade` exports, which report and migrate the version of its state.
+
 use super::{Terms, WasmInstance};
 use crate::{
     outcome::Watchdog,
@@ -12,11 +14,11 @@ use quorate_types::Position;
 use std::io::Read;
 use wasmtime::component::ComponentExportIndex;
 
-/// What `migrate` answers.
+/// The return type of `migrate`: success or an error message.
 type Answer = (Result<(), String>,);
 
 impl WasmInstance {
-    /// The version of the state that the plugin keeps, as it says itself; 0 when it says nothing of it.
+    /// Returns the state version that the plugin reports, or 0 if it does not export `upgrade`.
     pub(crate) fn state_version(&mut self) -> Result<Result<u32, Trap>, HostFault> {
         let plugin = self.plugin.clone();
         let Some(exports) = plugin.exports.upgrade.as_ref() else { return Ok(Ok(0)) };

@@ -1,4 +1,4 @@
-//! The exported functions through which the host reaches a component's globals and memories.
+//! Calls the accessors: functions added to a component that let the host access its globals and memories.
 
 use crate::state::State;
 use quorate_types::PluginDigest;
@@ -7,7 +7,7 @@ use wasmtime::{
     component::{Component, ComponentExportIndex, Instance, TypedFunc, WasmList},
 };
 
-/// A kind of exported function. A component has a numbered series of each kind.
+/// A kind of accessor function. A component exports a numbered series of each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Accessor {
     /// `func(operation: u32) -> u64`: runs an [`Operation`] on one core instance.
@@ -30,9 +30,9 @@ impl Accessor {
 /// The argument of [`Accessor::Control`].
 #[derive(Clone, Copy)]
 pub(super) enum Operation {
-    /// Copies each mutable global to its shadow.
+    /// Copies each mutable global to its shadow global.
     Save,
-    /// Copies each shadow back.
+    /// Copies each shadow global back to the original.
     Restore,
     /// Returns a hash of the mutable globals, and of the size and the null elements of each table. WebAssembly cannot
     /// compare function references.
@@ -62,7 +62,7 @@ impl Accessors {
         functions.collect::<Result<_>>().map(Controls)
     }
 
-    /// Views of the instance's memories, at their current sizes. Nothing is copied.
+    /// Returns views of the instance's memories, at their current sizes. Nothing is copied.
     pub(super) fn memories(
         &self,
         store: &mut Store<State>,
@@ -79,7 +79,7 @@ impl Accessors {
         memories
     }
 
-    /// A copy of all memories, and the hashes of all globals and tables.
+    /// Returns a copy of all memories, and the hashes of all globals and tables.
     pub(crate) fn dump(
         &self,
         store: &mut Store<State>,
@@ -102,7 +102,8 @@ impl Controls {
     }
 }
 
-/// Accessors run none of the plugin's code, and always terminate. The next call of the plugin sets its own limits.
+/// Removes the fuel and time limits. Accessors run none of the plugin's code and always terminate, and the
+/// next plugin call sets its own limits.
 fn lift_limits(store: &mut Store<State>) -> Result<()> {
     store.set_epoch_deadline(u32::MAX.into());
     store.set_fuel(u32::MAX.into())

@@ -5,7 +5,8 @@
 
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
-/// Each new instance earns one credit, so at least one in this many gets a baseline.
+/// The credits that capturing a baseline costs. Each new instance earns one credit, so at least one in this
+/// many gets a baseline.
 const CAPTURE_CREDITS: u32 = 64;
 const REUSE_CREDITS: u32 = CAPTURE_CREDITS / 2;
 const CREDITS_MAX: u32 = 16 * CAPTURE_CREDITS;

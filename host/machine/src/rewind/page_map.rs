@@ -1,8 +1,8 @@
-//! Asks Linux which pages of a private mapping may differ from its backing.
+//! Queries Linux for the pages of a private mapping that may differ from its backing.
 //!
-//! A page is *private* if it is present or swapped out, and does not belong to a file. That covers every modified page,
-//! including one that the kernel is migrating, which counts as swapped out, or has merged with the zero page. The
-//! kernel's flags for dirty and written pages are not used.
+//! A page is *private* if it is present or swapped out, and does not belong to a file. That covers every
+//! modified page, including one that the kernel is migrating, which counts as swapped out, or has merged with
+//! the zero page. The kernel's flags for dirty and written pages are not used.
 
 use memmap2::MmapMut;
 use std::{
@@ -14,7 +14,7 @@ use std::{
 
 const PATH: &str = "/proc/self/pagemap";
 
-// The bits of a page's entry in that file.
+// The flag bits of an entry in `/proc/self/pagemap`.
 const PRESENT: u64 = 1 << 63;
 const SWAPPED: u64 = 1 << 62;
 const FILE: u64 = 1 << 61;
@@ -31,7 +31,7 @@ impl PageMap {
     /// Selects the fastest permitted method that passes a self-test.
     ///
     /// # Errors
-    /// If no method works, as on other systems than Linux.
+    /// If no method works, as on systems other than Linux.
     pub(crate) fn open(may_scan: bool) -> io::Result<Self> {
         let mut map =
             Self { file: File::open(PATH)?, page_bytes: rustix::param::page_size(), scans: may_scan };
@@ -42,7 +42,8 @@ impl PageMap {
         Ok(map)
     }
 
-    /// Emulators and sandboxes may offer the interfaces without their behavior.
+    /// Checks that a modified page is found and reverted. Emulators and sandboxes may offer the interfaces
+    /// without implementing them.
     fn self_test(&self) -> io::Result<()> {
         let mut memory = MmapMut::map_anon(2 * self.page_bytes)?;
         memory[self.page_bytes] = 1;
@@ -59,7 +60,7 @@ impl PageMap {
         self.page_bytes
     }
 
-    /// The offsets of the private pages in ascending order. `memory` must consist of whole pages.
+    /// Returns the offsets of the private pages in ascending order. `memory` must consist of whole pages.
     pub(super) fn private_pages(&self, memory: &[u8]) -> io::Result<Vec<usize>> {
         if self.scans { self.scan(memory) } else { self.read(memory) }
     }
@@ -114,7 +115,7 @@ mod scan {
     pub(super) const FILE: u64 = 1 << 2;
     pub(super) const PRESENT: u64 = 1 << 3;
     pub(super) const SWAPPED: u64 = 1 << 4;
-    /// The regions that one call may return.
+    /// The maximum number of regions that one call returns.
     pub(super) const REGIONS_MAX: usize = 128;
 
     #[derive(Default)]
@@ -163,7 +164,8 @@ mod tests {
 
     const PAGES: usize = 1_000;
 
-    /// A private mapping of a file of ones, in which every page was read and every third one was modified.
+    /// Returns a private mapping of a file filled with ones, in which every page was read and every third
+    /// page was modified, and the offsets of the modified pages.
     #[allow(unsafe_code)]
     fn partly_modified(page_bytes: usize) -> (MmapMut, Vec<usize>) {
         let file = tempfile::tempfile().expect("a temporary file");

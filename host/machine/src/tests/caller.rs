@@ -1,3 +1,5 @@
+//! Tests of the `caller` interface.
+
 use super::kit::{Guest, Run as _, apply, at, query, reply};
 use quorate_replica::{Overlay, ports::Outcome};
 use quorate_types::Caller;

@@ -1,3 +1,5 @@
+//! Tests of creating an engine, and of compiling and starting plugins.
+
 use super::kit::{Guest, Run as _, apply, engine, group, reply, small, trapped, wat};
 use crate::{Engine, EngineConfig, PluginRefusal, WASMTIME_VERSION};
 use quorate_replica::ports::{GroupLimits, Plugin, TrapKind};
@@ -34,7 +36,7 @@ fn the_wasmtime_version_is_the_one_that_is_linked() {
 
 #[test]
 fn simd_runs_on_the_oldest_processors() {
-    // A swizzle and a float rounding, which have instructions of their own only on newer ones.
+    // A swizzle and a float rounding, which have dedicated instructions only on newer CPUs.
     let guest = Guest::store().apply(
         "(i64.extend_i32_u (i8x16.extract_lane_u 0 (i8x16.swizzle
             (v128.const i8x16 9 8 7 6 5 4 3 2 1 0 1 2 3 4 5 6) (v128.const i8x16 3 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0))))
@@ -74,8 +76,7 @@ fn a_plugin_that_begins_with_more_memory_than_groups_allow_is_refused() {
     let refusal = engine().compile(&Guest::store().pages(5_000).bytes()).expect_err("313 MiB");
     assert!(matches!(refusal, PluginRefusal::DoesNotStart { .. }), "{refusal}");
     let limits = GroupLimits { memory_bytes_max: 64 << 10, ..GroupLimits::default() };
-    // Where the group allows less than the check did, that is an outcome of its commands and no fault of this
-    // host.
+    // If the group's limit is below that of the trial start, commands trap. This is not a host fault.
     let call = apply(Guest::store().pages(2).start_with(&limits).as_mut(), b"");
     let (kind, message) = trapped(&call);
     assert_eq!(kind, TrapKind::OutOfMemory, "it needs two pages");
@@ -118,7 +119,7 @@ fn compiling_on_several_threads_gives_plugins_that_work() {
 
 #[test]
 fn a_component_of_many_core_modules_fits_into_the_pool() {
-    // As Python's does: each module with a memory and a table of its own.
+    // As in a Python plugin, each module has its own memory and table.
     let modules: String = (0..20)
         .map(|number| {
             format!(
@@ -128,6 +129,6 @@ fn a_component_of_many_core_modules_fits_into_the_pool() {
         .collect();
     let guest = Guest::store().top(&modules);
     assert_eq!(reply(apply(guest.start().as_mut(), b"x")), "x");
-    // The text is that of a component in the first place.
+    // Sanity check: the text is a valid component.
     assert!(!wat(&guest.text()).is_empty());
 }

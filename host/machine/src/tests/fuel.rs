@@ -1,3 +1,5 @@
+//! Tests that fuel consumption is exact and deterministic.
+
 use super::kit::{Guest, Run as _, apply, at, engine, group, reply, small};
 use crate::{Engine, EngineConfig};
 use bytes::Bytes;
@@ -7,7 +9,8 @@ use quorate_replica::{
 };
 use quorate_types::ExecutionVersion;
 
-/// Burns fuel in proportion to the first byte of the command, after a few calls of the host.
+/// A plugin that makes a few host calls, and then consumes fuel in proportion to the first byte of the
+/// command.
 fn worker() -> Guest {
     Guest::store().apply(
         "(drop (call $random))
@@ -28,7 +31,7 @@ fn burnt(instance: &mut dyn Instance, command: &'static [u8]) -> u64 {
 
 #[test]
 fn the_fuel_of_a_command_is_known_to_the_unit() {
-    // Replicas agree on these numbers: other costs need a new execution version.
+    // Replicas must agree on these values. Changing a cost requires a new execution version.
     for (version, expected) in
         [(ExecutionVersion::V1, (38, [3_889, 7_889])), (ExecutionVersion::V2, (62, [3_913, 7_913]))]
     {

@@ -1,3 +1,5 @@
+//! Tests of the `host` interface: group identity, logging, events and random numbers.
+
 use super::kit::{Guest, Run as _, apply, at, data, query, reply, trapped};
 use bytes::Bytes;
 use quorate_replica::{
@@ -75,7 +77,8 @@ fn logs_of_one_call_do_not_show_in_the_next() {
     assert_eq!(apply(instance.as_mut(), b"").logs.len(), 0);
 }
 
-/// Emits `topic` with the command as its payload, and answers as the first byte says.
+/// A plugin that emits the command as an event on `topic`. It then traps if the first byte is `!`, rejects if
+/// it is `-`, and otherwise replies.
 fn emitter() -> Guest {
     Guest::store().module(&data(512, "topic")).apply(
         "(call $emit (i32.const 512) (i32.const 5) (local.get $ptr) (local.get $len))
@@ -134,7 +137,7 @@ fn a_command_may_not_propose() {
     assert!(trapped(&call).1.contains("only in a lifecycle callback"));
 }
 
-/// Draws as many numbers as the command has bytes and answers with the last.
+/// A plugin that generates one random number per byte of the request, and replies with the last.
 fn gambler() -> Guest {
     let body = "(loop $again (result i64)
             (call $random)
@@ -152,7 +155,7 @@ fn drawn(position: Position, count: usize) -> Bytes {
 
 #[test]
 fn random_numbers_are_the_same_on_every_replica() {
-    // Golden: replicas of different versions must agree on these.
+    // Golden values: replicas on different releases must agree on them.
     let numbers = [1, 2]
         .map(|count| u64::from_le_bytes(drawn(at(10), count).as_ref().try_into().expect("eight bytes")));
     assert_eq!(numbers, [15_722_212_022_720_613_074, 18_168_463_139_138_816_410]);

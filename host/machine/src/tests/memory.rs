@@ -1,3 +1,5 @@
+//! Tests of the limits on memories and tables, and of per-tenant memory accounting.
+
 use super::kit::{Guest, Run as _, apply, engine, reply, trapped};
 use crate::Engine;
 use quorate_replica::ports::{Call, GroupInfo, GroupLimits, Plugin, TrapKind};
@@ -6,8 +8,8 @@ use std::sync::atomic::Ordering;
 
 const MIB: u64 = 1 << 20;
 
-/// Asks for so many pages as the two bytes of the command say, and traps as allocators do when it gets none,
-/// unless the command has a third byte.
+/// A plugin that grows its memory by the page count in the command's first two bytes. If that fails, it traps
+/// like an allocator, or rejects if the command has a third byte.
 fn grower() -> Guest {
     Guest::store().apply(
         "(if (i32.eq (memory.grow (i32.load16_u (local.get $ptr))) (i32.const -1)) (then
@@ -39,7 +41,8 @@ fn a_plugin_that_copes_with_a_refused_growth_goes_on() {
 
 #[test]
 fn a_growth_past_what_memory_can_address_is_no_fault_of_the_host() {
-    // 65,535 pages more than one: 4 GiB, and with the largest limit there is.
+    // The group has the highest possible limit, 4 GiB, and the growth exceeds what a 32-bit memory can
+    // address.
     let limits = GroupLimits { memory_bytes_max: 4 << 30, ..GroupLimits::default() };
     let guest = Guest::store().apply(
         "(if (i32.ne (memory.grow (i32.const 65536)) (i32.const -1)) (then unreachable))

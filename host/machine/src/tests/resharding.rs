@@ -1,3 +1,5 @@
+//! Tests of the `range` imports and the `resharding` exports.
+
 use super::kit::{Guest, Run as _, Sink, apply, at, engine, query, reply, trapped};
 use crate::PluginRefusal;
 use quorate_replica::{
@@ -8,7 +10,7 @@ use quorate_types::{Bounds, Partitioning, RangeState, Route};
 use std::{io, sync::Arc};
 
 const OK: &str = "(call $ok (i32.const 0) (i32.const 0))";
-/// Replies with the list at address 104.
+/// WAT that replies with the list at address 104.
 const LIST: &str = "(call $ok (i32.load (i32.const 104)) (i32.load (i32.const 108)))";
 
 fn guest(body: &str) -> Guest {

@@ -1,7 +1,10 @@
+//! Tests that an instance slot is fully reset before it is reused.
+
 use super::kit::{Guest, Run as _, apply, group, reply, small};
 use quorate_replica::ports::{GroupLimits, Plugin};
 
-/// Writes to each of 16 pages, and to a table; answers with how many of those places were not as they begin.
+/// WAT that writes to 16 pages and one table element, and replies with how many of them were already
+/// modified.
 const MARKS: &str = "
     (drop (memory.grow (i32.const 16)))
     (local.set $len (i32.const 60000))
@@ -19,7 +22,7 @@ const MARKS: &str = "
 fn an_instance_finds_nothing_of_the_one_before_it() {
     for guest in [Guest::store(), Guest::memory()] {
         let guest = guest.module("(table $marked 10000 funcref) (func $mark) (elem declare func $mark)");
-        // An instance gets the slot that another one of its plugin left, if there is one.
+        // A new instance reuses a slot of the same plugin, if one is free.
         let plugin = guest.apply(MARKS).compile();
         for _ in 0..100 {
             let mut instance = plugin.start(&group(), &GroupLimits::default()).expect("the guest starts");
@@ -29,7 +32,8 @@ fn an_instance_finds_nothing_of_the_one_before_it() {
     }
 }
 
-/// A slot passes between tenants. No test can have the system move a page at the very moment at which it is reset.
+/// Slots are reused across tenants, and the scan can miss a page that the kernel is migrating. No test can
+/// trigger that race, so this checks the setting.
 #[test]
 fn no_slot_is_reset_by_what_the_page_tables_say() {
     assert_eq!(crate::settings::pool(&small(), 0).get_pagemap_scan(), wasmtime::Enabled::No);

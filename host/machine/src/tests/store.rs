@@ -1,3 +1,5 @@
+//! Tests of the `store` interface.
+
 use super::kit::{BrokenView, Guest, MapView, Run as _, apply, at, data, query, reply, trapped};
 use bytes::Bytes;
 use quorate_replica::{
@@ -17,7 +19,7 @@ fn run(guest: &Guest, view: Arc<dyn StoreView>, command: &'static [u8]) -> (Call
     (call, overlay.into_changes())
 }
 
-/// Answers with the value of the key, or rejects.
+/// A plugin that replies with the value of the requested key, or rejects if the key is missing.
 fn getter() -> Guest {
     let body = "(call $get (local.get $ptr) (local.get $len) (i32.const 64))
         (if (result i32) (i32.load8_u (i32.const 64))
@@ -71,7 +73,8 @@ fn delete_range_removes_what_is_in_it() {
     assert_eq!(changes.removed[0].end, None);
 }
 
-/// Scans all with limit and direction from the command, and answers with the first pair's key and value.
+/// A plugin that scans the whole store with the limit and direction in the request, and replies with the
+/// first pair as `key=value`.
 fn scanner() -> Guest {
     let body = "(call $scan (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0)
             (i32.load8_u (local.get $ptr)) (i32.load8_u offset=1 (local.get $ptr)) (i32.const 64))
@@ -184,7 +187,7 @@ fn a_broken_disk_is_a_fault_and_no_outcome() {
     }
 }
 
-/// Puts a key of so many bytes with a value of so many, from the first two bytes of the command.
+/// A plugin that puts two pairs. The command's first two bytes are the key length and the value length.
 fn putter() -> Guest {
     Guest::store().apply(
         "(call $put (i32.const 0) (i32.load8_u (local.get $ptr)) (i32.const 0) (i32.load8_u offset=1 (local.get $ptr)))

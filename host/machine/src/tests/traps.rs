@@ -1,3 +1,5 @@
+//! Tests of how failed calls are classified as traps or host faults.
+
 use super::kit::{Guest, Run as _, apply, at, group, query, reply, small, trapped};
 use crate::{Engine, EngineConfig};
 use bytes::Bytes;
@@ -10,7 +12,7 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
-/// Runs something while the engine's clock goes round as fast as it can.
+/// Runs `run` while another thread ticks the engine's clock as fast as it can.
 pub(super) fn while_ticking<T>(engine: &Engine, run: impl FnOnce() -> T) -> T {
     let done = AtomicBool::new(false);
     std::thread::scope(|scope| {
@@ -78,7 +80,8 @@ fn loops_of_host_calls_end() {
         let guest = Guest::store().apply(&format!("(loop $again {host_call} (br $again)) unreachable"));
         let limits = GroupLimits { fuel_per_command: 10_000_000, ..GroupLimits::default() };
         let call = apply(guest.start_with(&limits).as_mut(), b"");
-        // `group` allocates its name anew each time; with the guest's allocator that ends in either way.
+        // Each `group` call allocates the name in the guest, so that loop may run out of either fuel or
+        // memory.
         assert!(matches!(trapped(&call).0, TrapKind::OutOfFuel | TrapKind::OutOfMemory), "{host_call}");
         assert!(call.logs.len() <= 64);
     }
@@ -121,7 +124,8 @@ fn copying_too_much_in_one_call_traps() {
 #[test]
 fn breaking_the_component_abi_is_a_trap() {
     let bodies = [
-        // A list outside of the memory, an answer at an odd address, an answer that is neither ok nor err.
+        // An out-of-bounds list, a misaligned result, an invalid result discriminant, and an out-of-bounds
+        // result.
         "(call $ok (i32.const 65535) (i32.const 2))",
         "(i32.const 17)",
         "(call $answer (i32.const 2) (i32.const 0) (i32.const 0))",

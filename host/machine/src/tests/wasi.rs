@@ -1,8 +1,10 @@
+//! Tests of the deterministic subset of WASI.
+
 use super::kit::{Guest, Run as _, apply, engine, group, trapped, wat};
 use crate::PluginRefusal;
 use quorate_replica::ports::{Call, GroupLimits, LogLevel, Outcome, Plugin, TrapKind};
 
-/// What a guest imports of WASI, under several versions of 0.2.
+/// The WASI imports of the test guest, with a mix of 0.2.x versions.
 const IMPORTS: &str = r#"(component
     (import "wasi:io/error@0.2.3" (instance $ioerror (export "error" (type (sub resource)))))
     (alias export $ioerror "error" (type $error))
@@ -52,7 +54,7 @@ const WITH: &str = r#"(with "wasi" (instance (export "get-stdout" (func $get-std
     (export "close" (func $close)) (export "draw-bytes" (func $draw-bytes))))
     (with "libc" (instance $libc))"#;
 
-/// A guest that may call functions of WASI as well.
+/// Builds a store machine with this `apply` body, which may also call WASI functions.
 fn guest(apply: &str) -> Vec<u8> {
     with_wasi(&Guest::store().apply(apply))
 }

@@ -1,4 +1,4 @@
-//! `wasi:clocks`: the time of the command, and waits that are over at once.
+//! Implements `wasi:clocks`. The clocks return the log time of the call, and waits complete immediately.
 
 use super::resources::{Pollable, new_handle};
 use crate::{fuel, state::State};
@@ -27,8 +27,8 @@ impl Datetime {
     }
 }
 
-/// The time of the call's position. While an instance starts there is none; some runtimes take a clock that
-/// stands at zero for broken.
+/// Returns the log time of the current call, but at least 1. There is no log time during instantiation, and
+/// some language runtimes treat a clock at zero as broken.
 fn time_ms(context: &Context<'_>) -> u64 {
     context.data().position.time_ms.max(1)
 }

@@ -1,10 +1,10 @@
-//! The part of WASI 0.2 that is the same on every replica, so that what ordinary toolchains make of
-//! JavaScript, Python and Go runs as it is.
+//! Implements a deterministic subset of WASI 0.2, so that the output of standard JavaScript, Python and Go
+//! toolchains runs unchanged.
 //!
-//! Clocks read the time of the command, random numbers come from the group and the position, what is written
-//! to standard output and error goes to the log. There is nothing on standard input, no file, no argument, no
-//! variable and no network. What else the interfaces in here have traps when it is called. An interface that
-//! is not in here is refused at upload.
+//! Clocks return the log time, random numbers derive from the group and the log position, and standard output
+//! and standard error go to the log. Standard input is empty, and there are no files, arguments, environment
+//! variables or network. All other functions of the supported interfaces trap when called. A plugin that
+//! imports any other interface is refused at upload.
 
 mod cli;
 mod clocks;
@@ -20,7 +20,7 @@ use wasmtime::{
 
 type Add = fn(&mut LinkerInstance<'_, State>) -> Result<()>;
 
-/// The interfaces, without their version.
+/// The supported interfaces, by unversioned name, each with the function that links it.
 const INTERFACES: &[(&str, Add)] = &[
     ("wasi:cli/environment", cli::environment),
     ("wasi:cli/exit", cli::exit),
@@ -34,7 +34,7 @@ const INTERFACES: &[(&str, Add)] = &[
     ("wasi:cli/terminal-stdout", cli::terminal_stdout),
     ("wasi:clocks/monotonic-clock", clocks::monotonic),
     ("wasi:clocks/wall-clock", clocks::wall),
-    // There is nothing that could be opened, so no function of these is ever called for good.
+    // There are no preopened directories, so a plugin can never obtain a file descriptor to use.
     ("wasi:filesystem/preopens", cli::preopens),
     ("wasi:filesystem/types", nothing),
     ("wasi:io/error", nothing),
@@ -43,7 +43,7 @@ const INTERFACES: &[(&str, Add)] = &[
     ("wasi:random/insecure", random::insecure),
     ("wasi:random/insecure-seed", random::insecure_seed),
     ("wasi:random/random", random::random),
-    // Python's runtime imports these whatever a program does. Every function of them traps.
+    // Python's runtime always imports these. All of their functions trap.
     ("wasi:sockets/instance-network", nothing),
     ("wasi:sockets/ip-name-lookup", nothing),
     ("wasi:sockets/network", nothing),
@@ -53,26 +53,26 @@ const INTERFACES: &[(&str, Add)] = &[
     ("wasi:sockets/udp-create-socket", nothing),
 ];
 
-/// The name of an interface without its version.
+/// Strips the version from an interface name.
 fn interface(name: &str) -> &str {
     name.split_once('@').map_or(name, |(interface, _)| interface)
 }
 
 fn find(name: &str) -> Option<Add> {
     let (interface, version) = name.split_once('@')?;
-    // Later ones of 0.2 only add to it; 0.3 is asynchronous.
+    // All 0.2.x releases are backward compatible. Version 0.3 is asynchronous.
     if !version.starts_with("0.2.") {
         return None;
     }
     INTERFACES.iter().find(|(known, _)| *known == interface).map(|(_, add)| *add)
 }
 
-/// Whether an import is an interface of the part of WASI in here.
+/// Whether the import `name` is a supported WASI interface.
 pub(crate) fn offers(name: &str) -> bool {
     find(name).is_some()
 }
 
-/// Adds what a component imports of WASI, under the versions that it names.
+/// Links the WASI interfaces that a component imports, under the versions that it requests.
 pub(crate) fn add<'a>(
     linker: &mut Linker<State>,
     component: &Component,
@@ -87,11 +87,11 @@ pub(crate) fn add<'a>(
             any = true;
         }
     }
-    // Nothing but these interfaces can be left: everything else was refused when the plugin was checked.
+    // Any import that is still undefined belongs to these interfaces, because validation refused all others.
     if any { linker.define_unknown_imports_as_traps(component) } else { Ok(()) }
 }
 
-// All interfaces are added in one way.
+// The signature must match `LinkFn`.
 #[allow(clippy::unnecessary_wraps)]
 fn nothing(_: &mut LinkerInstance<'_, State>) -> Result<()> {
     Ok(())

@@ -1,4 +1,5 @@
-//! The resources of these interfaces. The host keeps nothing for any of them but its number.
+//! Defines the WASI resource types. The host stores no state for a resource other than its numeric
+//! representation.
 
 use crate::{fuel, state::State};
 use wasmtime::{
@@ -8,19 +9,19 @@ use wasmtime::{
 
 /// Standard input, which is empty.
 pub(super) struct InputStream;
-/// Standard output or error, told apart by the number of the resource.
+/// Standard output or standard error, distinguished by the resource's representation.
 pub(super) struct OutputStream;
-/// Something to wait for, which is there already.
+/// A `wasi:io/poll` pollable, which is always ready.
 pub(super) struct Pollable;
-/// Why a stream failed, which none does.
+/// The `wasi:io/error` resource. Never created, because no stream fails.
 pub(super) struct StreamFailure;
-/// A file or folder, of which there is none.
+/// A file or directory descriptor. Never created.
 pub(super) struct Descriptor;
-/// What lists a folder, of which there is none.
+/// A directory listing. Never created.
 struct DirectoryEntryStream;
-/// A terminal to read from, of which there is none.
+/// An input terminal. Never created.
 pub(super) struct TerminalInput;
-/// A terminal to write to, of which there is none.
+/// An output terminal. Never created.
 pub(super) struct TerminalOutput;
 
 impl OutputStream {
@@ -28,7 +29,7 @@ impl OutputStream {
     pub(super) const STDERR: u32 = 2;
 }
 
-/// Every interface in which a resource has a name: where it comes from, and where it is used.
+/// The resource types that each interface defines or uses.
 const NAMES: &[(&str, &[&str])] = &[
     ("wasi:cli/stderr", &["output-stream"]),
     ("wasi:cli/stdin", &["input-stream"]),
@@ -53,7 +54,7 @@ const NAMES: &[(&str, &[&str])] = &[
     ("wasi:sockets/udp", &["pollable"]),
 ];
 
-/// Adds the resources of an interface.
+/// Registers the resource types of an interface with the linker.
 pub(super) fn add(interface: &str, instance: &mut LinkerInstance<'_, State>) -> Result<()> {
     let names = NAMES.iter().find(|(known, _)| *known == interface).map_or(&[][..], |(_, names)| names);
     for name in names {
@@ -75,7 +76,8 @@ pub(super) fn add(interface: &str, instance: &mut LinkerInstance<'_, State>) -> 
     Ok(())
 }
 
-/// Implements a host function that returns a new resource. Every handle must come from here, so that rewinding sees it.
+/// Implements a host function that returns a new resource. Every handle must be created here, so that
+/// rewinding can detect it.
 pub(super) fn new_handle<T: 'static>(
     mut context: StoreContextMut<'_, State>,
     number: u32,

@@ -1,4 +1,4 @@
-//! Exports the accessors of everything that one component instantiates.
+//! Rewrites one component to export the accessors of everything that it instantiates.
 
 use super::{AccessorCounts, Instrumented, memory_name, post_return_name};
 use crate::{rewind::accessors::Accessor, sections::append_section};
@@ -16,9 +16,9 @@ pub(super) struct ComponentRewriter {
     bytes: Vec<u8>,
     modules: Vec<AccessorCounts>,
     components: Vec<AccessorCounts>,
-    /// The index of each instance, and that of its module.
+    /// The instance index and module index of each core instance.
     core_instances: Vec<(u32, u32)>,
-    /// The index of each instance, and that of its component.
+    /// The instance index and component index of each nested component instance.
     instances: Vec<(u32, u32)>,
 }
 
@@ -38,7 +38,7 @@ impl ComponentRewriter {
         self.components.push(exports);
     }
 
-    /// Copies any other section, which `validator` has already seen.
+    /// Copies a section that is not a module or a component. `validator` must have already processed it.
     pub(super) fn add(&mut self, payload: &Payload<'_>, bytes: &[u8], validator: &Validator) -> Result<()> {
         let Some((id, range)) = payload.as_section() else { return Ok(()) };
         append_section(&mut self.bytes, id, &bytes[range]);
@@ -139,13 +139,13 @@ impl Appendix {
         }
     }
 
-    /// Adds an accessor of a nested component's instance.
+    /// Re-exports an accessor of a nested component's instance.
     fn forward(&mut self, instance: u32, kind: Accessor, name: &str) {
         self.aliases.alias(Alias::InstanceExport { instance, kind: ComponentExportKind::Func, name });
         self.functions.push(kind);
     }
 
-    /// Adds an accessor of a core instance.
+    /// Lifts an accessor of a core instance to a component function.
     fn lift(&mut self, instance: u32, kind: Accessor, name: &str) {
         let function = self.alias(instance, ExportKind::Func, name);
         match kind {
@@ -160,7 +160,7 @@ impl Appendix {
         self.functions.push(kind);
     }
 
-    /// Gives a core instance's function or memory an index.
+    /// Aliases a core instance's function or memory, and returns its new index.
     fn alias(&mut self, instance: u32, kind: ExportKind, name: &str) -> u32 {
         self.aliases.alias(Alias::CoreInstanceExport { instance, kind, name });
         let next =

@@ -13,7 +13,7 @@ use wasm_encoder::{
 use wasmparser::{Operator, Payload, types::TypesRef};
 use wasmtime::{Error, Result, bail, ensure};
 
-/// Bounds the size of a control function, which the limits on uploads do not count.
+/// Bounds the size of the generated control function, which the upload limits do not cover.
 const MUTABLE_GLOBALS_MAX: usize = 4_096;
 /// A WebAssembly page has 2^16 bytes.
 const PAGE_BITS: i32 = 16;
@@ -105,7 +105,8 @@ impl<'a> ModuleRewriter<'a> {
         Ok(())
     }
 
-    /// Returns the index. The initial value is a constant, because any other would use fuel at the start.
+    /// Appends a global and returns its index. The initial value is a constant, because any other would use
+    /// fuel during instantiation.
     fn append_global(&mut self, val_type: ValType) -> Result<u32> {
         let zero = match val_type {
             ValType::I32 => ConstExpr::i32_const(0),
@@ -151,7 +152,7 @@ fn is_irreversible(operator: &Operator<'_>) -> bool {
     )
 }
 
-/// The body of an [`Accessor::Control`].
+/// Builds the body of an [`Accessor::Control`].
 fn control(globals: &[MutableGlobal], tables: Range<u32>) -> Function {
     let mut function = Function::new([(1, ValType::I64), (1, ValType::I32)]);
     let code = &mut function.instructions();

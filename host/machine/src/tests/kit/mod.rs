@@ -1,4 +1,4 @@
-//! Components from a few instructions, and short words for running them.
+//! Test helpers for building components from a few instructions, and for running them.
 
 pub(crate) use quorate_guests::{Guest, wat};
 
@@ -18,11 +18,11 @@ use std::{
     sync::{Arc, Mutex, OnceLock},
 };
 
-/// What the tests do with a guest.
+/// Compiles and starts a `Guest` on the shared test engine.
 pub(crate) trait Run {
     fn compile(&self) -> Arc<CompiledPlugin>;
 
-    /// One instance in group 7 with the default limits.
+    /// Starts an instance in group 7 with the default limits.
     fn start(&self) -> Box<dyn Instance> {
         self.start_with(&GroupLimits::default())
     }
@@ -38,12 +38,13 @@ impl Run for Guest {
     }
 }
 
-/// Settings for tests: little address space, so that many engines fit into one process.
+/// Returns an engine configuration that reserves little address space, so that many engines fit in one
+/// process.
 pub(crate) fn small() -> EngineConfig {
     EngineConfig { instances_max: 64, ..EngineConfig::default() }
 }
 
-/// The engine of all tests that do not need one of their own.
+/// Returns the engine shared by all tests that do not need their own.
 pub(crate) fn engine() -> &'static Engine {
     static ENGINE: OnceLock<Engine> = OnceLock::new();
     ENGINE.get_or_init(|| Engine::new(&small()).expect("the engine starts"))
@@ -66,7 +67,7 @@ pub(crate) fn query(instance: &mut dyn Instance, request: &'static [u8]) -> Call
     instance.query(at(10), &Bytes::from_static(request), Arc::new(EmptyView)).expect("no fault")
 }
 
-/// The reply of a call that replied.
+/// Returns the call's reply. Panics on any other outcome.
 pub(crate) fn reply(call: Call) -> Bytes {
     match call.outcome {
         Outcome::Reply(reply) => reply,
@@ -74,7 +75,7 @@ pub(crate) fn reply(call: Call) -> Bytes {
     }
 }
 
-/// The kind and message of a call that trapped.
+/// Returns the kind and message of the call's trap. Panics on any other outcome.
 pub(crate) fn trapped(call: &Call) -> (TrapKind, &str) {
     match &call.outcome {
         Outcome::Trapped(trap) => (trap.kind, &trap.message),
@@ -82,7 +83,7 @@ pub(crate) fn trapped(call: &Call) -> (TrapKind, &str) {
     }
 }
 
-/// A store in memory.
+/// An in-memory `StoreView`.
 #[derive(Default)]
 pub(crate) struct MapView(pub(crate) BTreeMap<Bytes, Bytes>);
 
@@ -113,7 +114,7 @@ impl StoreView for MapView {
     }
 }
 
-/// A store whose disk is broken.
+/// A `StoreView` whose reads all fail with a host fault.
 pub(crate) struct BrokenView;
 
 impl StoreView for BrokenView {
@@ -126,7 +127,7 @@ impl StoreView for BrokenView {
     }
 }
 
-/// A sink whose bytes can be looked at afterwards.
+/// A writer whose clones share one buffer, so that a test can inspect the written bytes.
 #[derive(Clone, Default)]
 pub(crate) struct Sink(pub(crate) Arc<Mutex<Vec<u8>>>);
 
@@ -141,7 +142,7 @@ impl Write for Sink {
     }
 }
 
-/// Text in the guest's memory: a `data` segment at an address.
+/// Returns a WAT `data` segment that puts `text` at `address` in the guest's memory.
 pub(crate) fn data(address: u32, text: &str) -> String {
     format!(r#"(data (i32.const {address}) "{text}")"#)
 }
