@@ -41,6 +41,6 @@ mod tests {
             (0..=u8::MAX).cycle().zip(lengths).map(|(byte, length)| vec![byte; length]).collect();
         let copied: Vec<_> = originals.iter().map(|original| copies.of(original)).collect();
         assert_eq!(copied, originals);
-        assert_eq!(copied[1].as_ptr_range().end, copied[2].as_ptr(), "small ones follow each other");
+        assert_eq!(copied[1].as_ptr_range().end, copied[2].as_ptr(), "small copies should be adjacent");
     }
 }

@@ -31,7 +31,7 @@ mod tests {
     #[test]
     fn instances_must_fit_into_the_systems_limit() {
         assert!(fits(14_000, LINUX_DEFAULT).is_ok());
-        let error = fits(15_000, LINUX_DEFAULT).expect_err("60,000 for the instances alone");
+        let error = fits(15_000, LINUX_DEFAULT).expect_err("the instances alone need 60,000 maps");
         let message = error.to_string();
         assert!(message.contains("vm.max_map_count=68192"), "{message}");
         assert!(message.contains("instances_max"), "{message}");

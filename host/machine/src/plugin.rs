@@ -160,7 +160,7 @@ impl CompiledPlugin {
     pub(crate) fn start_measured(&self, group: &GroupInfo, limits: &GroupLimits) -> WasmInstance {
         WasmInstance::start(self.inner.clone(), group, limits, Purpose::Trial)
             .expect("no fault")
-            .expect("it starts")
+            .expect("the plugin should start")
     }
 
     /// The properties that validation found.

@@ -58,6 +58,6 @@ mod tests {
         for (place, stream) in streams.iter().enumerate() {
             assert!(!streams[..place].contains(stream), "{streams:?}");
         }
-        assert_eq!(first(1, 2, 3, 4), first(1, 2, 3, 5), "the time has no part in it");
+        assert_eq!(first(1, 2, 3, 4), first(1, 2, 3, 5), "the time must not affect the stream");
     }
 }

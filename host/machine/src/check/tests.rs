@@ -8,7 +8,7 @@ use crate::{
 use quorate_types::{MachineKind, PluginDigest};
 
 fn refusal(bytes: &[u8]) -> PluginRefusal {
-    check(bytes, &PluginLimits::default()).expect_err("it is refused")
+    check(bytes, &PluginLimits::default()).expect_err("the plugin should be refused")
 }
 
 /// Returns a store machine with `from` replaced by `to` in its WAT source.
@@ -159,7 +159,7 @@ fn imports_of_every_sort_are_foreign() {
 #[test]
 fn a_type_that_is_imported_by_value_is_no_foreign_import() {
     let guest = Guest::store().top(r#"(type $t (enum "a")) (import "level" (type (eq $t)))"#);
-    check(&guest.bytes(), &PluginLimits::default()).expect("as `use host.{level}` in a world makes it");
+    check(&guest.bytes(), &PluginLimits::default()).expect("`use host.{level}` in a world generates such an import");
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn another_version_is_refused_with_both_versions() {
     let refusal = refusal(&changed("quorate:machine/machine@0.1.0", "quorate:machine/machine@1.0.0"));
     assert!(
         matches!(refusal, PluginRefusal::WrongVersion { .. }),
-        "exports are looked at as well: {refusal}"
+        "exports must be checked too: {refusal}"
     );
 }
 
@@ -244,7 +244,7 @@ fn an_import_of_another_type_is_refused() {
 fn unknown_exports_are_let_be() {
     // QuickJS adds an extra export.
     let guest = Guest::store().top(r#"(component $extra) (export "extra" (component $extra))"#);
-    check(&guest.bytes(), &PluginLimits::default()).expect("more than is asked for");
+    check(&guest.bytes(), &PluginLimits::default()).expect("extra exports are allowed");
 }
 
 #[test]
@@ -275,7 +275,7 @@ fn every_part_is_counted() {
         ("nested components", PluginLimits { components_max: 0, ..defaults() }),
     ];
     let bytes = Guest::store().module("(memory 1) (table 1 funcref)").top("(component)").bytes();
-    check(&bytes, &defaults()).expect("it is small");
+    check(&bytes, &defaults()).expect("the plugin is within the default limits");
     for (expected, limits) in cases {
         let refusal = check(&bytes, &limits).expect_err(expected);
         assert!(matches!(refusal, PluginRefusal::TooMany { what, .. } if what == expected), "{refusal}");
@@ -335,7 +335,7 @@ fn functions_that_do_nothing_take_their_time_as_well() {
         format!("(func (local {}))", "i64 ".repeat(40_000)).repeat(10)
     ));
     for bytes in [empty, locals] {
-        let refusal = check(&bytes, &limits).expect_err("more than the limit");
+        let refusal = check(&bytes, &limits).expect_err("the effort exceeds the limit");
         assert!(
             matches!(refusal, PluginRefusal::TooMany { what: "units of compilation effort", .. }),
             "{refusal}"
@@ -349,7 +349,7 @@ fn large_ordinary_functions_pass() {
         let refusal = refusal(bytes);
         assert!(
             matches!(refusal, PluginRefusal::MissingExport { .. }),
-            "only what is not there is missed: {refusal}"
+            "only the missing export should be reported: {refusal}"
         );
     };
     // A switch with 1,000 cases over 200 locals, 100,000 straight-line instructions, and loops nested 20

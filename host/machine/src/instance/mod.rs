@@ -188,7 +188,7 @@ impl WasmInstance {
     /// The fuel remaining after the last call, or after instantiation.
     #[cfg(test)]
     pub(crate) fn fuel_left(&self) -> u64 {
-        self.sandbox.store.get_fuel().expect("fuel is counted")
+        self.sandbox.store.get_fuel().expect("fuel metering is enabled")
     }
 
     fn snapshot_terms(&self, phase: Phase, position: Position) -> Terms {

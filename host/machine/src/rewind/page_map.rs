@@ -187,9 +187,9 @@ mod tests {
             }
             let (mut memory, modified) = partly_modified(map.page_bytes);
             assert!(modified.len() > 2 * scan::REGIONS_MAX, "the scan must resume");
-            assert_eq!(map.private_pages(&memory).expect("it works"), modified);
-            revert_to_backing(&mut memory).expect("it works");
-            assert_eq!((memory[0], map.private_pages(&memory).expect("it works")), (1, Vec::new()));
+            assert_eq!(map.private_pages(&memory).expect("the page map is readable"), modified);
+            revert_to_backing(&mut memory).expect("the pages can be reverted");
+            assert_eq!((memory[0], map.private_pages(&memory).expect("the page map is readable")), (1, Vec::new()));
         }
     }
 
@@ -203,11 +203,11 @@ mod tests {
             unsafe { libc::madvise(memory.as_mut_ptr().cast(), memory.len(), libc::MADV_PAGEOUT) };
             let mut entry = [0; size_of::<u64>()];
             let position = memory.as_ptr().addr() / map.page_bytes * entry.len();
-            map.file.read_exact_at(&mut entry, position as u64).expect("it works");
+            map.file.read_exact_at(&mut entry, position as u64).expect("the page map is readable");
             if u64::from_ne_bytes(entry) & SWAPPED == 0 {
                 return say_skipped("swapped pages", "this machine does not swap");
             }
-            assert_eq!(map.private_pages(&memory).expect("it works"), modified);
+            assert_eq!(map.private_pages(&memory).expect("the page map is readable"), modified);
         }
     }
 }

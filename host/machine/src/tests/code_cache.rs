@@ -30,19 +30,19 @@ fn guest(number: u64) -> Guest {
 fn compile(engine: &Engine, number: u64) -> Arc<CompiledPlugin> {
     let plugin = engine.compile(&guest(number).bytes()).unwrap_or_else(|refusal| panic!("{refusal}"));
     let mut instance = plugin.start(&group(), &GroupLimits::default()).expect("starts");
-    assert_eq!(reply(apply(instance.as_mut(), b"")).as_ref(), number.to_le_bytes(), "whatever it comes from");
+    assert_eq!(reply(apply(instance.as_mut(), b"")).as_ref(), number.to_le_bytes(), "compiled and cached code must behave the same");
     plugin
 }
 
 fn files(folder: &TempDir) -> Vec<PathBuf> {
-    let listed = fs::read_dir(folder.path().join("code")).expect("a folder");
+    let listed = fs::read_dir(folder.path().join("code")).expect("the directory is readable");
     let mut files: Vec<_> = listed.map(|entry| entry.expect("an entry").path()).collect();
     files.sort();
     files
 }
 
 fn folder() -> TempDir {
-    tempfile::tempdir().expect("a folder")
+    tempfile::tempdir().expect("a temporary directory")
 }
 
 #[test]
@@ -98,9 +98,9 @@ fn code_of_another_engine_build_is_never_loaded() {
 
     open("old").keep(code, &Component::new(&current, &bytes).expect("it compiles"));
     assert!(open("old").load(&current, code).is_some());
-    assert!(open("new").load(&current, code).is_none(), "the cache key names the build");
+    assert!(open("new").load(&current, code).is_none(), "the cache key includes the build ID");
     open("new").keep(code, &Component::new(&older, &bytes).expect("it compiles"));
-    assert!(open("new").load(&current, code).is_none(), "the code names its wasmtime release too");
+    assert!(open("new").load(&current, code).is_none(), "the code also records its wasmtime release");
 }
 
 #[test]
@@ -110,13 +110,13 @@ fn what_another_node_compiled_is_never_loaded() {
     let [foreign] = &files(&folder)[..] else { panic!("one file") };
     let bytes = fs::read(foreign).expect("readable");
     let other = engine(&folder, "node 2", ROOM);
-    assert!(files(&folder).is_empty(), "the folder is another's now, and what was in it is removed");
+    assert!(files(&folder).is_empty(), "a new owner must clear the directory");
     compile(&other, 7);
     // The foreign code is also rejected under this node's own file name.
     let [own] = &files(&folder)[..] else { panic!("one file") };
     fs::write(own, bytes).expect("writable");
     assert_eq!(compile(&other, 7).origin(), CodeOrigin::Compiled);
-    assert_eq!(compile(&other, 7).origin(), CodeOrigin::Cached, "written anew");
+    assert_eq!(compile(&other, 7).origin(), CodeOrigin::Cached, "the file was rewritten");
 }
 
 #[test]
@@ -158,12 +158,12 @@ fn damaged_files_are_refused_and_written_anew() {
     ];
     for (number, bytes) in damaged.into_iter().enumerate() {
         fs::write(file, bytes).expect("writable");
-        assert_eq!(compile(&engine, 7).origin(), CodeOrigin::Compiled, "damage {number}");
+        assert_eq!(compile(&engine, 7).origin(), CodeOrigin::Compiled, "corruption {number}");
         assert_eq!(fs::read(file).expect("readable").len(), whole.len());
     }
     // Compilation succeeds even if a directory is in place of the file.
     fs::remove_file(file).expect("removed");
-    fs::create_dir(file).expect("made");
+    fs::create_dir(file).expect("created");
     assert_eq!(compile(&engine, 7).origin(), CodeOrigin::Compiled);
 }
 
@@ -176,9 +176,9 @@ fn the_cache_is_bounded_and_keeps_what_was_used_last() {
     compile(&engine, 2);
     assert_eq!(compile(&engine, 1).origin(), CodeOrigin::Cached);
     compile(&engine, 3);
-    assert_eq!(files(&folder).len(), 2, "three do not fit");
+    assert_eq!(files(&folder).len(), 2, "only two files fit");
     assert_eq!(compile(&engine, 1).origin(), CodeOrigin::Cached);
-    assert_eq!(compile(&engine, 2).origin(), CodeOrigin::Compiled, "used the longest ago");
+    assert_eq!(compile(&engine, 2).origin(), CodeOrigin::Compiled, "the least recently used file was evicted");
 }
 
 #[test]
@@ -223,10 +223,10 @@ fn programs_that_share_a_folder_keep_no_more_in_it_than_one_alone() {
     let [first, second] = [shared(one * 5 / 2), shared(one * 5 / 2)];
     compile(&first, 2);
     compile(&second, 3);
-    assert_eq!(files(&folder).len(), 2, "each of them has seen no more than two, and there were three");
+    assert_eq!(files(&folder).len(), 2, "the limit must count the files of both engines");
     assert_eq!(compile(&first, 2).origin(), CodeOrigin::Cached);
     compile(&second, 4);
-    assert_eq!(compile(&second, 2).origin(), CodeOrigin::Cached, "the other one has used it since");
+    assert_eq!(compile(&second, 2).origin(), CodeOrigin::Cached, "use by the other engine must prevent eviction");
 }
 
 #[cfg(unix)]
@@ -235,9 +235,9 @@ fn a_shared_folder_to_which_others_may_write_is_not_used() {
     use std::os::unix::fs::PermissionsExt;
     let folder = folder();
     let shared = cache(&folder, None, ROOM);
-    fs::create_dir(&shared.folder).expect("made");
-    fs::set_permissions(&shared.folder, fs::Permissions::from_mode(0o777)).expect("it is this user's");
-    let error = Engine::new(&EngineConfig { code_cache: Some(shared), ..small() }).expect_err("it is open");
+    fs::create_dir(&shared.folder).expect("created");
+    fs::set_permissions(&shared.folder, fs::Permissions::from_mode(0o777)).expect("this user owns the directory");
+    let error = Engine::new(&EngineConfig { code_cache: Some(shared), ..small() }).expect_err("other users can write to the directory");
     assert!(error.to_string().contains("writable by other users"), "{error}");
 }
 
@@ -256,7 +256,7 @@ fn a_folder_that_cannot_be_is_an_error() {
     let folder = folder();
     fs::write(folder.path().join("code"), "a file").expect("written");
     let code_cache = Some(cache(&folder, None, ROOM));
-    let error = Engine::new(&EngineConfig { code_cache, ..small() }).expect_err("no folder");
+    let error = Engine::new(&EngineConfig { code_cache, ..small() }).expect_err("the path is not a directory");
     assert!(error.to_string().contains("cannot use the code cache directory"), "{error}");
 }
 

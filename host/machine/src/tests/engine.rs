@@ -88,10 +88,10 @@ fn a_group_that_allows_more_than_the_engine_has_room_for_does_not_start() {
     let engine =
         Engine::new(&EngineConfig { memory_reservation_bytes: 64 << 20, ..small() }).expect("starts");
     let plugin = engine.compile(&Guest::store().bytes()).expect("compiles");
-    let fault = plugin.start(&group(), &GroupLimits::default()).err().expect("256 MiB in a slot of 64");
+    let fault = plugin.start(&group(), &GroupLimits::default()).err().expect("a 256 MiB limit exceeds the 64 MiB slot");
     assert!(fault.to_string().contains("ulimit -v"), "{fault}");
     let limits = GroupLimits { table_elements_max: 200_000, ..GroupLimits::default() };
-    let fault = Guest::store().compile().start(&group(), &limits).err().expect("100,000 elements a table");
+    let fault = Guest::store().compile().start(&group(), &limits).err().expect("the engine supports only 100,000 elements per table");
     assert!(fault.to_string().contains("raise table_elements_max"), "{fault}");
 }
 

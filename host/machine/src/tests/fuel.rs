@@ -102,7 +102,7 @@ fn each_call_has_a_budget_of_its_own() {
     let mut instance = worker().start();
     let first = burnt(instance.as_mut(), b"\x05one");
     for _ in 0..50 {
-        assert_eq!(burnt(instance.as_mut(), b"\x05one"), first, "the allocator of this guest has no history");
+        assert_eq!(burnt(instance.as_mut(), b"\x05one"), first, "this guest's allocator is stateless");
     }
 }
 

@@ -112,7 +112,7 @@ fn burnt(guest: &Guest) -> Vec<(String, u64)> {
         let (call, _) = instance.apply(at(10), &Bytes::from_static(b"command"), overlay).expect("no fault");
         assert_eq!(call.outcome, Outcome::Reply("hello".into()), "{name}");
         note(name, &instance);
-        assert_eq!(call.fuel, BUDGET - instance.fuel_left(), "what is reported is what is burnt");
+        assert_eq!(call.fuel, BUDGET - instance.fuel_left(), "the reported fuel must equal the consumed fuel");
     }
     let (call, _) = instance.fired(at(11), 7, Overlay::new(view(), &limits())).expect("no fault");
     assert_eq!(call.outcome, Outcome::Reply(Bytes::new()));

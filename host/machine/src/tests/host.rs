@@ -174,5 +174,5 @@ fn each_call_begins_its_own_stream() {
     let mut instance = gambler().start();
     let first = reply(apply(instance.as_mut(), b"x"));
     assert_eq!(reply(apply(instance.as_mut(), b"x")), first, "same position, same stream");
-    assert_eq!(reply(query(instance.as_mut(), b"x")), first, "a query draws from the last applied position");
+    assert_eq!(reply(query(instance.as_mut(), b"x")), first, "a query uses the stream of the last applied position");
 }

@@ -26,16 +26,16 @@ fn start(plugin: &dyn Plugin) -> Result<Box<dyn Instance>, HostFault> {
 fn without_room_a_store_machine_waits_for_an_instance_to_end() {
     let engine = engine(1, LONG);
     let plugin = engine.compile(&Guest::store().bytes()).expect("compiles");
-    let held = start(plugin.as_ref()).expect("there is room");
+    let held = start(plugin.as_ref()).expect("the pool has capacity");
     let (done, waited) = mpsc::channel();
     thread::scope(|scope| {
         scope.spawn(|| {
-            let mut instance = start(plugin.as_ref()).expect("once there is room");
-            done.send(reply(apply(instance.as_mut(), b"x"))).expect("somebody waits");
+            let mut instance = start(plugin.as_ref()).expect("the instance starts once a slot is free");
+            done.send(reply(apply(instance.as_mut(), b"x"))).expect("the receiver is alive");
         });
-        assert!(waited.recv_timeout(Duration::from_millis(50)).is_err(), "the only place is taken");
+        assert!(waited.recv_timeout(Duration::from_millis(50)).is_err(), "the only slot is taken");
         drop(held);
-        assert_eq!(waited.recv().expect("it came"), "x");
+        assert_eq!(waited.recv().expect("the reply arrives"), "x");
     });
     assert_eq!(engine.instances(), 0);
 }
@@ -44,8 +44,8 @@ fn without_room_a_store_machine_waits_for_an_instance_to_end() {
 fn a_wait_without_end_is_a_fault_of_the_host() {
     let engine = engine(2, Duration::from_millis(20));
     let plugin = engine.compile(&Guest::store().bytes()).expect("compiles");
-    let held: Vec<_> = (0..2).map(|_| start(plugin.as_ref()).expect("there is room")).collect();
-    let fault = start(plugin.as_ref()).err().expect("both places are taken");
+    let held: Vec<_> = (0..2).map(|_| start(plugin.as_ref()).expect("the pool has capacity")).collect();
+    let fault = start(plugin.as_ref()).err().expect("both slots are taken");
     assert!(fault.to_string().contains("2 instances are running"), "{fault}");
     assert!(fault.to_string().contains("raise plugin_instances_max"), "{fault}");
     drop(held);
@@ -57,13 +57,13 @@ fn memory_machines_that_stay_leave_room_for_what_goes_soon() {
     let engine = engine(16, Duration::from_millis(20));
     let memory = engine.compile(&Guest::memory().bytes()).expect("compiles");
     let store = engine.compile(&Guest::store().bytes()).expect("compiles");
-    let mut held: Vec<_> = (0..14).map(|_| start(memory.as_ref()).expect("there is room")).collect();
-    assert!(!memory.has_room(), "the rest is for what goes soon");
+    let mut held: Vec<_> = (0..14).map(|_| start(memory.as_ref()).expect("the pool has capacity")).collect();
+    assert!(!memory.has_room(), "the remaining slots are reserved for short-lived instances");
     assert!(store.has_room());
     // A short-lived instance, such as a replacement or one for a single query.
-    let short = start(memory.as_ref()).expect("there is room");
-    held.push(start(store.as_ref()).expect("there is room"));
-    let fault = start(memory.as_ref()).err().expect("no room is left at all");
+    let short = start(memory.as_ref()).expect("the pool has capacity");
+    held.push(start(store.as_ref()).expect("the pool has capacity"));
+    let fault = start(memory.as_ref()).err().expect("the pool is completely full");
     assert!(fault.is_no_room(), "{fault}");
     assert!(
         fault.to_string().contains("16 instances are running (15 for memory machines), and the limit is 16"),
@@ -84,9 +84,9 @@ fn a_pool_that_is_short_of_memories_is_waited_for_as_well() {
     let large = engine.compile(&Guest::store().top(&modules).bytes()).expect("compiles");
     let first = start(large.as_ref()).expect("18 of 36 memories");
     let second = start(large.as_ref()).expect("the other 18");
-    let fault = start(large.as_ref()).err().expect("no memory is left");
+    let fault = start(large.as_ref()).err().expect("no memory slot is left");
     assert!(fault.to_string().contains("cannot start another"), "{fault}");
-    assert_eq!(engine.instances(), 2, "what did not come to be counts for nothing");
+    assert_eq!(engine.instances(), 2, "a failed start must release its permit");
     drop((first, second));
     assert!(start(large.as_ref()).is_ok());
 }
@@ -99,15 +99,15 @@ fn an_instance_takes_no_more_memory_maps_than_the_engine_counts_with() {
     let engine = engine(256, LONG);
     let guest = Guest::memory().apply("(drop (memory.grow (i32.const 3))) (call $ok_u64 (i64.const 0))");
     let plugin = engine.compile(&guest.bytes()).expect("compiles");
-    let mut held: Vec<_> = (0..200).map(|_| start(plugin.as_ref()).expect("there is room")).collect();
+    let mut held: Vec<_> = (0..200).map(|_| start(plugin.as_ref()).expect("the pool has capacity")).collect();
     for instance in &mut held {
         reply(apply(instance.as_mut(), b""));
     }
-    let after = fs::read_to_string("/proc/self/maps").expect("it could be read before");
+    let after = fs::read_to_string("/proc/self/maps").expect("/proc/self/maps is still readable");
     let taken = after.lines().count().saturating_sub(before.lines().count());
     // Allow for the maps of other tests that run concurrently in this process.
     let others = 1_000;
-    assert!(u64::try_from(taken).expect("few") <= 200 * MAPS_PER_INSTANCE + others, "{taken}");
+    assert!(u64::try_from(taken).expect("the count fits in u64") <= 200 * MAPS_PER_INSTANCE + others, "{taken}");
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn without_memory_for_another_instance_none_is_made() {
     };
     let make = |pool: &Arc<InstancePool>| pool.make(MachineKind::Store, || Ok(Some(())));
     let none = pool(0);
-    let fault = make(&none).err().expect("there is no memory");
+    let fault = make(&none).err().expect("the memory limit is zero");
     assert!(fault.is_no_room() && fault.to_string().contains("raise plugin_memory_bytes_max"), "{fault}");
     assert!(!none.has_room_to_stay(MachineKind::Memory));
     assert!(make(&pool(u64::MAX - 1)).is_ok());

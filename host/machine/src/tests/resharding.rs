@@ -97,7 +97,7 @@ fn resharding_has_the_fuel_of_a_migration_and_cannot_emit() {
 #[test]
 fn a_plugin_that_breaks_the_contract_is_refused() {
     let early = guest(OK).upgrade("(call $bounds (i32.const 104)) (i32.const 1)", OK);
-    let refusal = engine().compile(&early.bytes()).expect_err("it is refused");
+    let refusal = engine().compile(&early.bytes()).expect_err("the plugin should be refused");
     assert!(refusal.to_string().contains("the range is not known"), "{refusal}");
     let half = super::kit::wat(&guest(OK).text().replace(r#"(export "adopt" (func $adopt))"#, ""));
     assert!(matches!(engine().check(&half), Err(PluginRefusal::MissingExport { .. })));

@@ -239,7 +239,7 @@ fn idle_instances_take_an_eighth_of_the_memory_limit() {
     let config = EngineConfig { instances_memory_bytes_max: 512 << 20, ..small() };
     let subject = Subject::new(&Guest::store().pages(128).apply(body).bytes(), &config);
     serve_tenants(&subject, 6);
-    assert_eq!(subject.engine.instance_stats().idle, 4, "each has 8 MiB and their copy");
+    assert_eq!(subject.engine.instance_stats().idle, 4, "each instance takes 8 MiB, plus its saved copy");
 }
 
 #[test]

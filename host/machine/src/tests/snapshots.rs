@@ -81,7 +81,7 @@ fn a_state_of_many_chunks_goes_round() {
     let mut second = start();
     second.load(at(20), Box::new(io::Cursor::new(state.clone()))).expect("no fault").expect("it loads");
     assert_eq!(reply(query(second.as_mut(), b"")), sum);
-    assert_eq!(saved(second.as_mut()), state, "what is saved again is the same");
+    assert_eq!(saved(second.as_mut()), state, "saving again must produce the same bytes");
 }
 
 #[test]
@@ -115,14 +115,14 @@ fn a_trap_while_saving_or_loading_is_the_plugins_doing_and_keeps_its_words() {
     let breaks = "(call $log (i32.const 4) (i32.const 512) (i32.const 14)) unreachable";
     let guest = Guest::memory().module(&data(512, "about to break")).save(breaks).load(breaks);
     let told = |ended: Result<(), CallFailure>| {
-        let CallFailure::Trapped(trap) = ended.expect_err("it trapped") else { panic!("it refused") };
+        let CallFailure::Trapped(trap) = ended.expect_err("the call should trap") else { panic!("expected a trap, got a rejection") };
         assert_eq!(trap.kind, TrapKind::Instruction);
         assert!(trap.message.ends_with("the plugin logged: about to break"), "{trap:?}");
     };
     let mut instance = guest.start();
     told(instance.save(at(20), Box::new(Sink::default())).expect("no fault"));
-    assert_eq!(instance.take_logs()[0].message, "about to break", "as of commands");
-    assert!(instance.save(at(20), Box::new(Sink::default())).is_err(), "the instance is spent");
+    assert_eq!(instance.take_logs()[0].message, "about to break", "the log is kept, as for commands");
+    assert!(instance.save(at(20), Box::new(Sink::default())).is_err(), "the instance is poisoned");
     told(guest.start().load(at(20), Box::new(io::empty())).expect("no fault"));
 }
 
@@ -139,7 +139,7 @@ fn what_is_logged_while_saving_or_loading_can_be_taken_once() {
     assert_eq!(instance.take_logs(), here);
     assert!(instance.take_logs().is_empty());
     apply(instance.as_mut(), b"");
-    assert!(instance.take_logs().is_empty(), "lines of commands are part of what they give");
+    assert!(instance.take_logs().is_empty(), "a command's log lines are returned with the call");
 }
 
 #[test]

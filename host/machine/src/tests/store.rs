@@ -69,7 +69,7 @@ fn delete_range_removes_what_is_in_it() {
         (&b"b"[..], Some(&b"d"[..]))
     );
     let (call, changes) = run(&guest, MapView::of(FRUIT), b"");
-    assert_eq!(reply(call).as_ref(), 1_u64.to_le_bytes(), "without an end, all behind");
+    assert_eq!(reply(call).as_ref(), 1_u64.to_le_bytes(), "without an end bound, all later keys are deleted");
     assert_eq!(changes.removed[0].end, None);
 }
 
@@ -94,7 +94,7 @@ fn scan_gives_pairs_from_either_end() {
     assert_eq!(reply(run(&scanner(), MapView::of(FRUIT), b"\x02\x00").0), "apple=red");
     assert_eq!(reply(run(&scanner(), MapView::of(FRUIT), b"\x02\x01").0), "damson=blue");
     let (call, _) = run(&scanner(), MapView::of(FRUIT), b"\x00\x00");
-    assert!(matches!(call.outcome, Outcome::Rejection(_)), "a limit of none gives none");
+    assert!(matches!(call.outcome, Outcome::Rejection(_)), "a limit of zero returns no pairs");
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn scan_stops_at_a_mebibyte() {
         (call $ok_u64 (i64.load32_u (i32.const 68)))",
     );
     let (call, _) = run(&guest, Arc::new(view), b"");
-    assert!(call.fuel > 600 << 10, "what is copied is paid for");
+    assert!(call.fuel > 600 << 10, "the copied bytes cost fuel");
     assert_eq!(reply(call).as_ref(), 1_u64.to_le_bytes());
 }
 
@@ -133,7 +133,7 @@ fn a_query_reads_the_store() {
     let call = instance.query(at(10), &Bytes::from("cherry"), MapView::of(FRUIT)).expect("no fault");
     assert_eq!(reply(call), "dark");
     let call = instance.query(at(10), &Bytes::from("cherry"), MapView::of(&[("cherry", "pink")]));
-    assert_eq!(reply(call.expect("no fault")), "pink", "each query has the view it is given");
+    assert_eq!(reply(call.expect("no fault")), "pink", "each query reads its own view");
 }
 
 #[test]
@@ -229,7 +229,7 @@ fn a_get_with_a_long_key_traps() {
     let (call, _) = getter().start_with(&limits).apply(at(10), &command, overlay).expect("no fault");
     assert_eq!(trapped(&call).0, TrapKind::LimitExceeded);
     let call = getter().start_with(&limits).query(at(10), &command, MapView::of(FRUIT)).expect("no fault");
-    assert_eq!(trapped(&call).0, TrapKind::LimitExceeded, "queries are held to it as well");
+    assert_eq!(trapped(&call).0, TrapKind::LimitExceeded, "the limit also applies to queries");
 }
 
 #[test]

@@ -24,7 +24,7 @@ fn what_a_command_sets_and_cancels_comes_with_its_reply() {
         let guest = guest.apply(&format!("{SETS} (call $ok (i32.const 0) (i32.const 0))")).timers(OK);
         let call = apply(guest.start().as_mut(), b"");
         assert_eq!(call.timers, [(7, Some(5_000)), (8, None)].into());
-        assert!(call.fuel > 3_000, "each is paid for: {}", call.fuel);
+        assert!(call.fuel > 3_000, "each timer change costs fuel: {}", call.fuel);
     }
 }
 
@@ -75,7 +75,7 @@ fn a_timer_may_reject_and_trap_and_is_held_to_the_fuel_of_a_command() {
     let mut instance = endless.start_with(&limits);
     let call = fire(instance.as_mut(), 1);
     assert_eq!((trapped(&call).0, call.fuel), (TrapKind::OutOfFuel, 50_000));
-    assert!(instance.fired(at(11), 1, Overlay::empty()).is_err(), "the instance is spent");
+    assert!(instance.fired(at(11), 1, Overlay::empty()).is_err(), "the instance is poisoned");
 }
 
 #[test]
@@ -118,5 +118,5 @@ fn a_plugin_says_whether_it_has_timers() {
     assert!(plugin(Guest::store().timers(OK)) && plugin(Guest::memory().timers(OK)));
     assert!(!plugin(Guest::store()));
     let mut instance = Guest::store().start();
-    assert!(instance.fired(at(10), 1, Overlay::empty()).is_err(), "never called of one without");
+    assert!(instance.fired(at(10), 1, Overlay::empty()).is_err(), "firing a timer without the export is a host fault");
 }

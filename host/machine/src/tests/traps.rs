@@ -98,10 +98,10 @@ fn a_reply_over_the_limit_traps() {
         (TrapKind::LimitExceeded, "the response is 5 bytes, but the group's limit is 4")
     );
     assert_eq!(call.fuel, limits.fuel_per_command);
-    assert!(instance.apply(at(11), &Bytes::new(), Overlay::empty()).is_err(), "the instance is spent");
+    assert!(instance.apply(at(11), &Bytes::new(), Overlay::empty()).is_err(), "the instance is poisoned");
     let rejecting = Guest::store().query("(call $err (local.get $ptr) (local.get $len))");
     let call = query(rejecting.start_with(&limits).as_mut(), b"12345");
-    assert_eq!(trapped(&call).0, TrapKind::LimitExceeded, "rejections and queries are held to it as well");
+    assert_eq!(trapped(&call).0, TrapKind::LimitExceeded, "the limit also applies to rejections and queries");
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn copying_too_much_in_one_call_traps() {
     assert_eq!(trapped(&call).0, TrapKind::LimitExceeded);
     let answer = Guest::store().pages(2).apply("(call $ok (i32.const 0) (i32.const 65537))");
     let call = apply(answer.start_with(&limits).as_mut(), b"");
-    assert_eq!(trapped(&call).0, TrapKind::LimitExceeded, "what is answered is copied as well");
+    assert_eq!(trapped(&call).0, TrapKind::LimitExceeded, "the copy limit also applies to replies");
 }
 
 #[test]
@@ -158,7 +158,7 @@ fn a_level_that_is_none_is_a_trap() {
 fn an_instance_is_refused_after_a_trap() {
     let mut instance = Guest::store().apply("unreachable").start();
     trapped(&apply(instance.as_mut(), b""));
-    let fault = instance.apply(at(11), &Bytes::new(), Overlay::empty()).expect_err("it trapped before");
+    let fault = instance.apply(at(11), &Bytes::new(), Overlay::empty()).expect_err("the instance is poisoned");
     assert!(fault.to_string().contains("again"), "{fault}");
     assert!(instance.query(at(11), &Bytes::new(), Arc::new(EmptyView)).is_err());
 }
@@ -214,7 +214,7 @@ fn the_watchdog_stops_a_command_as_a_fault() {
     let limits = GroupLimits { fuel_per_command: u64::MAX >> 1, ..GroupLimits::default() };
     let mut instance = plugin.start(&group(), &limits).expect("starts");
     let fault = while_ticking(&engine, || {
-        instance.apply(at(10), &Bytes::new(), Overlay::empty()).expect_err("no command's outcome")
+        instance.apply(at(10), &Bytes::new(), Overlay::empty()).expect_err("a timeout must not be a command's outcome")
     });
     assert!(fault.to_string().contains("watchdog"), "{fault}");
 }

@@ -38,7 +38,7 @@ fn a_plugin_says_which_version_of_the_state_it_keeps() {
 fn one_that_cannot_say_its_version_is_refused() {
     for body in ["unreachable", "(loop $for_ever (br $for_ever)) unreachable"] {
         let bytes = Guest::store().upgrade(body, OK).bytes();
-        let refusal = engine().compile(&bytes).expect_err("it does not say");
+        let refusal = engine().compile(&bytes).expect_err("the plugin does not return a state version");
         assert!(refusal.to_string().contains("state-version"), "{refusal}");
     }
 }
@@ -53,7 +53,7 @@ fn a_store_machine_writes_its_store_when_it_migrates_and_knows_from_which_versio
     );
     let (result, store) = migrated(&guest, &GroupLimits::default());
     assert_eq!(result, Ok(()));
-    let value = store.get(&[3]).expect("no fault").expect("it was put");
+    let value = store.get(&[3]).expect("no fault").expect("the migration wrote the key");
     assert_eq!(value.as_ref(), [3, 0, 0, 0]);
 }
 
@@ -103,7 +103,7 @@ fn a_migration_has_budgets_of_its_own_and_may_refuse() {
         );
         Guest::store().upgrade("(i32.const 7)", &body)
     };
-    assert_eq!(migrated(&puts(99), &limits).0, Ok(()), "more than a command may");
+    assert_eq!(migrated(&puts(99), &limits).0, Ok(()), "a migration may exceed the limits of a command");
     assert_eq!(trap_kind(&migrated(&puts(100), &limits).0), Some(TrapKind::LimitExceeded));
     let endless = Guest::store().upgrade("(i32.const 7)", "(loop $for_ever (br $for_ever)) unreachable");
     assert_eq!(trap_kind(&migrated(&endless, &limits).0), Some(TrapKind::OutOfFuel));

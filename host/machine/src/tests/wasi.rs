@@ -84,7 +84,7 @@ fn what_is_printed_becomes_lines_of_the_log() {
     let lines: Vec<&str> = call.logs.iter().map(|line| line.message.as_str()).collect();
     assert_eq!(lines, ["one", "two\\u{1b}[2J", "threeone"]);
     assert!(call.logs.iter().all(|line| line.level == LogLevel::Info));
-    assert_eq!(call.outcome, Outcome::Reply(vec![0].into()), "the stream took it");
+    assert_eq!(call.outcome, Outcome::Reply(vec![0].into()), "the write succeeded");
 }
 
 #[test]
@@ -163,7 +163,7 @@ fn what_would_differ_between_replicas_is_still_refused() {
         let text = Guest::store().text();
         let import = format!(r#"(component (import "{name}" (instance))"#);
         let refusal = engine().compile(&wat(&text.replacen("(component", &import, 1)));
-        let refusal = refusal.expect_err("not offered");
+        let refusal = refusal.expect_err("the interface is not supported");
         assert!(matches!(&refusal, PluginRefusal::ForeignImport { names, .. } if names.contains(name)));
     }
     assert!(Guest::store().compile().checked().wasi.is_empty());

@@ -71,7 +71,7 @@ pub(crate) fn query(instance: &mut dyn Instance, request: &'static [u8]) -> Call
 pub(crate) fn reply(call: Call) -> Bytes {
     match call.outcome {
         Outcome::Reply(reply) => reply,
-        other => panic!("no reply but {other:?}"),
+        other => panic!("expected a reply, got {other:?}"),
     }
 }
 
@@ -79,7 +79,7 @@ pub(crate) fn reply(call: Call) -> Bytes {
 pub(crate) fn trapped(call: &Call) -> (TrapKind, &str) {
     match &call.outcome {
         Outcome::Trapped(trap) => (trap.kind, &trap.message),
-        other => panic!("no trap but {other:?}"),
+        other => panic!("expected a trap, got {other:?}"),
     }
 }
 
