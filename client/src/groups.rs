@@ -1,3 +1,5 @@
+//! Client calls that create, list and manage groups.
+
 use crate::{
     ChangeMembersRequest, Client, ClientError, CreateGroupRequest, DescribeGroupResponse, Group,
     PlacementNote, SnapshotGroupResponse, TransferGroupResponse, attempt::Attempt, connections::normal,
@@ -10,7 +12,7 @@ use quorate_proto::v1::{
     UnfreezeGroupRequest, UpgradeGroupRequest, VerifyUpgradeRequest, VerifyUpgradeResponse,
 };
 
-/// How many groups or plugins are asked for at a time.
+/// The number of items that a list call requests per page.
 pub(crate) const PAGE_SIZE: u32 = 500;
 
 impl Client {
@@ -104,7 +106,7 @@ impl Client {
             };
             let page = self.call(self.anywhere(Repeat::Read), run).await?.into_inner();
             groups.extend(page.groups);
-            // A token that stays the same would never end.
+            // Stop if the page token repeats, which would otherwise loop forever.
             if page.next_page_token.is_empty() || page.next_page_token == page_token {
                 return Ok(groups);
             }
@@ -324,7 +326,7 @@ impl Client {
         to_node: Option<u64>,
     ) -> Result<TransferGroupResponse, ClientError> {
         let to_node = to_node.unwrap_or_default();
-        // Without a node that is named, doing it twice could bring the leadership back.
+        // Without an explicit target, a retry could transfer the leadership back.
         let repeat = if to_node == 0 { Repeat::Once } else { Repeat::Harmless };
         let run = |attempt: Attempt| {
             let request = attempt.request(TransferGroupRequest { name: name.to_owned(), to_node });

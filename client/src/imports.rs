@@ -22,7 +22,7 @@ const QUEUED_CHUNKS_MAX: usize = 4;
 #[derive(Debug)]
 pub struct StateUpload {
     parts: mpsc::Sender<UploadStateRequest>,
-    /// The task that runs the call. A set aborts it on drop.
+    /// The task that runs the call. The `JoinSet` aborts it on drop.
     call: JoinSet<Result<(), ClientError>>,
     sent_bytes: u64,
 }
@@ -37,10 +37,11 @@ impl StateUpload {
         self.send_chunks(tables, Part::Tables).await
     }
 
-    /// Sends the next bytes of the state, of any length. Waits while the node is behind.
+    /// Sends the next bytes of the state, of any length. Waits while the node cannot keep up.
     ///
     /// # Errors
-    /// Fails if the node has refused the upload, the connection breaks, or the node accepts nothing for five minutes.
+    /// Fails if the node has refused the upload, the connection breaks, or the node accepts nothing for five
+    /// minutes.
     pub async fn send(&mut self, state: Bytes) -> Result<(), ClientError> {
         self.sent_bytes += state.len() as u64;
         self.send_chunks(state, Part::State).await

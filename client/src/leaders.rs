@@ -1,10 +1,12 @@
+//! Caches the address of each group's leader.
+
 use rustc_hash::FxHashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// More groups than this are not remembered at once.
+/// The maximum number of groups in the cache.
 const GROUPS_MAX: usize = 10_000;
 
-/// Where the leaders of groups were last seen.
+/// The last known leader address of each group.
 #[derive(Debug, Default)]
 pub(crate) struct Leaders {
     addresses: Mutex<FxHashMap<String, String>>,
@@ -19,7 +21,7 @@ impl Leaders {
         self.with(group, str::to_owned)
     }
 
-    /// Looks at the address of a group's leader, if one is known.
+    /// Calls `f` with the cached address of the group's leader, if there is one.
     pub(crate) fn with<T>(&self, group: &str, look: impl FnOnce(&str) -> T) -> Option<T> {
         self.addresses().get(group).map(|address| look(address))
     }
@@ -30,13 +32,13 @@ impl Leaders {
             return;
         }
         if addresses.len() >= GROUPS_MAX && !addresses.contains_key(group) {
-            // Forgetting costs one redirection each.
+            // Clearing the cache costs only one redirect per group.
             addresses.clear();
         }
         addresses.insert(group.to_owned(), address.to_owned());
     }
 
-    /// It is not, or no longer, at this address.
+    /// Removes the group's entry, but only if it still names `address`.
     pub(crate) fn forget(&self, group: &str, address: &str) {
         let mut addresses = self.addresses();
         if addresses.get(group).is_some_and(|known| known == address) {
@@ -44,7 +46,7 @@ impl Leaders {
         }
     }
 
-    /// It leads elsewhere now.
+    /// Removes the group's entry, whichever address it names.
     pub(crate) fn forget_group(&self, group: &str) {
         self.addresses().remove(group);
     }

@@ -1,3 +1,5 @@
+//! Client calls that list, inspect and manage nodes.
+
 use crate::{
     Client, ClientError, ListNodesResponse, NodeStatusResponse, attempt::Attempt, connections::normal,
     groups::PAGE_SIZE, retry::Repeat,
@@ -10,7 +12,8 @@ use quorate_proto::v1::{
 use std::mem;
 use tonic::{Response, Status};
 
-/// Whether a list names a node that takes part. One by a node that the others have excluded names none.
+/// Returns whether the list contains a participating node. The list from a node that the cluster has excluded
+/// contains none.
 fn knows_who_takes_part(listed: &ListNodesResponse) -> bool {
     listed.nodes.iter().any(|node| node.reachable && node.failure.is_none())
 }
@@ -114,7 +117,7 @@ impl Client {
         Ok(self.only(&normal(address)?).call(self.anywhere(Repeat::Once), run).await?.into_inner())
     }
 
-    /// Adds the replicas that the first page has no room for.
+    /// Fetches the remaining pages of a node's status, and appends their replicas.
     async fn with_other_pages(
         &self,
         address: &str,
@@ -125,7 +128,7 @@ impl Client {
             let request = NodeStatusRequest { page_token: page_token.clone(), ..first_page() };
             let page = self.page_of_status(address, request).await?;
             status.replicas.extend(page.replicas);
-            // A token that stays the same would never end.
+            // Stop if the page token repeats, which would otherwise loop forever.
             if page.next_page_token != page_token {
                 status.next_page_token = page.next_page_token;
             }
@@ -145,7 +148,7 @@ impl Client {
         Ok(self.call_at(address, run).await?.into_inner())
     }
 
-    /// A call that only reads, to one node and no other.
+    /// Makes a read-only call to the node at `address`, without failing over to other nodes.
     pub(crate) async fn call_at<T, F: Future<Output = Result<T, Status>>>(
         &self,
         address: &str,

@@ -9,7 +9,7 @@ use quorate_proto::v1::{
 };
 use std::time::Duration;
 
-/// The driver runs on this group's leader.
+/// The name of the catalog group, on whose leader the placement driver runs.
 const CATALOG: &str = "quorate/catalog";
 
 fn no_plan() -> ClientError {
@@ -122,7 +122,7 @@ impl Client {
         if self.list_nodes().await?.placement.is_some() {
             return Ok(());
         }
-        // Unlike the list, this call waits for a new cluster to start its driver.
+        // Unlike `list_nodes`, this call waits for a new cluster to start its driver.
         match self.explain_placement(group).await {
             Err(error) if error.reason == reason::GROUP_NOT_FOUND => Ok(()),
             Err(error) if !error.is_transient() => Err(ClientError::no_placement_driver()),

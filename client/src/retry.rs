@@ -1,39 +1,39 @@
-//! Where an attempt goes, and what comes after one that failed.
+//! Chooses the node for each attempt of a call, and decides whether and when to retry after a failure.
 
 use crate::{Client, ClientError, connections::normal, failed::Failed, reason};
 use quorate_types::Backoff;
 use std::{mem, time::Duration};
 
-/// What a call may do when it fails.
+/// Whether, and how, a call may be retried after a lost response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Repeat {
-    /// It changes nothing: several nodes may be asked at once.
+    /// The call is read-only, so it may be sent to several nodes concurrently.
     Read,
-    /// Doing it twice is harmless.
+    /// Executing the call twice is harmless.
     Harmless,
-    /// Like `Harmless`, but normally quick, so a slow first attempt is abandoned.
+    /// Like `Idempotent`, but the call is normally fast, so a slow first attempt is abandoned.
     Redundant,
     /// A command of a group handle, with a ticket or an idempotency key. A slow first attempt is abandoned.
     Deduplicated,
-    /// It must not be done twice.
+    /// The call must not be executed twice, so it is not retried after a lost response.
     Once,
-    /// The group does it once, however often it is asked.
+    /// A command of an explicit `Session`. The group applies it once, however often it is sent.
     InSession {
-        /// Whether it may have been done before.
+        /// Whether an earlier call may already have applied the command.
         may_be_done: bool,
     },
 }
 
-/// What comes next.
+/// The action to take after a failed attempt.
 #[derive(Debug)]
 pub(crate) enum Next {
-    /// Another attempt, after this wait.
+    /// Retry after this delay.
     Retry(Duration),
-    /// The end.
+    /// Fail the call with this error.
     GiveUp(ClientError),
 }
 
-/// Reasons after which another node, or the same one later, may succeed.
+/// Error reasons after which another node, or the same node later, may succeed.
 pub(crate) const NOT_READY: [&str; 6] = [
     reason::RIGHTS_OUTDATED,
     reason::GROUP_NOT_READY,
@@ -43,7 +43,8 @@ pub(crate) const NOT_READY: [&str; 6] = [
     reason::STORAGE_STALLED,
 ];
 
-/// Reasons of a node that is broken or excluded. Another node may succeed, but a short wait does not help.
+/// Error reasons that indicate a broken or excluded node. Another node may succeed, but a short wait does not
+/// help.
 pub(crate) const UNFIT: [&str; 7] = [
     reason::REPLICA_FAILED,
     reason::QUERY_FAILED,
@@ -54,56 +55,58 @@ pub(crate) const UNFIT: [&str; 7] = [
     reason::NODE_REMOVED,
 ];
 
-/// How often in a row a call follows a node's word on who leads before it takes a breath.
+/// The maximum number of consecutive leader redirects that a call follows without a backoff.
 const REDIRECTIONS_MAX: u32 = 3;
 
-/// After this many refusals for a full session, a command of a group handle gives up its sequence number. That number
-/// may be what keeps the group from discarding the replies of later commands.
+/// After this many `SESSION_WINDOW_FULL` errors, a command of a group handle releases its sequence number.
+/// That number may be what keeps the group from discarding the replies of later commands.
 const WINDOW_REFUSALS_MAX: u32 = 3;
 
-/// The retry delays for a key that is moving between ranges. A move takes three commits, so the usual delays would
-/// multiply the time for which the key is unavailable.
+/// Returns the backoff for a key that is moving between ranges. A move takes three commits, so the usual
+/// delays would multiply the time for which the key is unavailable.
 pub(crate) fn moving_backoff() -> Backoff {
     const SHORTEST: Duration = Duration::from_millis(10);
     const LONGEST: Duration = Duration::from_millis(40);
     Backoff::new(SHORTEST, LONGEST)
 }
 
-/// The part of the time of an attempt that is left at most when a node has waited for a majority to the end. Nodes keep
-/// half of it for the answer, and may look for the last time a little before.
+/// After a node has timed out waiting for a quorum, at most the attempt's time divided by this value remains.
+/// Nodes reserve half of that for the response, and may make their last check slightly earlier.
 const REST_PART: u32 = 5;
 
-/// Whether a node has waited for a majority for all the time that it was given. What is left is there for that answer:
-/// another attempt could hardly come to more, and a command whose answer is late may have been applied.
+/// Returns whether a node used up the attempt's time waiting for a quorum. The remaining time was reserved
+/// for its response: another attempt would hardly succeed, and if it timed out, the command's outcome would
+/// be unknown.
 pub(crate) fn waited_to_the_end(error: &ClientError, given: Duration, left: Duration) -> bool {
     matches!(error.reason.as_str(), reason::NO_QUORUM | reason::RIGHTS_OUTDATED) && left <= given / REST_PART
 }
 
-/// One call's way over the nodes.
+/// The retry state of one call: the node to try next, the backoffs, and what earlier attempts revealed.
 pub(crate) struct Route<'a> {
     client: &'a Client,
     group: Option<&'a str>,
     repeat: Repeat,
     backoff: Backoff,
-    /// While nobody leads.
+    /// The backoff that applies while the group has no leader.
     leader_backoff: Backoff,
     moving_backoff: Backoff,
-    /// The node that was said to lead.
+    /// The address of the presumed leader, from the cache or a redirect.
     leader: Option<String>,
-    /// The place in the list of addresses.
+    /// The index of the address to try if no leader is known.
     turn: usize,
     redirections: u32,
-    /// A node has named a leader since all were asked.
+    /// Whether a node has redirected the call to a leader since the last full round of all nodes.
     was_redirected: bool,
-    /// Nodes in a row that could not be asked, or could not answer for a reason of their own.
+    /// The number of nodes in the current round that were unreachable, or failed with a node-local fault.
     unfit: usize,
-    /// A node said that nobody leads, and none has named a leader since.
+    /// Whether a node reported that there is no leader, and no node has named a leader since.
     leaderless: bool,
-    /// Why the leader that was named could not be asked.
+    /// The error from the last failure to reach the presumed leader.
     leader_unreached: Option<ClientError>,
-    /// An answer was lost: what was asked for may have been done.
+    /// Whether a response was lost, so that the request may have been applied.
     may_be_done: bool,
-    /// The client's token was refused; another one may have come in its place meanwhile.
+    /// Whether the client's token was refused. The call retries once, because the token may have been
+    /// replaced meanwhile.
     token_refused: bool,
     window_refusals: u32,
 }
@@ -131,7 +134,7 @@ impl<'a> Route<'a> {
         }
     }
 
-    /// Ways of the same call that begin at each of the other nodes.
+    /// Returns the routes for hedged attempts of a call: one that starts at each node except `first`.
     pub(crate) fn beside(
         client: &'a Client,
         group: Option<&'a str>,
@@ -145,7 +148,9 @@ impl<'a> Route<'a> {
             .collect()
     }
 
-    /// The first attempt has gone to the address of this turn, or without one to the leader, whatever is known by now.
+    /// Aligns the route with a first attempt that was already sent, although the caches may have changed
+    /// since. That attempt went to `address`, which is at `address_index`, or is the leader if that is
+    /// `None`.
     pub(crate) fn begins_at(&mut self, address: &str, turn: Option<usize>) {
         self.leader = turn.is_none().then(|| address.to_owned());
         self.turn = turn.unwrap_or(self.turn);
@@ -155,7 +160,7 @@ impl<'a> Route<'a> {
         self.leader.as_deref().unwrap_or_else(|| self.client.address_of(self.turn)).to_owned()
     }
 
-    /// The node at the address answered.
+    /// Records that the node at `address` responded successfully, so that later calls try it first.
     pub(crate) fn succeeded(&self, address: &str, leader_only: bool) {
         self.client.connections().heard(address);
         if let Some(group) = self.group.filter(|_| leader_only) {
@@ -166,7 +171,7 @@ impl<'a> Route<'a> {
         }
     }
 
-    /// The pipeline came further: what failed before does not count any more.
+    /// Resets the backoffs and the failure history, after a pipeline has made progress.
     pub(crate) fn came_further(&mut self) {
         self.backoff.reset();
         self.leader_backoff.reset();
@@ -177,8 +182,8 @@ impl<'a> Route<'a> {
         self.token_refused = false;
     }
 
-    /// What to say when the time is over behind this error. That no node knew of a leader, or that it cannot be
-    /// reached, says more than what the last of them said, and is as sure: nothing was handed on.
+    /// Returns the error to report if the deadline expires after `last`. A missing or unreachable leader is
+    /// more informative than the last node's error, and equally proves that nothing was proposed.
     pub(crate) fn out_of_time(&self, last: ClientError) -> ClientError {
         match (self.group, last.reason.as_str()) {
             (Some(group), reason::NOT_LEADER | reason::UNREACHABLE) if self.leaderless => {
@@ -189,16 +194,17 @@ impl<'a> Route<'a> {
         }
     }
 
-    /// The one of two errors in a row that says more. That a node gave no answer, or is not there, does not hide that
-    /// there is no majority. Any other error before it may be of a node that only named the leader, or was passed over.
+    /// Returns the more informative of two consecutive errors. A timeout or an unreachable node does not hide
+    /// an earlier `NO_QUORUM`. Any other earlier error may come from a node that only redirected the call, or
+    /// was skipped.
     pub(crate) fn more_telling(&self, before: Option<ClientError>, error: ClientError) -> ClientError {
         let is_silence = matches!(error.reason.as_str(), reason::DEADLINE_EXCEEDED | reason::UNREACHABLE);
         let no_majority = |before: &ClientError| self.out_of_time(before.clone()).reason == reason::NO_QUORUM;
         before.filter(|before| is_silence && no_majority(before)).unwrap_or(error)
     }
 
-    /// What to say at the end of a call that failed. That the last attempt did nothing says nothing of one
-    /// before whose answer was lost.
+    /// Returns the final error of a failed call. If the response to an earlier attempt was lost, the outcome
+    /// is unknown even though the last attempt had no effect.
     pub(crate) fn in_the_end(&self, error: ClientError) -> ClientError {
         match self.repeat {
             Repeat::InSession { .. } | Repeat::Deduplicated
@@ -245,7 +251,8 @@ impl<'a> Route<'a> {
             reason::NOT_LEADER => {
                 let leader = error.metadata.get(reason::metadata::LEADER_ADDRESS);
                 self.leaderless = leader.is_none();
-                // A leader that sends elsewhere than to itself; anything else would go round in circles.
+                // Ignore a leader hint that is malformed or names the responding node itself, which would
+                // cause a loop.
                 match leader.and_then(|leader| normal(leader).ok()).filter(|leader| leader != address) {
                     Some(leader) => self.redirect(leader),
                     None => {
@@ -262,7 +269,7 @@ impl<'a> Route<'a> {
                     Next::GiveUp(error)
                 }
             }
-            // The node is right, only the time is not.
+            // The node is the right one but is busy, so retry there after a delay.
             reason::OVERLOADED | reason::SESSION_WINDOW_FULL => {
                 Next::Retry(self.backoff.wait().max(error.retry_after()))
             }
@@ -310,21 +317,22 @@ impl<'a> Route<'a> {
         if let Some(group) = self.group {
             self.client.leaders().forget(group, address);
         }
-        // A leader that failed says nothing against the address whose turn it is, unless it is the same.
+        // The failure of a presumed leader is no reason to skip the current address, unless they are the same
+        // node.
         if self.leader.take().is_none() || self.client.address_of(self.turn) == address {
             self.turn = self.turn.wrapping_add(1);
         }
         self.redirections = 0;
     }
 
-    /// While there are nodes that were not asked yet there is no reason to wait.
+    /// Retries immediately while untried nodes remain, and backs off after each full round.
     fn once_all_were_asked(&mut self) -> Next {
         self.unfit += 1;
         if self.unfit < self.client.addresses().len() {
             return Next::Retry(Duration::ZERO);
         }
         self.unfit = 0;
-        // Some answer, and send to a leader that does not: it is gone, and the next is being elected.
+        // Some nodes redirect to a leader that is unreachable, so an election is probably in progress.
         let backoff =
             if mem::take(&mut self.was_redirected) { &mut self.leader_backoff } else { &mut self.backoff };
         Next::Retry(backoff.wait())

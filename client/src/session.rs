@@ -1,4 +1,4 @@
-//! Commands that are applied once, however often they are submitted.
+//! Explicit sessions, in which the group applies each command once, however often it is submitted.
 
 use crate::{
     Client, ClientError, Submitted,
@@ -71,7 +71,7 @@ impl Client {
             let request = attempt.request(request.clone());
             async move { attempt.commands().open_session(request).await }
         };
-        // One that was opened by an attempt whose answer is lost ends by itself.
+        // Retrying is safe: a session opened by an attempt whose response was lost simply expires.
         let opened = self.call(self.at_leader(group, repeat), run).await?.into_inner();
         let nothing = || ClientError::unexpected("the node's response contains no session ID");
         let window = Window::new(opened.session.ok_or_else(nothing)?, opened.commands_max);
@@ -171,7 +171,7 @@ impl OnceCommand {
             ..SubmitRequest::default()
         };
         let repeat = Repeat::InSession { may_be_done: self.may_be_done };
-        // Whoever drops this on its way does not learn what became of it.
+        // Set the flag first: if the caller drops this future in flight, the outcome is unknown.
         self.may_be_done = true;
         let answered = client.ask(client.at_leader(group, repeat), request).await;
         let answered = answered.and_then(Submitted::try_from);

@@ -1,4 +1,4 @@
-//! The sequence numbers of a session.
+//! Assigns the sequence numbers of a session.
 
 use quorate_proto::v1::{SessionId, Ticket};
 use std::{
@@ -46,7 +46,7 @@ impl Window {
         Some(self.assign(self.free.try_acquire().ok()?))
     }
 
-    /// Waits until the window has room. Callers are served in arrival order.
+    /// Assigns the next number, waiting while the window is full. Callers are served in arrival order.
     pub(crate) async fn take(self: &Arc<Self>) -> Sequence {
         self.assign(self.free.acquire().await.expect("the semaphore is never closed"))
     }
@@ -65,7 +65,7 @@ impl Window {
 }
 
 impl Sequence {
-    /// The ticket for the next attempt.
+    /// Returns the ticket for the next attempt.
     pub(crate) fn ticket(&self) -> Ticket {
         let Self { window, number } = self;
         Ticket { session: Some(window.session), sequence: *number, answered_below: window.answered_below() }

@@ -1,4 +1,4 @@
-//! Named positions in a group's retained events.
+//! Manages consumers, which are named positions in a group's retained events.
 
 use super::GroupHandle;
 use crate::{

@@ -79,7 +79,7 @@ impl GroupHandle {
         EventStream::open(self.open_client()?, self.name(), options).await
     }
 
-    /// The client, unless it was closed.
+    /// Returns the client, or an error if it was closed.
     fn open_client(&self) -> Result<&Client, ClientError> {
         if self.client.sessions().is_closed() { Err(ClientError::closed()) } else { Ok(&self.client) }
     }

@@ -18,11 +18,12 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-/// Each time the table has grown by this many groups, sessions without a handle are left to expire.
+/// Each time the table's size reaches a multiple of this value, sessions that no handle uses are dropped and
+/// left to expire.
 const PRUNE_INTERVAL_GROUPS: usize = 16_384;
 /// The longest time that [`Client::close`] takes.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Requests the node's default session timeout.
+/// The timeout value that selects the node's default session timeout.
 const DEFAULT_TIMEOUT_MS: u64 = 0;
 
 /// One session for each group or range, shared by all clones of a client.
@@ -36,7 +37,7 @@ pub(crate) struct SharedSessions {
 #[derive(Debug, Default)]
 pub(super) struct SharedSession {
     pub(super) group: String,
-    /// Names the sessions that routed commands use instead of this one, if the group is sharded.
+    /// The range map of a sharded group. Routed commands use the session of their range instead of this one.
     pub(super) ranges: RangeCache,
     current: Mutex<Option<Arc<Window>>>,
     /// Held while opening, so that concurrent commands open only one session.
@@ -68,7 +69,8 @@ impl SharedSession {
         lock(&self.current).as_ref()?.try_take()
     }
 
-    /// Opens the session if necessary, and waits for room in its window, for at most `deadline`.
+    /// Assigns a sequence number. Opens the session if necessary, and waits at most `deadline` for capacity
+    /// in its window.
     pub(super) async fn take(&self, client: &Client, deadline: Duration) -> Result<Sequence, ClientError> {
         let started = Instant::now();
         let time_left = || deadline.saturating_sub(started.elapsed());

@@ -23,14 +23,14 @@ pub enum Error {
     Partial {
         /// For each item, whether it is known to be applied. The others were not, unless the outcome is unknown.
         applied: Vec<bool>,
-        /// One of the failures. If any outcome is unknown, it is such a failure.
+        /// One of the failures. A failure with an unknown outcome takes precedence.
         cause: Box<Error>,
     },
     /// A range deletion failed, possibly after it had deleted its lower keys.
     PartialRange {
         /// The keys below this one are deleted. Pass it as the start to resume.
         resume_at: Bytes,
-        /// The failure.
+        /// The error that stopped the deletion.
         cause: Box<Error>,
     },
     /// The lease ended before the lock was released.
@@ -64,7 +64,8 @@ pub(super) fn reply(outcome: Outcome) -> Result<Bytes> {
     }
 }
 
-/// Interprets the failure of a batch. Only there is a leading code unambiguous: other rejections can start with a key.
+/// Maps a batch's rejection to `BatchCrossesRanges` if it starts with that code. Only for a batch is a
+/// leading code unambiguous, because other rejections can start with a key.
 pub(super) fn of_batch(error: Error) -> Error {
     match error {
         Error::Rejected(message) if message.starts_with(reason::BATCH_CROSSES_RANGES) => {

@@ -8,9 +8,10 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use std::collections::BTreeMap;
 
-/// The default of `events_per_command_max`. Each write emits one event.
+/// The maximum number of items per request. It matches the default of `events_per_command_max`, because each
+/// write emits one event.
 const REQUEST_ITEMS_MAX: usize = 256;
-/// Half the default of `command_bytes_max`. A larger item is sent alone.
+/// The maximum size of a request: half the default of `command_bytes_max`. A larger item is sent alone.
 const REQUEST_BYTES_MAX: usize = 512 << 10;
 const RANGES_IN_FLIGHT: usize = 32;
 /// The reply line of a key that must be sent again.
@@ -19,7 +20,7 @@ const SKIPPED: &str = "#";
 /// One item of [`Kv::compare_and_put_all`].
 #[derive(Clone, Copy, Debug)]
 pub struct CompareAndPut<'a> {
-    /// The key.
+    /// The key to compare and update.
     pub key: &'a [u8],
     /// The required value, or `None` if the key must be missing.
     pub expected: Option<&'a [u8]>,
@@ -41,7 +42,7 @@ impl CompareAndPut<'_> {
 enum Mode {
     Read,
     Write,
-    /// A range's items are never divided among requests.
+    /// Conditional writes. A range's items are never divided among requests.
     Conditional,
 }
 
@@ -96,7 +97,7 @@ impl Kv {
     }
 
     async fn fan_out(&self, items: &[Batch], mode: Mode) -> Result<Progress> {
-        // Here the grouping decides which items fail together, so it must be recent.
+        // For conditional writes, the range map determines which items fail together, so it must be recent.
         if mode == Mode::Conditional {
             self.group.refresh_range_map().await?;
         }
@@ -141,7 +142,8 @@ impl Kv {
         Ok(())
     }
 
-    /// Returns one line for each item. The first item selects the range, so it is never skipped.
+    /// Sends one request, and returns one reply line for each item. The first item selects the range, so it
+    /// is never skipped.
     async fn send(&self, items: &[&Batch], mode: Mode) -> Result<Vec<Bytes>> {
         let range = self.at(&items[0].key);
         let reply = if mode == Mode::Read {
@@ -159,7 +161,7 @@ impl Kv {
     }
 }
 
-/// The number of leading items that fit into one request, at least one.
+/// Returns the number of leading items that fit into one request, which is at least one.
 fn request_length(items: &[Batch], part: &[usize]) -> usize {
     let mut bytes = 0;
     let fitting = part.iter().take(REQUEST_ITEMS_MAX).take_while(|index| {

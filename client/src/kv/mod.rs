@@ -159,7 +159,7 @@ impl Kv {
         query(&self.at(key), line(verb, &[key]), self.consistency).await
     }
 
-    /// The first argument is the routing key.
+    /// Submits a command whose first argument is the routing key.
     async fn write(&self, verb: &str, arguments: &[&[u8]]) -> Result<Bytes> {
         submit(&self.at(arguments[0]), line(verb, arguments)).await
     }

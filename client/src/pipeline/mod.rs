@@ -1,4 +1,4 @@
-//! Many commands to one group on their way at once.
+//! Pipelines commands to one group, with many in flight at a time.
 
 mod keyed;
 mod run;
@@ -105,11 +105,13 @@ impl Pipeline {
     }
 
     async fn admit(&self, command: Bytes) -> Result<(Waiting, Submission), ClientError> {
-        // A command that is larger than the whole waits until it is alone.
+        // A command that exceeds the byte limit takes all permits, so it waits until no other command is in
+        // flight.
         let bytes = u32::try_from(command.len()).unwrap_or(u32::MAX).min(self.room_bytes_max);
         let ended = |_| ClientError::behind_failure();
         let room = self.room.clone().acquire_owned().await.map_err(ended)?;
-        // Tokio has a task yield after so many awaits, and what it has submitted until then is one write.
+        // Avoid an await if possible. Tokio forces a task to yield after a fixed number of awaits, and only
+        // the commands submitted until then share one write.
         let room_bytes = match self.room_bytes.clone().try_acquire_many_owned(bytes) {
             Ok(room_bytes) => room_bytes,
             Err(_) => self.room_bytes.clone().acquire_many_owned(bytes).await.map_err(ended)?,
@@ -121,7 +123,7 @@ impl Pipeline {
     /// Closes the pipeline and waits until every command has a result. Each [`Submission`] reports its own error.
     pub async fn finish(self) {
         drop(self.commands);
-        // It ends when all is answered; if it panicked, the submissions tell.
+        // The task ends once every command has a result. If it panicked, the submissions report an error.
         let _ = self.running.await;
         self.keyed.drained().await;
     }

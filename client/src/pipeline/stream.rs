@@ -1,3 +1,5 @@
+//! Exchanges a pipeline's commands and responses over one `SubmitStream` call.
+
 use super::waiting::{Queue, Waiting};
 use crate::{Client, ClientError, Submitted, attempt::Attempt, failed::Failed, retry::Route};
 use bytes::Bytes;
@@ -14,43 +16,45 @@ use tokio::{
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Code, Streaming};
 
-/// Of answers that follow each other within this, only the first tells the client that its node speaks and leads.
+/// The minimum interval between two updates of the node's last contact and the leader cache. Responses within
+/// it skip the update.
 const TOLD_WITHIN: Duration = Duration::from_millis(1);
 
-/// How a stream ended.
+/// How a pipeline's stream ended.
 #[derive(Debug)]
 pub(super) enum End {
-    /// No more commands come, and all are answered.
+    /// The pipeline is closed, and every command has a result.
     Done,
-    /// What still waits was certainly not applied.
+    /// The pending commands were certainly not applied, so they can be retried.
     Refused(Failed),
-    /// Something may have been applied behind what failed; everything that was on its way is told.
+    /// A command may have been applied after a failure, so a retry is unsafe. Every command in flight has
+    /// received its result.
     Broken,
 }
 
-/// One stream to one node.
+/// A pipeline's stream of commands to one node.
 pub(super) struct CommandStream<'a> {
     pub(super) client: &'a Client,
     pub(super) group: &'a str,
     pub(super) address: &'a str,
     pub(super) commands: &'a mut mpsc::UnboundedReceiver<Waiting>,
-    /// What waits. All of it is on its way as soon as the stream is open.
+    /// The pending commands. All of them are sent as soon as the stream is open.
     pub(super) queue: &'a mut Queue,
     pub(super) progress: &'a mut bool,
 }
 
-/// What comes out of a stream.
+/// An event that the stream's loop handles.
 enum Came {
     Command(Option<Waiting>),
     Answer(SubmitStreamResponse),
-    /// The stream's end: with what the node said, if it said something.
+    /// The stream ended, with the error if there was one.
     End(Option<Failed>),
 }
 
-/// Commands on their way into a stream.
+/// Sends commands on the request side of a stream.
 struct Frames {
     outgoing: mpsc::UnboundedSender<SubmitStreamRequest>,
-    /// Empty once it is named: the first command says it for all.
+    /// The group's name. Empty after the first command, because only that one carries it.
     group: String,
     timeout_ms: u32,
 }
@@ -63,7 +67,7 @@ impl Frames {
 
     fn send(&mut self, sequence: u64, command: Bytes) {
         let (group, timeout_ms) = (mem::take(&mut self.group), self.timeout_ms);
-        // A stream that is gone says so by its answers.
+        // If the stream is closed, its response side reports the error.
         let _ = self.outgoing.send(SubmitStreamRequest {
             group,
             sequence,
@@ -91,7 +95,7 @@ impl CommandStream<'_> {
             Err(refused) => return End::Refused(refused),
         };
         let end = self.exchange(frames, answers, route).await;
-        // Its end may have come together with its last answers.
+        // The stream may have ended together with its last responses, before their permits were released.
         self.queue.free_room();
         end
     }
@@ -103,7 +107,7 @@ impl CommandStream<'_> {
         let config = self.client.config();
         let connected = self.client.connect_to(self.address, config.deadline).await;
         let attempt = Attempt::new(connected.map_err(Failed::Unsent)?, config.deadline, self.client);
-        // Without a deadline of its own: the stream lives as long as commands come.
+        // The call has no deadline, because the stream lives as long as the pipeline.
         let mut commands = attempt.commands();
         let opening = commands.submit_stream(attempt.stream(UnboundedReceiverStream::new(outgoing)));
         match tokio::time::timeout(config.deadline, opening).await {
@@ -120,12 +124,12 @@ impl CommandStream<'_> {
         route: &Route<'_>,
     ) -> End {
         let mut frames = Some(frames);
-        // Once a command failed: what became of it and of those behind it.
+        // The results of the first failed command and of all later commands.
         let mut failed: Vec<Result<Submitted, ClientError>> = Vec::new();
-        // Since when what waits has not moved on. That more comes behind it is no answer.
+        // When the pending commands last made progress. Enqueuing another command does not count as progress.
         let mut since = Instant::now();
         let mut alarm = pin!(sleep_until(since));
-        // When the client was last told that the node answers.
+        // When a successful response was last reported to `route`.
         let mut told = None::<Instant>;
         loop {
             let came = self.next(&mut answers, frames.is_some(), since, alarm.as_mut()).await;
@@ -140,7 +144,7 @@ impl CommandStream<'_> {
                         frames.send(number, command);
                     }
                 }
-                // Half-closed: the node answers the rest and ends the stream.
+                // Half-close the stream: the node answers the remaining commands, and then ends it.
                 Came::Command(None) => frames = None,
                 Came::Answer(answer) => {
                     let behind = u64::try_from(failed.len()).unwrap_or(u64::MAX);
@@ -173,13 +177,13 @@ impl CommandStream<'_> {
         mut alarm: Pin<&mut Sleep>,
     ) -> Came {
         let waited = self.client.config().deadline;
-        // What waits must move on; a stream on which nothing waits may stay silent.
+        // Pending commands must make progress, but an idle stream may stay silent.
         let may_stay_silent = self.queue.is_empty() && takes_commands;
         let stalled = async {
             if may_stay_silent {
                 std::future::pending::<()>().await;
             }
-            // The alarm is set anew only when it has rung, not for each answer.
+            // Reset the timer only after it fires, rather than for each response.
             loop {
                 alarm.as_mut().await;
                 let left = waited.saturating_sub(since.elapsed());
@@ -189,7 +193,7 @@ impl CommandStream<'_> {
                 alarm.set(sleep(left));
             }
         };
-        // Polled only once all answers that have come are told.
+        // The select is biased, so this is polled only after all received responses have been delivered.
         let command = async {
             self.queue.free_room();
             if takes_commands { self.commands.recv().await } else { std::future::pending().await }
@@ -210,7 +214,7 @@ impl CommandStream<'_> {
         let told = u64::try_from(failed.len()).unwrap_or(u64::MAX);
         let unanswered = self.queue.numbered().count() > usize::try_from(told).unwrap_or(usize::MAX);
         let rest_refused = match &ended {
-            // A node that says why it ends a stream has answered all that it handed on.
+            // A node that ends a stream with an error has already answered every command that it proposed.
             Some(Failed::Told(error)) => !error.outcome_unknown(),
             Some(Failed::Unsent(_)) => true,
             Some(Failed::Lost(_)) | None => false,
@@ -227,7 +231,7 @@ impl CommandStream<'_> {
         match (failed.into_iter().next(), ended) {
             (Some(Err(error)), _) => End::Refused(Failed::Told(error)),
             (_, Some(Failed::Told(error))) => End::Refused(Failed::Told(error)),
-            // Nothing was on its way.
+            // No command was in flight.
             (_, Some(Failed::Lost(error) | Failed::Unsent(error))) => End::Refused(Failed::Unsent(error)),
             (_, None) if self.commands.is_closed() && self.commands.is_empty() => End::Done,
             (_, None) => End::Refused(Failed::Unsent(ClientError::unreachable(
@@ -237,14 +241,16 @@ impl CommandStream<'_> {
         }
     }
 
-    /// Who begins a new pipeline looks for the leader anew. Before anybody is told: who is told may begin at
-    /// once, and what goes into a connection that is dying has an unknown outcome as well.
+    /// Drops the cached connection and leader, so that a new pipeline rediscovers the leader. Call this
+    /// before delivering results: a caller may start a new pipeline immediately, and commands sent on the
+    /// dying connection would also have an unknown outcome.
     fn forget_node(&self) {
         self.client.connections().forget_any(self.address);
         self.client.leaders().forget(self.group, self.address);
     }
 
-    /// Tells everything that was on its way: what became of it as far as that is known, and else this error.
+    /// Completes every command in flight: with its result if that is known, and otherwise with the error
+    /// `unknown`.
     fn broken(&mut self, failed: Vec<Result<Submitted, ClientError>>, unknown: &ClientError) -> End {
         self.forget_node();
         for result in failed {
@@ -265,7 +271,7 @@ fn result_of(answer: SubmitStreamResponse) -> Result<Submitted, ClientError> {
     }
 }
 
-/// Whether a node goes on with the commands behind this one.
+/// Returns whether a node continues with later commands after this result.
 pub(super) fn goes_on_behind(result: &Result<Submitted, ClientError>) -> bool {
     result.as_ref().err().is_none_or(|error| error.code == Code::InvalidArgument)
 }

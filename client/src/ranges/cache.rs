@@ -47,7 +47,8 @@ impl RangeCache {
         Ok(self.current().insert(Arc::new(map)).clone())
     }
 
-    /// Learns from the `error` with which `range` refused `route`. Returns whether the map now names another range.
+    /// Updates the map from the redirect in `error`, with which `range` refused `route`. Returns whether the
+    /// map now assigns `route` to another range.
     pub(crate) fn redirect(&self, route: &Route, range: &str, error: &ClientError) -> bool {
         let mut current = self.current();
         let Some(map) = &mut *current else { return false };

@@ -11,7 +11,7 @@ use quorate_types::{Location, Route};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RangeMap {
     partitioning: Option<Partitioning>,
-    /// Sorted by `start`, which is empty for the first. Each ends where the next starts.
+    /// The ranges, sorted by `start`, which is empty for the first. Each ends where the next starts.
     intervals: Vec<Interval>,
 }
 
@@ -82,9 +82,11 @@ impl RangeMap {
         self.intervals[1..].partition_point(|interval| !target.is_below(&interval.start))
     }
 
-    /// Applies the redirect with which the owner of `target` refused it. Returns `None` if `error` has no usable one.
+    /// Returns a copy of the map, updated with the redirect in `error` from the owner of `target`. Returns
+    /// `None` if `error` has no usable redirect.
     pub(crate) fn redirected(&self, target: &Location<'_>, error: &ClientError) -> Option<Self> {
-        // A node omits a very long end. The neighbor then gets the whole interval, and refuses the rest.
+        // A node omits a very long end key. The whole interval is then assigned to the neighbor, which
+        // refuses the keys that it does not own.
         let end = from_hex(error.metadata.get(metadata::RANGE_END).map_or("", String::as_str))?;
         let neighbor = error.metadata.get(metadata::NEIGHBOR)?;
         if self.partitioning.is_none() || target.is_below(&end) {

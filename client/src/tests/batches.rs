@@ -1,4 +1,4 @@
-//! Callers whose commands and queries travel together.
+//! Tests of batching the commands and queries of concurrent callers on one stream.
 
 use super::support::{FakeNode, GROUP, applied, client, config, connected, soon, told};
 use crate::{Client, ClientConfig, Consistency, Outcome, batch::REQUEST_BYTES_MAX, reason};
@@ -8,7 +8,7 @@ use std::{sync::atomic::Ordering, time::Duration};
 use tokio::sync::mpsc;
 use tonic::Code;
 
-/// How many requests each message has held.
+/// Returns the number of requests in each batch that the node has received.
 fn messages(node: &FakeNode) -> Vec<usize> {
     node.batches.lock().expect("no panic").clone()
 }
@@ -92,7 +92,7 @@ async fn a_node_of_an_older_release_is_asked_call_by_call() {
         assert!(soon("answers", all).await.iter().all(Result::is_ok));
     }
     assert_eq!((messages(&node), node.submit.calls()), (vec![0], 10), "it is tried once");
-    // The release that runs there may be another when it is connected to again.
+    // The node may have been upgraded by the time of the next connection.
     node.lacks_batches.store(false, Ordering::SeqCst);
     let anew = Client::lazy([&node.address], config()).expect("an address");
     soon("applied", anew.submit(GROUP, "x")).await.expect("applied");

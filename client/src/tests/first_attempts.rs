@@ -1,4 +1,5 @@
-//! Calls that go straight to a node that is known, and what becomes of those that are not simply answered there.
+//! Tests of the fast path to a known leader, and of its fallback when the first attempt does not succeed
+//! promptly.
 
 use super::support::{FakeNode, GROUP, GUARD, applied, client, config, connected, not_leader, soon};
 use crate::{Client, ClientConfig, Consistency, Outcome, batch::REQUEST_BYTES_MAX, reason};
@@ -8,7 +9,8 @@ use quorate_proto::v1::QueryResponse;
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::Notify, time::Instant};
 
-/// A client of two nodes that knows the first to lead, and has submitted one command there.
+/// Returns a client of two nodes, which has submitted one command to the first node and cached it as the
+/// leader.
 async fn knowing_its_leader() -> (Client, FakeNode, FakeNode) {
     let (leader, other) = (FakeNode::start().await, FakeNode::start().await);
     leader.submit.answers(|_| Ok(applied(1, "first")));
@@ -17,7 +19,7 @@ async fn knowing_its_leader() -> (Client, FakeNode, FakeNode) {
     (client, leader, other)
 }
 
-/// The same client, for which a node is silent almost at once.
+/// Returns a clone of the client that considers a node unresponsive after 1 ms.
 fn impatient(client: &Client) -> Client {
     client.with_config(ClientConfig { connect_timeout: Duration::from_millis(1), ..config() })
 }
@@ -71,7 +73,7 @@ async fn commands_that_a_frozen_leader_has_no_room_for_end_with_their_deadline()
     let (client, leader, _other) = knowing_its_leader().await;
     leader.freeze();
     let hurried = client.with_deadline(Duration::from_millis(100));
-    // Far more than HTTP/2 and the sockets take without being read.
+    // Far more data than the HTTP/2 and socket buffers hold.
     let command = Bytes::from(vec![0; REQUEST_BYTES_MAX]);
     let ends = soon("the end", join_all((0..1_000).map(|_| hurried.submit(GROUP, command.clone())))).await;
     assert!(ends.iter().all(Result::is_err));

@@ -1,3 +1,5 @@
+//! Tests of the calls that manage groups and nodes.
+
 use super::support::{FakeNode, GROUP, client, not_leader, soon, told};
 use crate::{Client, CreateGroupRequest, Group, GroupLimits, Plugin, reason};
 use quorate_proto::v1::{

@@ -1,4 +1,4 @@
-//! Locks whose grant arrives after a whole lease.
+//! Tests of locks whose grant arrives after a whole lease period.
 
 use super::support::{FakeNode, GUARD, applied, client, soon};
 use crate::kv::Lock;
@@ -8,10 +8,11 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const LEASE: Duration = Duration::from_millis(300);
-/// Addressing a range needs no range map.
+/// The name of a range, which the client can address without a range map.
 const RANGE: &str = "acme/locks:1";
 
-/// A node that delays each `acquire` by one lease, grants the tokens 1, 2 and so on, and renews all but `expired`.
+/// Starts a node that delays each `acquire` by one lease, grants the tokens 1, 2 and so on, and renews all
+/// but `expired`.
 async fn slow_node(renewal_delay: Duration, expired: Option<u64>) -> FakeNode {
     let (node, mut token) = (FakeNode::start().await, 0_u64);
     node.open_session.answers(|_| {

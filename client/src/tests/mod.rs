@@ -1,4 +1,4 @@
-//! The client against nodes that do what a test tells them to, over real connections on this machine.
+//! Tests of the client against scripted fake nodes, over real loopback connections.
 
 mod addresses;
 mod batches;

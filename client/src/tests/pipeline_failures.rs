@@ -1,3 +1,5 @@
+//! Tests of how a pipeline reports failures, and of which failures end it.
+
 use super::support::{
     Commands, FakeNode, GROUP, applied_in_stream, client, connected, failed_in_stream, nobody, soon,
 };
@@ -6,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tonic::{Code, Status};
 
-/// A pipeline with this many commands on their way, all of which the node has seen.
+/// Returns a pipeline with `commands` commands in flight, all of which the node has received.
 async fn on_their_way(node: &FakeNode, commands: usize) -> (Pipeline, Vec<Submission>, Commands) {
     let mut streams: mpsc::UnboundedReceiver<Commands> = node.streams();
     let mut pipeline = client([node]).pipeline(GROUP);
@@ -37,7 +39,8 @@ fn reasons(results: &[Result<Submitted, ClientError>]) -> Vec<&str> {
 }
 
 async fn assert_ended(mut pipeline: Pipeline) {
-    // The end is told to the commands first; what is given meanwhile is told the same by its submission.
+    // Pending commands are failed before the pipeline closes. A command submitted in between gets the same
+    // error from its `Submission`.
     let error = match pipeline.submit("x").await {
         Err(error) => error,
         Ok(submission) => soon("an answer", submission).await.expect_err("ended"),
@@ -79,7 +82,7 @@ async fn a_failure_for_good_ends_the_pipeline_and_nothing_behind_it_is_submitted
 async fn what_was_applied_behind_a_failure_is_told_and_the_failed_one_is_not_submitted_again() {
     let node = FakeNode::start().await;
     let (pipeline, submissions, mut stream) = on_their_way(&node, 3).await;
-    // Submitting the first again would apply it behind the second.
+    // Retrying the first command would apply it after the second.
     stream.answer(failed_in_stream(0, Code::ResourceExhausted, reason::OVERLOADED, None));
     stream.answer(applied_in_stream(1, ""));
     stream.answer(failed_in_stream(2, Code::Aborted, reason::BEHIND_FAILURE, None));
@@ -171,7 +174,7 @@ async fn an_answer_to_what_was_not_asked_is_not_believed() {
     stream.answer(applied_in_stream(0, ""));
     results(submissions).await[0].as_ref().expect("applied");
     stream.answer(applied_in_stream(7, ""));
-    // Whether the next command comes before or after that: nothing more is believed.
+    // The next command fails whether it is submitted before or after that response arrives.
     match pipeline.submit("x").await {
         Err(error) => assert_eq!(error.reason, reason::BEHIND_FAILURE),
         Ok(submission) => {
@@ -198,7 +201,7 @@ async fn a_cluster_that_cannot_be_reached_fails_the_first_command_and_those_behi
 #[tokio::test]
 async fn a_node_that_never_answers_leaves_the_outcome_unknown_after_the_deadline() {
     let node = FakeNode::start().await;
-    // Held here, and never answered.
+    // Keep the streams open, and never respond.
     let _streams = node.streams();
     let client = connected([&node]).await.with_deadline(Duration::from_millis(300));
     let mut pipeline = client.pipeline(GROUP);
@@ -211,7 +214,7 @@ async fn a_node_that_never_answers_leaves_the_outcome_unknown_after_the_deadline
 #[tokio::test]
 async fn commands_that_come_behind_it_give_a_silent_node_no_more_time() {
     let node = FakeNode::start().await;
-    // Held here, and never answered.
+    // Keep the streams open, and never respond.
     let _streams = node.streams();
     let client = connected([&node]).await.with_deadline(Duration::from_millis(300));
     let mut pipeline = client.pipeline(GROUP);

@@ -1,4 +1,4 @@
-//! Pipelines with routing keys. The conformance suite covers the routing of single calls.
+//! Tests of pipelines with routing keys. The conformance suite covers the routing of single calls.
 
 use super::support::{FakeNode, GROUP, applied, client, soon, told};
 use crate::{

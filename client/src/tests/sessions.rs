@@ -1,3 +1,5 @@
+//! Tests of explicit sessions: tickets, retries, the window and the session's lifecycle.
+
 use super::support::{FakeNode, GROUP, applied, client, connected, soon, told};
 use crate::{Client, Session, reason};
 use futures::FutureExt;
@@ -25,7 +27,8 @@ fn ticket(request: &SubmitRequest) -> Ticket {
     request.ticket.expect("of a session")
 }
 
-/// Answers as told, and keeps the tickets that come.
+/// Makes the node answer commands with `answer`, which receives the call's number, starting at 1. Returns the
+/// recorded tickets.
 pub(super) fn answers(
     node: &FakeNode,
     mut answer: impl FnMut(usize) -> Result<SubmitResponse, Status> + Send + 'static,
@@ -105,7 +108,7 @@ async fn a_refusal_behind_a_lost_answer_says_nothing_of_the_command() {
         let error = command.submit().await.expect_err("refused");
         assert!(error.outcome_unknown(), "also when it is asked for again: {error:?}");
         assert_eq!(tickets.lock().expect("no panic").len(), 3);
-        // What was refused at once was certainly not done.
+        // A command that is refused on its first attempt was certainly not applied.
         let error = session.submit("y").await.expect_err("refused");
         assert_eq!(error.reason, reason);
     }
@@ -146,7 +149,7 @@ async fn an_answer_that_nobody_waits_for_any_more_need_not_be_kept() {
     let mut first = session.command("x").await;
     first.submit().await.expect_err("refused");
     session.submit("y").await.expect("applied");
-    // There is room for two: the third waits until the first is given up.
+    // The window holds two commands, so the third waits until the first is dropped.
     let third = session.submit("z");
     let given_up = async { drop(first) };
     let (third, ()) = soon("room", async { tokio::join!(third, given_up) }).await;

@@ -1,3 +1,5 @@
+//! Tests of `Client::submit`: outcomes, retries and deadlines.
+
 use super::support::{
     FakeNode, GROUP, applied, client, client_with, config, connected, short_of_time, soon, told,
 };

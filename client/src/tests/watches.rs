@@ -1,3 +1,5 @@
+//! Tests of `Client::watch`: delivery, resumption with a new token, and termination.
+
 use super::support::{FakeNode, Frames, GROUP, client, soon, told};
 use crate::{Event, Position, Watched, reason};
 use quorate_proto::v1::{EventsMissed, WatchRequest, WatchResponse, WatchStarted, watch_response::Message};
@@ -41,7 +43,7 @@ async fn events_and_gaps_come_in_order_and_then_the_end_with_its_reason() {
                 topics: vec!["one".to_owned(), "two".to_owned()],
                 ..WatchRequest::default()
             },
-            // A timeout would end the watch, and not only its beginning.
+            // No timeout is set, because it would apply to the whole watch rather than only its start.
             [None, None]
         ))
     );
@@ -75,7 +77,7 @@ async fn a_watch_goes_on_behind_its_last_event_once_its_token_is_of_no_use() {
         Ok(frames(answers.next().expect("it gives up")))
     });
     let mut watch = client([&node]).watch(GROUP, ["a"]).await.expect("begun");
-    // It has seen nothing by which a node could tell what came meanwhile.
+    // The watch has no event to resume after, so it must report a gap.
     assert_eq!(soon("it goes on", watch.next()).await, Some(Ok(Watched::Missed(0))));
     for (index, ordinal) in [(7, 1), (7, 1), (8, 0)] {
         let next = soon("the next event", watch.next()).await.expect("no end").expect("no error");

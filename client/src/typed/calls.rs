@@ -1,3 +1,5 @@
+//! Builds, encodes and sends the commands and queries of typed plugins.
+
 use super::{Error, Follow, Plugin, Value, canonical::canonical, error::decode};
 use crate::{ClientError, Consistency, GroupHandle, Queried, Submitted, WatchOptions, reason};
 use futures::future::BoxFuture;
@@ -31,8 +33,8 @@ pub struct Query<P, T> {
     types: PhantomData<fn() -> (P, T)>,
 }
 
-/// Equal arguments give equal bytes, which a retry with an idempotency key requires.
-/// Also binds `group` to the routing key.
+/// Encodes a request, and binds `group` to its routing key. Equal arguments give equal bytes, which a retry
+/// with an idempotency key requires.
 fn encode<P: Plugin>(group: &mut GroupHandle, method: &str, args: &impl Serialize) -> Result<String, String> {
     let args =
         quorate_values::to_json(args).map_err(|error| format!("invalid arguments for {method}: {error}"))?;
@@ -43,7 +45,7 @@ fn encode<P: Plugin>(group: &mut GroupHandle, method: &str, args: &impl Serializ
     Ok(format!(r#"{{"method":{},"args":{args}}}"#, Value::from(method)))
 }
 
-/// The value of the argument that `method` declares as its routing key.
+/// Returns the value of the argument that `method` declares as its routing key.
 fn declared_key<P: Plugin>(method: &str, args: &Value) -> Option<String> {
     let (_, field) = P::ROUTING_KEYS.iter().find(|(name, _)| *name == method)?;
     args[field].as_str().map(str::to_owned)

@@ -1,3 +1,5 @@
+//! The errors of typed calls, and the decoding of outcomes into results.
+
 use super::{Value, Variants};
 use crate::{ClientError, Outcome, TrapKind};
 use serde::{Deserialize, de::DeserializeOwned};

@@ -1,4 +1,4 @@
-//! One `Watch` call to one node.
+//! Manages a single `Watch` call to one node.
 
 use crate::{
     Client, ClientError, Event, Position,
@@ -11,9 +11,10 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tonic::{Request, Status, Streaming};
 
-/// The metadata that resumes a watch without a cursor.
+/// The metadata key that resumes a watch without a cursor.
 const LAST_EVENT_ID: &str = "last-event-id";
-/// The time of that event, which distinguishes it from one at the same index in a re-created group.
+/// The metadata key for the time of the last event, which distinguishes it from an event at the same index in
+/// a re-created group.
 const LAST_EVENT_TIME: &str = "last-event-time";
 
 /// Identifies an event without a cursor: its command's position, and the number of events received from that command.
@@ -31,16 +32,17 @@ impl EventId {
     }
 }
 
-/// A call that has started.
+/// A `Watch` call that the node has confirmed as started.
 pub(super) struct WatchCall {
     pub(super) address: String,
     pub(super) started: WatchStarted,
-    /// Dropped after a failure, so that the call stops counting towards the tenant's quota.
+    /// The response stream. It is dropped after a failure, so that the call stops counting towards the
+    /// tenant's quota.
     messages: Option<Streaming<WatchResponse>>,
 }
 
 impl WatchCall {
-    /// Starts on any node that has a replica.
+    /// Starts the call on any node that has a replica.
     pub(super) async fn anywhere(
         client: &Client,
         request: &WatchRequest,
@@ -73,7 +75,8 @@ impl WatchCall {
         }
     }
 
-    /// Nodes before release 0.3.0 send no cursors and no progress, and ignore the request's starting point.
+    /// Returns whether the node sends cursors. Nodes before release 0.3.0 send no cursors and no progress,
+    /// and ignore the request's starting point.
     pub(super) fn has_cursors(&self) -> bool {
         !self.started.cursor.is_empty()
     }

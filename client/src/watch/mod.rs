@@ -1,4 +1,5 @@
-//! Watches. [`Watch`] stays on one node and [`EventStream`] fails over; both are views of a `Reader`.
+//! Streams a group's events. [`Watch`] stays on one node and [`EventStream`] fails over; both wrap a
+//! `WatchReader`.
 
 mod call;
 mod events;

@@ -1,3 +1,5 @@
+//! The gRPC services of a fake node, whose handlers each test sets.
+
 use super::batches;
 use bytes::Bytes;
 use futures::{FutureExt, future::BoxFuture, stream::BoxStream};
@@ -34,14 +36,14 @@ use std::sync::{
 use tokio::sync::mpsc;
 use tonic::{Request, Response, Status, Streaming};
 
-/// What is asked and what is answered over one stream of commands.
+/// The node's side of one `SubmitStream` call.
 pub(in crate::tests) struct Commands {
     pub(in crate::tests) asked: Streaming<SubmitStreamRequest>,
     pub(in crate::tests) answers: mpsc::UnboundedSender<Result<SubmitStreamResponse, Status>>,
 }
 
 impl Commands {
-    /// The next command and its number.
+    /// Waits for the next command, and returns it with its sequence number.
     pub(in crate::tests) async fn next(&mut self) -> (u64, Bytes) {
         let frame =
             super::soon("a command comes", self.asked.message()).await.expect("a frame").expect("no end");
@@ -63,14 +65,14 @@ pub(in crate::tests) type Frames<T> = BoxStream<'static, Result<T, Status>>;
 
 type Handler<Asked, Answer> = Box<dyn FnMut(Asked) -> BoxFuture<'static, Result<Answer, Status>> + Send>;
 
-/// A handler that answers at once.
+/// Wraps a synchronous function in a handler that responds immediately.
 fn handler<Asked, Answer: Send + 'static>(
     mut answer: impl FnMut(Asked) -> Result<Answer, Status> + Send + 'static,
 ) -> Handler<Asked, Answer> {
     Box::new(move |asked| std::future::ready(answer(asked)).boxed())
 }
 
-/// One method of a fake node.
+/// One gRPC method of a fake node, with a replaceable handler and a call counter.
 pub(in crate::tests) struct Method<Asked, Answer> {
     handler: Mutex<Option<Handler<Asked, Answer>>>,
     calls: AtomicUsize,
@@ -83,7 +85,7 @@ impl<Asked, Answer> Default for Method<Asked, Answer> {
 }
 
 impl<Asked: Send + 'static, Answer: Send + 'static> Method<Asked, Answer> {
-    /// From now on calls are answered like this.
+    /// Sets the handler for all later calls.
     pub(in crate::tests) fn set(&self, handler: Handler<Asked, Answer>) {
         *self.handler.lock().expect("no panic") = Some(handler);
     }
@@ -95,12 +97,12 @@ impl<Asked: Send + 'static, Answer: Send + 'static> Method<Asked, Answer> {
         self.set(handler(answer));
     }
 
-    /// From now on calls wait for ever.
+    /// Makes all later calls hang forever.
     pub(in crate::tests) fn hangs(&self) {
         self.set(Box::new(|_| std::future::pending().boxed()));
     }
 
-    /// How often it was called.
+    /// Returns the number of calls received so far.
     pub(in crate::tests) fn calls(&self) -> usize {
         self.calls.load(Ordering::SeqCst)
     }
@@ -115,22 +117,21 @@ impl<Asked: Send + 'static, Answer: Send + 'static> Method<Asked, Answer> {
     }
 }
 
-/// What a node is asked, and what it answers.
+/// The handlers and recorded calls of a fake node.
 #[derive(Default)]
 pub(in crate::tests) struct Fake {
-    /// With the `grpc-timeout` that came along.
+    /// The `Submit` method. Its handler also receives the `grpc-timeout` header.
     pub(in crate::tests) submit: Method<(SubmitRequest, Option<String>), SubmitResponse>,
-    /// How many commands and queries the messages of clients have held that ask for many callers: what is in
-    /// them is answered as if each were a call of its own.
+    /// The number of commands and queries in each batch received. Each of them is answered like a unary call.
     pub(in crate::tests) batches: Mutex<Vec<usize>>,
-    /// Whether the node is of a release without such messages.
+    /// Whether the node emulates a release without the `Batch` method.
     pub(in crate::tests) lacks_batches: AtomicBool,
     pub(in crate::tests) submit_stream: Method<Streaming<SubmitStreamRequest>, Frames<SubmitStreamResponse>>,
     pub(in crate::tests) open_session: Method<OpenSessionRequest, OpenSessionResponse>,
     pub(in crate::tests) keep_session: Method<KeepSessionRequest, KeepSessionResponse>,
     pub(in crate::tests) close_session: Method<CloseSessionRequest, CloseSessionResponse>,
     pub(in crate::tests) query: Method<QueryRequest, QueryResponse>,
-    /// With the `grpc-timeout` and the `last-event-id` that came along.
+    /// The `Watch` method. Its handler also receives the `grpc-timeout` and `last-event-id` headers.
     pub(in crate::tests) watch: Method<(WatchRequest, [Option<String>; 2]), Frames<WatchResponse>>,
     pub(in crate::tests) create: Method<CreateGroupRequest, CreateGroupResponse>,
     pub(in crate::tests) list_groups: Method<ListGroupsRequest, ListGroupsResponse>,
@@ -174,7 +175,7 @@ pub(in crate::tests) struct Fake {
 }
 
 impl Fake {
-    /// The streams of commands that come, each to be served by the test.
+    /// Accepts all `SubmitStream` calls, and returns a channel of their streams for the test to serve.
     pub(in crate::tests) fn streams(&self) -> mpsc::UnboundedReceiver<Commands> {
         let (came, streams) = mpsc::unbounded_channel();
         self.submit_stream.answers(move |asked| {
@@ -187,12 +188,12 @@ impl Fake {
     }
 }
 
-/// What a request says in its metadata.
+/// Returns the value of the request's metadata key `name`.
 fn said<T>(request: &Request<T>, name: &str) -> Option<String> {
     request.metadata().get(name)?.to_str().ok().map(str::to_owned)
 }
 
-/// The services of a fake node.
+/// Implements the gRPC services by delegating to a `FakeHandlers`.
 #[derive(Clone)]
 pub(super) struct Services(pub(super) Arc<Fake>);
 

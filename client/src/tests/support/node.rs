@@ -1,3 +1,5 @@
+//! Runs a fake node behind a TCP proxy that can cut or freeze its connections.
+
 use super::fake::{Fake, Services};
 use quorate_proto::v1::{
     commands_server::CommandsServer, groups_server::GroupsServer, nodes_server::NodesServer,
@@ -12,11 +14,11 @@ use tokio::{
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::Server;
 
-/// A node that does what the test tells it to, behind a network that the test can cut.
+/// A scripted node, behind a proxy whose connections the test can cut or freeze.
 pub(in crate::tests) struct FakeNode {
     pub(in crate::tests) address: String,
     fake: Arc<Fake>,
-    /// Counts the cuts.
+    /// Incremented to close all current connections.
     cuts: watch::Sender<u64>,
     frozen: watch::Sender<bool>,
 }
@@ -60,12 +62,12 @@ impl FakeNode {
         Self { address, fake, cuts, frozen }
     }
 
-    /// From now on the node is connected to, and says nothing: its process is stopped.
+    /// Simulates a suspended process: from now on, the node accepts connections but never responds.
     pub(in crate::tests) fn freeze(&self) {
         self.frozen.send_replace(true);
     }
 
-    /// Cuts every connection of now; later ones go through.
+    /// Closes all current connections. New connections still succeed.
     pub(in crate::tests) fn cut(&self) {
         self.cuts.send_modify(|cuts| *cuts += 1);
     }
