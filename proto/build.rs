@@ -9,7 +9,7 @@ use std::{
 };
 
 const ROOT: &str = "proto";
-/// The packages whose descriptors clients may see by reflection; what nodes say to each other stays private.
+/// The package whose descriptors clients can see through reflection. The peer protocol stays private.
 const CLIENT_PACKAGE: &str = "quorate.v1";
 
 fn main() -> Result<(), Box<dyn Error>> {

@@ -1,4 +1,5 @@
-//! Keeps idempotency keys away from nodes before release 0.3.0, which ignore them and would apply every retry.
+//! Avoids sending idempotency keys to nodes before release 0.3.0, which ignore them and would apply every
+//! retry.
 
 use crate::{ClientError, attempt::Attempt, failed::Failed};
 use quorate_proto::v1::consumers_server::SERVICE_NAME;
@@ -9,7 +10,8 @@ use std::{
 use tonic::Code;
 use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
-/// Whether the cluster has accepted a key. It is then finalized, so no node can run an earlier release again.
+/// Whether the cluster has accepted an idempotency key. That proves that it is finalized, so no node can run
+/// an earlier release again.
 #[derive(Debug, Default)]
 pub(crate) struct KeySupport(AtomicBool);
 
@@ -23,8 +25,8 @@ impl KeySupport {
     }
 }
 
-/// Fails if the node lacks the `Consumers` service, which was released together with keys. A health check reveals that
-/// without requiring a role.
+/// Fails if the node lacks the `Consumers` service, which was released together with idempotency keys. Uses a
+/// health check, which requires no permissions.
 pub(crate) async fn check(attempt: &Attempt) -> Result<(), Failed> {
     let request = HealthCheckRequest { service: SERVICE_NAME.to_owned() };
     match HealthClient::new(attempt.channel()).check(request).await {

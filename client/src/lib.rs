@@ -45,7 +45,7 @@
 //! [`Client::replace_token`] and [`Client::replace_authorities`] rotate the token and the trusted CA certificates of a
 //! running client and all its clones.
 
-#![deny(missing_docs)] // Strangers build on this crate.
+#![deny(missing_docs)] // This crate is a public library.
 
 mod access;
 mod answer;

@@ -1,3 +1,5 @@
+//! Client calls that upload, list and remove plugins.
+
 use crate::{
     Client, ClientError, Plugin,
     attempt::{Attempt, Call},
@@ -12,7 +14,7 @@ use quorate_proto::v1::{
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
 
-/// The size of the chunks that a plugin is sent in.
+/// The size of each chunk of a plugin upload, in bytes.
 const CHUNK_BYTES: usize = 256 * 1024;
 
 /// The progress of a plugin upload, reported by [`Client::upload_plugin`].
@@ -98,7 +100,7 @@ impl Client {
             };
             let page = self.call(self.anywhere(Repeat::Read), run).await?.into_inner();
             plugins.extend(page.plugins);
-            // A token that stays the same would never end.
+            // Stop if the page token repeats, which would otherwise loop forever.
             if page.next_page_token.is_empty() || page.next_page_token == page_token {
                 return Ok(plugins);
             }
@@ -111,7 +113,7 @@ fn length(bytes: &Bytes) -> u64 {
     u64::try_from(bytes.len()).unwrap_or(u64::MAX)
 }
 
-/// The messages of an upload. The chunks share the plugin's memory.
+/// Returns the messages of an upload: the header, and then the chunks, which share the plugin's buffer.
 fn parts(
     header: UploadPluginHeader,
     plugin: Bytes,

@@ -1,3 +1,5 @@
+//! The client call that recovers a group after quorum loss.
+
 use crate::{
     Client, ClientError, RecoverGroupResponse, attempt::Attempt, connections::normal, retry::Repeat,
 };

@@ -1,7 +1,7 @@
-//! Keeps the futures of commands and queries small.
+//! Boxes rarely used futures, to keep the futures of commands and queries small.
 
-/// Does something that most calls do without, with its state on the heap. A future is as large as the largest that it
-/// may wait for, and is copied each time that it is handed on: to connect takes several kilobytes.
+/// Awaits a future that most calls do not need, with its state on the heap. A future is as large as the
+/// largest future that it may await, and is copied on every move. Connecting alone takes several kilobytes.
 pub(crate) async fn seldom<F: Future>(begin: impl FnOnce() -> F) -> F::Output {
     Box::pin(begin()).await
 }

@@ -1,8 +1,8 @@
-//! Commands and queries, which travel together with those of other callers.
+//! The fast path for commands and queries, which are batched with those of other callers.
 //!
-//! Nearly all go to a node that is known and speaks, and are answered there at once. That much is done here, with no
-//! timer and little memory: a caller's future is read whenever it wakes, and hundreds of large ones fit into no cache of
-//! a processor. Any other call goes on [as all calls do](Client::call).
+//! Nearly all requests go to a known, responsive node, which answers promptly. This module handles that case
+//! with no timer and little memory: a caller's future is read whenever it wakes, and hundreds of large
+//! futures do not fit into a CPU cache. All other cases continue on [the general path](Client::call).
 
 use crate::{
     Client, ClientError,
@@ -19,11 +19,11 @@ use quorate_proto::v1::{
 use tokio::time::Instant;
 use tonic::Status;
 
-/// A command or a query.
+/// A command or a query, which can be sent in a batch or as a unary call.
 pub(crate) trait Request: Sized {
     type Response;
 
-    /// The bytes for the plugin.
+    /// Returns the size of the payload for the plugin, in bytes.
     fn bytes(&self) -> usize;
 
     fn has_key(&self) -> bool {
@@ -32,10 +32,10 @@ pub(crate) trait Request: Sized {
 
     fn into_asked(self) -> Asked;
 
-    /// The answer if it is one to such a request.
+    /// Extracts the response, or returns `answer` unchanged if it has the wrong type for this request.
     fn response(answer: Answer) -> Result<Self::Response, Answer>;
 
-    /// Makes it a call of its own.
+    /// Sends the request as a unary call instead of in a batch.
     async fn alone(self, attempt: &Attempt) -> Result<Answer, Status>;
 }
 
@@ -83,7 +83,7 @@ impl Request for QueryRequest {
     }
 }
 
-/// The bytes that the plugin has answered.
+/// Returns the size of the plugin's reply or rejection, in bytes.
 fn said_bytes(answer: &Answer) -> usize {
     let outcome = match answer {
         Answer::Applied(applied) => &applied.outcome,
@@ -99,7 +99,7 @@ fn said_bytes(answer: &Answer) -> usize {
     }
 }
 
-/// Whether the command did not run because its log entry was full, and the call retries in that case.
+/// Returns whether the command did not run because its log entry was full, and the call retries in that case.
 fn needs_next_entry(call: Call<'_>, answer: &Answer) -> bool {
     let Answer::Applied(SubmitResponse { outcome: Some(Outcome { result, .. }), .. }) = answer else {
         return false;
@@ -109,7 +109,7 @@ fn needs_next_entry(call: Call<'_>, answer: &Answer) -> bool {
 }
 
 impl Client {
-    /// Makes a call with the request that `request` gives for each attempt.
+    /// Sends a command or query, with retries. `request` builds the request for each attempt.
     pub(crate) async fn ask<R: Request>(
         &self,
         call: Call<'_>,
@@ -138,7 +138,8 @@ impl Client {
             .await
     }
 
-    /// Sends a request, if there is nothing to find out or to wait for before that.
+    /// Sends the first attempt immediately. Returns `None` if it would first have to find the leader,
+    /// connect, or wait.
     fn begin(&self, call: Call<'_>, request: impl Request, now: Instant) -> Option<Begun> {
         if !self.travels_together(&request)
             || self.needs_key_check(&request)

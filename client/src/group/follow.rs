@@ -1,4 +1,4 @@
-//! A query's answer, and then every change after it.
+//! Follows a query: streams its answer, and then every later event.
 
 use super::{GroupHandle, routing::Deduplication, sessions::SharedSession};
 use crate::{
@@ -85,7 +85,7 @@ struct Follower {
     group: GroupHandle,
     query: Bytes,
     options: WatchOptions,
-    /// Absent while a new snapshot is needed.
+    /// The open watch, or `None` while a new snapshot is needed.
     events: Option<EventStream>,
     /// The log index that the latest snapshot reflects.
     applied: u64,

@@ -15,7 +15,7 @@ const REFUSALS_PER_FETCH: u32 = 3;
 /// The mechanism that deduplicates a request. It determines whether the request may change ranges after a lost response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Deduplication {
-    /// A query or an at-most-once command.
+    /// No deduplication: the request is a query or an at-most-once command.
     None,
     /// The session stays in its range, so only that range can report that no attempt was applied.
     Session,
@@ -113,13 +113,13 @@ impl GroupHandle {
     }
 }
 
-/// A call for which the cached map is missing or wrong.
+/// Searches for the range that owns a call's routing key, when the cached map is missing or stale.
 struct Search<'a> {
     group: &'a GroupHandle,
     route: &'a Route,
     deduplication: Deduplication,
     started: Instant,
-    /// Whether a range that the call has left may have applied the command.
+    /// Whether a range that the call tried earlier may have applied the command.
     may_be_applied: bool,
 }
 
@@ -167,7 +167,7 @@ impl Search<'_> {
         self.group.client.config().deadline.saturating_sub(self.started.elapsed())
     }
 
-    /// Whether the request may go to another range after this error, without being applied twice.
+    /// Returns whether the request may go to another range after this error, without being applied twice.
     fn may_leave(&mut self, error: &ClientError) -> bool {
         if error.misroute.is_none() || range_id(self.group.name()).is_some() {
             return false;

@@ -1,4 +1,4 @@
-//! Commands with a session, with an idempotency key, or with neither.
+//! Submits commands with a session, with an idempotency key, or without deduplication.
 
 use super::{GroupHandle, routing::Deduplication, sessions::SharedSession};
 use crate::{

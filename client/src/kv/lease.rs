@@ -24,7 +24,8 @@ pub(super) struct Grant {
 }
 
 impl Grant {
-    /// Returns the time from which the lease counts, or `None` if it may have ended.
+    /// Returns the start time of the lease, renewing it first if necessary. Returns `None` if the lease may
+    /// have ended.
     pub(super) async fn confirm(&self, sent: Instant, is_queued: bool) -> Result<Option<Instant>> {
         if !is_queued && sent.elapsed() < self.lease / RENEWALS_PER_LEASE {
             return Ok(Some(sent));
@@ -47,7 +48,8 @@ impl Grant {
         }
     }
 
-    /// Returns when the lock is lost. A lease counts from the sending of its request, before the group starts it.
+    /// Renews the lease if `auto_renew` is set, and returns when the lock is lost. A lease is measured from
+    /// the time its request was sent, which is before the group starts it.
     async fn keep(&self, mut sent: Instant, valid_until: &watch::Sender<Instant>, renews: bool) {
         let mut end = sent + self.lease;
         loop {
@@ -72,7 +74,7 @@ impl Grant {
 #[derive(Debug)]
 pub(super) struct Lease {
     token: u64,
-    /// Closed when the lock is lost.
+    /// The end of the lease. The channel is closed when the lock is lost.
     valid_until: watch::Receiver<Instant>,
     task: JoinHandle<Result<()>>,
 }

@@ -124,7 +124,8 @@ impl Lock {
         Ok(Some(Holder { context, token: words::parse(&token)?, until_ms: words::parse(&until_ms)? }))
     }
 
-    /// Each acquisition has its own owner, so that it cannot inherit an earlier lease that is about to end.
+    /// Generates a unique owner name. Each acquisition has its own, so that it cannot inherit an earlier
+    /// lease that is about to end.
     fn new_owner(&self) -> Vec<u8> {
         let random = RandomState::new();
         let id = format!("{:016x}{:016x}:", random.hash_one(0), random.hash_one(1));

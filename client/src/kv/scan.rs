@@ -1,5 +1,5 @@
-//! Operations on intervals of keys. They continue at the key in each reply, never at a border of the cached map, so a
-//! concurrent split or merge cannot make them skip or repeat a key.
+//! Scans and deletes intervals of keys. Each operation continues at the key in the last reply, never at a
+//! boundary of the cached map, so a concurrent split or merge cannot make it skip or repeat a key.
 
 use super::{Error, Kv, Result, query, words};
 use bytes::Bytes;
@@ -12,7 +12,7 @@ const DEFAULT_PAGE_PAIRS: u32 = 500;
 #[must_use]
 pub struct Scan {
     start: Bytes,
-    /// Empty if unbounded.
+    /// The exclusive upper bound. Empty if unbounded.
     end: Bytes,
     is_reversed: bool,
     has_values: bool,

@@ -1,7 +1,7 @@
-//! The commands of a pipeline that have a routing key.
+//! Submits the pipelined commands that have a routing key, one at a time per key.
 //!
-//! They cannot share a stream: a range may refuse one command while its key is moving, and accept the next one after
-//! the move was undone.
+//! These commands cannot share a stream: a range may refuse one command while its key is moving, and accept
+//! the next one after the move was undone.
 
 use super::{stream::goes_on_behind, waiting::Waiting};
 use crate::{ClientError, GroupHandle};
@@ -12,7 +12,7 @@ use std::{
 };
 use tokio::sync::{Notify, Semaphore};
 
-/// For each key with a command in flight, the commands that wait behind it.
+/// For each key with a command in flight, the commands that are queued after it.
 #[derive(Debug)]
 pub(super) struct KeyQueues {
     group: GroupHandle,

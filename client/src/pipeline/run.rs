@@ -1,3 +1,5 @@
+//! Runs the background task of a pipeline, which sends its commands over successive streams.
+
 use super::{
     stream::{CommandStream, End},
     waiting::{Queue, Waiting},
@@ -9,7 +11,7 @@ use crate::{
 };
 use tokio::{sync::mpsc, time::Instant};
 
-/// Keeps a pipeline's stream open, and opens it again where that is safe.
+/// Keeps a pipeline's stream open, and reopens it when a retry is safe.
 pub(super) struct Run {
     client: Client,
     group: String,
@@ -26,7 +28,7 @@ impl Run {
         if let Err(error) = self.streams().await {
             self.queue.tell_first(Err(error));
         }
-        // Only after an end that is not the pipeline's own is anything left.
+        // Commands remain only if a failure ended the pipeline.
         self.commands.close();
         let behind = ClientError::behind_failure();
         self.queue.tell_all(&behind);
@@ -35,12 +37,13 @@ impl Run {
         }
     }
 
-    /// Opens streams until all is done or one of them broke; an error is the first command's.
+    /// Opens successive streams until all commands are complete or a stream breaks. A returned error is the
+    /// result of the first pending command.
     async fn streams(&mut self) -> Result<(), ClientError> {
         let (client, group) = (self.client.clone(), self.group.clone());
         let deadline = client.config().deadline;
         let mut route = Route::new(&client, Some(&group), Repeat::Once);
-        // Since when commands wait without having come further, and how often that was tried.
+        // The time of the last progress, and the number of attempts since then.
         let mut since = Instant::now();
         let mut attempts = 0;
         loop {

@@ -1,12 +1,14 @@
+//! Tracks the commands of a pipeline that have no result yet.
+
 use crate::{ClientError, Submitted};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-/// What commands take of a pipeline: of its number of commands, and of its bytes.
+/// The pipeline capacity that commands hold: one permit for the command count, and one for the bytes.
 type Room = [OwnedSemaphorePermit; 2];
 
-/// A command without an answer.
+/// A pipelined command that has no result yet.
 #[derive(Debug)]
 pub(super) struct Waiting {
     pub(super) command: Bytes,
@@ -23,20 +25,21 @@ impl Waiting {
         Self { command, told, room }
     }
 
-    /// Tells what became of it; it does not matter if nobody listens any more. Its room is free once that is dropped.
+    /// Delivers the result, unless the caller has dropped its `Submission`. Returns the command's permits,
+    /// which are released on drop.
     pub(super) fn tell(self, result: Result<Submitted, ClientError>) -> Room {
         let _ = self.told.send(result);
         self.room
     }
 }
 
-/// All commands without an answer, in order, each with its number.
+/// The pending commands in submission order, with consecutive sequence numbers.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     waiting: VecDeque<Waiting>,
-    /// The number of the first.
+    /// The sequence number of the oldest pending command.
     first: u64,
-    /// The room of commands that are told.
+    /// The permits of completed commands that have not been released yet.
     kept: Option<Room>,
 }
 
@@ -45,7 +48,7 @@ impl Queue {
         self.waiting.is_empty()
     }
 
-    /// Adds a command and returns its number.
+    /// Appends a command, and returns its sequence number.
     pub(super) fn push(&mut self, waiting: Waiting) -> u64 {
         let length = u64::try_from(self.waiting.len()).unwrap_or(u64::MAX);
         self.waiting.push_back(waiting);
@@ -56,19 +59,19 @@ impl Queue {
         (self.first..).zip(self.waiting.iter().map(|waiting| &waiting.command))
     }
 
-    /// The number of the command that is told next.
+    /// Returns the sequence number of the next command to complete.
     pub(super) fn first(&self) -> u64 {
         self.first
     }
 
-    /// Tells the first what became of it.
+    /// Completes the oldest command with `result`, and releases its permits.
     pub(super) fn tell_first(&mut self, result: Result<Submitted, ClientError>) {
         self.tell_first_keeping_room(result);
         self.free_room();
     }
 
-    /// The same, but its room stays taken until [`free_room`](Self::free_room). Room that comes free command by command
-    /// has a thread woken for each, to submit one more.
+    /// Like `complete_first`, but holds the permits until [`release_permits`](Self::release_permits).
+    /// Releasing them one command at a time would wake a thread for each, only to submit one more command.
     pub(super) fn tell_first_keeping_room(&mut self, result: Result<Submitted, ClientError>) {
         let Some(waiting) = self.waiting.pop_front() else { return };
         self.first += 1;
@@ -79,12 +82,12 @@ impl Queue {
         }
     }
 
-    /// Frees the room of all commands that are told.
+    /// Releases the permits of all completed commands.
     pub(super) fn free_room(&mut self) {
         self.kept = None;
     }
 
-    /// Tells all the same.
+    /// Fails all pending commands with `error`.
     pub(super) fn tell_all(&mut self, error: &ClientError) {
         while !self.is_empty() {
             self.tell_first(Err(error.clone()));

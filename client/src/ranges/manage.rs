@@ -15,7 +15,7 @@ use quorate_proto::v1::{
 use tokio::time::Instant;
 use tonic::Status;
 
-/// The largest page that nodes return.
+/// The number of ranges requested per page, which is the most that nodes return.
 const PAGE_RANGES: u32 = 1_000;
 
 impl Client {

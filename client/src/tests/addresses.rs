@@ -1,3 +1,5 @@
+//! Tests of node addresses, connecting, and the validation of CA certificates.
+
 use super::support::{FakeNode, GUARD, client, config, nobody, soon};
 use crate::{Client, ClientConfig, reason};
 use std::sync::Arc;

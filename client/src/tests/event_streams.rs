@@ -1,4 +1,4 @@
-//! Resuming watches in a cluster of mixed releases, and with slow readers.
+//! Tests of resuming watches in a cluster of mixed releases, and of slow readers.
 
 use super::{
     support::{FakeNode, GROUP, applied, client, soon},

@@ -1,4 +1,5 @@
-//! Shared sessions. The conformance suite in `tests/clients` covers the rules that all client libraries follow.
+//! Tests of the sessions that group handles share. The conformance suite in `tests/clients` covers the rules
+//! that all client libraries follow.
 
 use super::{
     sessions::answers,
@@ -9,7 +10,7 @@ use futures::future::try_join_all;
 use quorate_proto::v1::{CloseSessionResponse, OpenSessionResponse, SessionId};
 use tonic::Code;
 
-/// A node whose sessions have the numbers 1, 2 and so on, and a window of four commands.
+/// Starts a node whose sessions have the numbers 1, 2 and so on, and a window of four commands.
 async fn node() -> FakeNode {
     let (node, mut number) = (FakeNode::start().await, 0);
     node.open_session.answers(move |_| {

@@ -1,3 +1,5 @@
+//! Tests of leader discovery, redirects and the leader cache.
+
 use super::support::{
     FakeNode, GROUP, GUARD, applied, client, client_with, config, connected, nobody, not_leader,
     short_of_time, soon, told,
@@ -12,7 +14,7 @@ async fn a_client_goes_where_the_leader_is_and_remembers_it() {
     let address = leader.address.clone();
     follower.submit.answers(move |_| Err(not_leader(Some(&address))));
     leader.submit.answers(|_| Ok(applied(1, "")));
-    // The leader is not even among the addresses that it was given.
+    // The leader is not among the client's configured addresses.
     let client = client([&follower]);
     for _ in 0..3 {
         client.submit(GROUP, "x").await.expect("applied");
@@ -72,7 +74,7 @@ async fn a_leader_that_is_gone_is_looked_for_elsewhere() {
     let gone = nobody().await;
     let mut first = true;
     one.submit.answers(move |_| {
-        // It learns of the change a little later.
+        // The node learns only after the first call that the leader is down.
         if std::mem::take(&mut first) { Err(not_leader(Some(&gone))) } else { Err(not_leader(None)) }
     });
     two.submit.answers(|_| Ok(applied(1, "")));
@@ -109,7 +111,8 @@ async fn nodes_that_send_each_other_the_client_do_not_hold_it_for_ever() {
     let client = connected([&one, &two]).await.with_config(short_of_time());
     let error = soon("given up", client.submit(GROUP, "x")).await.expect_err("nobody leads");
     assert_eq!(error.reason, reason::NOT_LEADER);
-    // After a few redirections in a row it takes a breath of at least 50 ms, and begins nothing after 500 ms.
+    // After a few consecutive redirects the client backs off for at least 50 ms, and it starts no attempt
+    // after 500 ms.
     let calls = one.submit.calls() + two.submit.calls();
     assert!(calls <= 4 * 11, "{calls}");
 }
@@ -124,7 +127,7 @@ async fn when_nobody_knows_of_a_leader_until_the_end_there_is_no_quorum() {
     assert!(!error.outcome_unknown());
     assert!(error.message.contains(GROUP) && error.cure.contains("majority"), "{error:?}");
 
-    // Also when the last that was met is one of those that are down.
+    // The result is the same if the last node tried is down.
     let addresses = [node.address.clone(), nobody().await, nobody().await];
     let client = Client::lazy(&addresses, config()).expect("addresses");
     client.node_status_at(&node.address).await.expect("connected");
@@ -186,7 +189,7 @@ async fn a_cluster_that_cannot_be_reached_has_done_nothing() {
 #[tokio::test]
 async fn waits_for_an_election_stay_short_however_long_it_takes() {
     const REFUSALS: u32 = 25;
-    // Doubled so often, the wait for a node that cannot be reached would be hours.
+    // After this many doublings, the backoff for an unreachable node would be hours.
     let config =
         ClientConfig { backoff_max: GUARD * 60, leader_wait_max: Duration::from_millis(2), ..config() };
     let gone = nobody().await;

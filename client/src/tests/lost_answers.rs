@@ -1,3 +1,5 @@
+//! Tests of which calls are retried after a lost response, and which report an unknown outcome.
+
 use super::support::{FakeNode, GROUP, applied, client, config, connected, soon, told};
 use crate::{Client, ClientError, Consistency, CreateGroupRequest, failed::Failed, reason};
 use futures::FutureExt;
@@ -6,7 +8,7 @@ use std::{sync::atomic::Ordering, time::Duration};
 use tokio::sync::mpsc;
 use tonic::{Code, ConnectError, Status};
 
-/// Hands out a token for each call, and never answers.
+/// Returns a handler that signals each call on `call_tx`, and never responds.
 fn hang<Asked: Send + 'static, Answer: Send + 'static>(
     came: mpsc::UnboundedSender<()>,
 ) -> Box<dyn FnMut(Asked) -> futures::future::BoxFuture<'static, Result<Answer, Status>> + Send> {

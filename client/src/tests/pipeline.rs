@@ -1,3 +1,5 @@
+//! Tests of a pipeline's ordering, flow control and failover.
+
 use super::support::{
     FakeNode, GROUP, applied_in_stream, client, client_with, config, failed_in_stream, not_leader, soon, told,
 };
@@ -125,7 +127,7 @@ async fn a_pipeline_goes_to_the_leader_and_takes_everything_along_in_order() {
     for _ in 0..4 {
         stream.next().await;
     }
-    // It led for the first command only.
+    // The node was the leader for the first command only.
     stream.answer(applied_in_stream(0, "a"));
     stream.answer(failed_in_stream(1, Code::Unavailable, reason::NOT_LEADER, Some(&two.address)));
     stream.answer(failed_in_stream(2, Code::Unavailable, reason::NOT_LEADER, Some(&two.address)));
@@ -188,8 +190,8 @@ async fn an_idle_stream_that_ended_is_opened_again_for_the_next_command() {
         let (sequence, _) = stream.next().await;
         stream.answer(applied_in_stream(sequence, ""));
         soon("an answer", submission).await.expect("applied");
-        // The next command may be on its way before the client hears of the end: it is certain all the same
-        // that the node did not take it.
+        // The next command may be sent before the client sees the stream end. Even then, the node certainly
+        // did not accept it.
         stream.answers.send(Err(told(Code::Unavailable, reason::SHUTTING_DOWN, &[]))).expect("open");
     }
     let last = pipeline.submit("x").await.expect("room");

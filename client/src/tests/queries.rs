@@ -1,3 +1,5 @@
+//! Tests of queries: their encoding, routing, retries and errors.
+
 use super::support::{FakeNode, GROUP, applied, client, connected, not_leader, short_of_time, soon, told};
 use crate::{Consistency, Outcome, reason};
 use bytes::Bytes;
@@ -53,7 +55,7 @@ async fn answers_that_are_lost_in_the_end_do_not_hide_what_was_told_before() {
     let mut first = true;
     node.query.answers(move |_| {
         let is_told = std::mem::take(&mut first);
-        // As gRPC says that an answer took too long.
+        // The status with which gRPC reports a timeout.
         let late = || Status::cancelled("Timeout expired");
         Err(if is_told { told(Code::Unavailable, reason::NO_QUORUM, &[]) } else { late() })
     });

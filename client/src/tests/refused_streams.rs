@@ -1,4 +1,4 @@
-//! A node that refuses requests at the level of HTTP/2, before it looks at them.
+//! Tests of a node that refuses requests at the HTTP/2 level, before processing them.
 
 use super::support::{FakeNode, GROUP, applied, config, soon};
 use crate::Client;
@@ -20,7 +20,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }
 
-/// The end of a call that went well and answered nothing.
+/// Returns the HEADERS frame of a successful gRPC call without a response message.
 fn empty_answer(stream: u32) -> Vec<u8> {
     const STATUS_200: u8 = 0x88;
     let mut headers = vec![STATUS_200];
@@ -34,7 +34,7 @@ fn empty_answer(stream: u32) -> Vec<u8> {
     frame(HEADERS, END_STREAM_AND_HEADERS, stream, &headers)
 }
 
-/// Answers the first request of the connection, and every other by this.
+/// Answers the connection's first request successfully, and every later request with `refusal`.
 async fn serve(mut connection: TcpStream, refusal: fn(u32) -> Vec<u8>) -> std::io::Result<()> {
     let mut preface = vec![0; PREFACE.len()];
     connection.read_exact(&mut preface).await?;
@@ -59,7 +59,7 @@ fn refused_by_name(stream: u32) -> Vec<u8> {
     frame(RST_STREAM, 0, stream, &REFUSED_STREAM.to_be_bytes())
 }
 
-/// The connection goes away, and the stream before this was the last.
+/// Returns a GOAWAY frame that names the previous stream as the last one processed.
 fn refused_at_the_end(stream: u32) -> Vec<u8> {
     frame(GOAWAY, 0, 0, &[(stream - 2).to_be_bytes(), [0; 4]].concat())
 }

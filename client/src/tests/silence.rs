@@ -1,11 +1,11 @@
-//! Nodes that are connected to and say nothing.
+//! Tests of nodes that accept connections but never respond.
 
 use super::support::{FakeNode, GROUP, applied, applied_in_stream, client_with, config, connected, soon};
 use crate::{Client, ClientConfig, Consistency, NodeUse};
 use quorate_proto::v1::QueryResponse;
 use std::time::Duration;
 
-/// Soon tired of a silent node, and patient as a whole.
+/// Returns a configuration with a short connect timeout and a long deadline.
 fn impatient() -> ClientConfig {
     ClientConfig { connect_timeout: Duration::from_millis(200), ..config() }
 }

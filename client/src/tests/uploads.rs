@@ -1,3 +1,5 @@
+//! Tests of plugin uploads: chunking, progress reports and retries.
+
 use super::support::{FakeNode, client, soon, told};
 use crate::{Plugin, UploadProgress, reason};
 use bytes::Bytes;
@@ -7,7 +9,7 @@ use sha2::{Digest, Sha256};
 use std::sync::{Arc, Mutex};
 use tonic::{Code, Status, Streaming};
 
-/// A few chunks and a bit.
+/// The size of the test plugin: three full chunks and a partial one.
 const PLUGIN_BYTES: usize = 3 * 256 * 1024 + 10;
 
 fn plugin() -> Bytes {
@@ -16,7 +18,7 @@ fn plugin() -> Bytes {
 
 type Upload = Streaming<quorate_proto::v1::UploadPluginRequest>;
 
-/// Takes an upload as a node does.
+/// Receives an upload as a node does, and returns its header and bytes.
 async fn take(mut parts: Upload) -> Result<(UploadPluginHeader, Vec<u8>), Status> {
     let first = parts.message().await?.and_then(|part| part.part);
     let Some(Part::Header(header)) = first else { return Err(Status::invalid_argument("no header")) };

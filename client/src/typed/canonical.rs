@@ -23,7 +23,8 @@ fn write(json: &Value) -> String {
     }
 }
 
-/// Keeps the digits that `serde_json` chooses, but uses an exponent only below 10⁻⁶ and from 10²¹.
+/// Formats a number with the digits that `serde_json` chooses, but uses an exponent only below 10⁻⁶ and from
+/// 10²¹.
 fn number(value: &Number) -> String {
     let text = value.to_string();
     let Some((mantissa, Ok(exponent))) = text.split_once('e').map(|(a, b)| (a, b.parse::<isize>())) else {

@@ -1,3 +1,5 @@
+//! Typed watch and follow streams, which decode a plugin's events.
+
 use super::{Error, Plugin, Variants, error::decode};
 use crate::{ClientError, EventStream, GroupHandle, WatchOptions};
 use futures::{Stream, StreamExt};

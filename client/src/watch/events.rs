@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-/// Three times the interval at which a node sends progress.
+/// The default idle timeout: three times the interval at which a node sends progress.
 const IDLE_TIMEOUT_DEFAULT: Duration = Duration::from_secs(15);
 
 /// The starting point of a watch.

@@ -11,12 +11,12 @@ use quorate_types::Backoff;
 use std::{mem, time::Duration};
 use tokio::{task::JoinSet, time::sleep};
 
-/// When a watch continues after its call has ended.
+/// The conditions under which a watch resumes after its call has ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Resume {
-    /// Only to present a new token, on the same node.
+    /// Resume only to authenticate with a new token, on the same node.
     ForNewToken,
-    /// After every transient failure, on the next node.
+    /// Resume after every transient failure, on the next node.
     Anywhere { idle_timeout: Duration, gives_up: bool },
 }
 
@@ -27,7 +27,7 @@ pub(super) enum Step {
 }
 
 impl Step {
-    /// The cursor after this step, if the step sets one.
+    /// Returns the cursor after this step, if the step sets one.
     pub(super) fn cursor(&self) -> Option<&str> {
         match self {
             Self::Item(WatchItem::Event(event)) => Some(&event.cursor),
@@ -44,12 +44,12 @@ pub(super) struct Reader {
     request: WatchRequest,
     resume: Resume,
     call: WatchCall,
-    /// Empty if the node sends no cursors.
+    /// The cursor from which to resume. Empty if the node sends no cursors.
     cursor: String,
     last_event: Option<EventId>,
     /// Whether the last event came from a range of a sharded group.
     is_merged: bool,
-    /// Events may have been lost between two calls, and the node will not report it.
+    /// Whether events may have been lost between two calls without the node reporting it.
     has_gap: bool,
     backoff: Backoff,
 }
@@ -79,7 +79,7 @@ impl Reader {
         Ok((Box::new(reader), started))
     }
 
-    /// The stream ends after its first error.
+    /// Converts the reader into a stream, which ends after its first error.
     pub(super) fn steps(self: Box<Self>) -> impl Stream<Item = Result<Step, ClientError>> {
         stream::try_unfold(self, |mut reader| async move {
             let step = reader.step().await?;
@@ -100,7 +100,8 @@ impl Reader {
         };
         let item = match self.call.message(idle_timeout).await.map(|response| response.message) {
             Ok(Some(Message::Event(mut event))) => {
-                // Nodes before 0.4.0 send no ID. Only this kind of cursor is the same in every delivery.
+                // Nodes before 0.4.0 send no event ID. Use the cursor instead only for retained events of an
+                // unsharded group, where it is the same in every delivery.
                 if event.id.is_empty() && self.call.started.retained && event.range.is_none() {
                     event.id.clone_from(&event.cursor);
                 }
@@ -137,7 +138,8 @@ impl Reader {
         self.request.start = has_cursor.then(|| Start::After(self.cursor.clone()));
         let after = self.last_event.filter(|_| !has_cursor);
         self.call = if fails_over { self.fail_over(after).await? } else { self.reopen(after).await? };
-        // Without cursors, nothing shows whether the node resumed: release 0.1.0 also ignores the event ID.
+        // Without cursors, the client cannot confirm that the node resumed, because release 0.1.0 also
+        // ignores the event ID.
         let is_unconfirmed = fails_over && !self.call.has_cursors();
         self.has_gap = is_unconfirmed || (!has_cursor && after.is_none());
         Ok(())
@@ -156,7 +158,8 @@ impl Reader {
         }
     }
 
-    /// Runs in a task, because the deadline also elapses while the application does not poll the stream.
+    /// Starts a new call. Runs in a spawned task, because the deadline also elapses while the application
+    /// does not poll the stream.
     async fn reopen(&mut self, after: Option<EventId>) -> Result<WatchCall, ClientError> {
         let (client, request) = (self.client.clone(), self.request.clone());
         let (address, resume) = (self.call.address.clone(), self.resume);

@@ -1,3 +1,5 @@
+//! Serves the `Batch` stream of a fake node.
+
 use super::fake::{Fake, Frames};
 use quorate_proto::v1::{
     BatchRequest, BatchResponse, BatchedAnswer, BatchedCommand, BatchedQuery, Failure, NumberedGroup,
@@ -11,7 +13,7 @@ use tonic_types::StatusExt;
 
 type Answers = mpsc::UnboundedSender<Result<BatchResponse, Status>>;
 
-/// Answers what is in a stream of many callers by the methods for one. An error that no node has explained
+/// Answers each request of a `Batch` stream with the handler of the unary method. An error without a reason
 /// ends the stream.
 pub(super) fn serve(fake: Arc<Fake>, mut asked: Streaming<BatchRequest>) -> Frames<BatchResponse> {
     let (answers, receiver) = mpsc::unbounded_channel();
@@ -59,6 +61,6 @@ fn tell(answers: &Answers, sequence: u64, answer: Result<Answer, Status>) {
         None => Err(status),
     });
     let answer = |result| BatchResponse { answers: vec![BatchedAnswer { sequence, result: Some(result) }] };
-    // The client may have gone.
+    // The client may have disconnected.
     let _ = answers.send(result.map(answer));
 }

@@ -1,5 +1,5 @@
-//! What the tests are made of. Nothing here waits for a time: only for what happens, with [`GUARD`] against
-//! hanging.
+//! Helpers for the client tests. They never sleep, but wait for events, with [`TEST_TIMEOUT`] as a guard
+//! against hangs.
 
 mod batches;
 mod fake;
@@ -18,12 +18,13 @@ use std::{collections::HashMap, time::Duration};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
-/// Far longer than anything takes; only there so that a broken test ends.
+/// A timeout far longer than any operation takes. It only ensures that a broken test ends.
 pub(super) const GUARD: Duration = Duration::from_secs(60);
 
 pub(super) const GROUP: &str = "acme/counter";
 
-/// Patient where a test must not depend on time, impatient where it would only wait.
+/// Returns a configuration with long timeouts, so that tests do not depend on timing, and short backoffs, so
+/// that they run fast.
 pub(super) fn config() -> ClientConfig {
     ClientConfig {
         deadline: GUARD,
@@ -37,8 +38,8 @@ pub(super) fn config() -> ClientConfig {
     }
 }
 
-/// Gives up after a few attempts, each of which has all the time it needs: only what lies between them uses
-/// the deadline up.
+/// Returns a configuration under which a call fails after a few attempts. No attempt times out: only the
+/// backoffs between them use up the time for retries.
 pub(super) fn short_of_time() -> ClientConfig {
     ClientConfig {
         deadline: GUARD,
@@ -59,7 +60,8 @@ pub(super) fn client_with<'a>(nodes: impl IntoIterator<Item = &'a FakeNode>, con
     Client::lazy(addresses, config).expect("addresses")
 }
 
-/// A client that is connected to all nodes already, so that connecting does not use a deadline up.
+/// Returns a client that is already connected to all nodes, so that connecting does not count towards a
+/// deadline.
 pub(super) async fn connected<'a>(nodes: impl IntoIterator<Item = &'a FakeNode> + Clone) -> Client {
     let client = client(nodes.clone());
     for node in nodes {
@@ -69,7 +71,7 @@ pub(super) async fn connected<'a>(nodes: impl IntoIterator<Item = &'a FakeNode> 
     client
 }
 
-/// Waits for something that must happen.
+/// Awaits `future`, and panics with `description` if it takes longer than `TEST_TIMEOUT`.
 pub(super) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
     match tokio::time::timeout(GUARD, future).await {
         Ok(done) => done,
@@ -77,7 +79,7 @@ pub(super) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
     }
 }
 
-/// An error as nodes tell it.
+/// Returns a gRPC status with the error details that a node attaches.
 pub(super) fn told(code: Code, reason: &str, metadata: &[(&str, &str)]) -> Status {
     let text = |&(key, value): &(&str, &str)| (key.to_owned(), value.to_owned());
     let mut metadata: HashMap<_, _> = metadata.iter().map(text).collect();
@@ -93,7 +95,7 @@ pub(super) fn not_leader(leader: Option<&str>) -> Status {
     told(Code::Unavailable, reason::NOT_LEADER, &metadata)
 }
 
-/// An applied command; the index tells answers apart.
+/// Returns the response for an applied command. Tests use `index` to distinguish responses.
 pub(super) fn applied(index: u64, reply: impl Into<Bytes>) -> SubmitResponse {
     SubmitResponse {
         position: Some(Position { index, ordinal: 0, time_ms: 1 }),
@@ -124,12 +126,12 @@ pub(super) fn failed_in_stream(
     SubmitStreamResponse { sequence, result: Some(result) }
 }
 
-/// Where nobody listens, nor will while the tests run.
+/// Returns a local address on which nothing listens for the rest of the test run.
 pub(super) async fn nobody() -> String {
     let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
     socket.bind(([127, 0, 0, 1], 0).into()).expect("a port");
     let address = socket.local_addr().expect("an address").to_string();
-    // Other tests would be given a port that is free.
+    // Leak the socket, so that no other test is assigned this port.
     std::mem::forget(socket);
     address
 }
