@@ -350,7 +350,7 @@ mod tests {
             waited_to_the_end(&told(reason), Duration::from_secs(5), Duration::from_millis(left_ms))
         };
         assert!(ended(reason::NO_QUORUM, 550));
-        assert!(!ended(reason::NO_QUORUM, 4_900), "it knew at once, and another node may know better");
+        assert!(!ended(reason::NO_QUORUM, 4_900), "the node failed immediately, so another node may succeed");
         assert!(!ended(reason::NOT_LEADER, 550), "a leader may just have been elected");
     }
 }

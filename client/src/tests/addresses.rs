@@ -18,7 +18,7 @@ async fn connecting_takes_the_first_node_that_is_there() {
 #[tokio::test]
 async fn connecting_to_nobody_says_where_nobody_was() {
     let address = nobody().await;
-    let error = soon("given up", Client::connect([&address])).await.expect_err("nobody is there");
+    let error = soon("the connection fails", Client::connect([&address])).await.expect_err("the address is unreachable");
     assert_eq!((error.code, error.reason.as_str()), (Code::Unavailable, reason::UNREACHABLE));
     assert!(error.message.contains(&address), "{error}");
     assert!(!error.cause.is_empty() && !error.cure.is_empty());
@@ -51,7 +51,7 @@ async fn the_same_address_twice_is_one() {
 async fn a_text_without_an_authority_is_refused() {
     let client = Client::lazy(["a:1"], ClientConfig::default()).expect("an address");
     for text in ["", "none", "-----BEGIN CERTIFICATE-----\nbm9uZQ==\n-----END CERTIFICATE-----\n"] {
-        let error = client.replace_authorities(text.as_bytes()).expect_err("there is none");
+        let error = client.replace_authorities(text.as_bytes()).expect_err("no CA certificate");
         assert_eq!(error.reason, reason::INVALID_ARGUMENT, "{text}");
     }
 }

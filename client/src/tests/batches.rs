@@ -60,7 +60,7 @@ async fn when_the_stream_breaks_all_that_was_sent_is_unknown_and_sessions_ask_ag
         Ok(OpenSessionResponse { session, timeout_ms: 60_000, commands_max: 8 })
     });
     two.submit.answers(|(request, _)| {
-        assert!(request.ticket.is_some(), "without a ticket it could be applied twice");
+        assert!(request.ticket.is_some(), "a command without a ticket could be applied twice");
         Ok(applied(1, ""))
     });
     let client = connected([&one, &two]).await;
@@ -91,7 +91,7 @@ async fn a_node_of_an_older_release_is_asked_call_by_call() {
         let all = join_all((0..5).map(|_| client.submit(GROUP, "x")));
         assert!(soon("answers", all).await.iter().all(Result::is_ok));
     }
-    assert_eq!((messages(&node), node.submit.calls()), (vec![0], 10), "it is tried once");
+    assert_eq!((messages(&node), node.submit.calls()), (vec![0], 10), "batching is tried only once");
     // The node may have been upgraded by the time of the next connection.
     node.lacks_batches.store(false, Ordering::SeqCst);
     let anew = Client::lazy([&node.address], config()).expect("an address");

@@ -63,7 +63,7 @@ async fn a_command_that_the_known_leader_never_answers_ends_with_its_deadline_as
     let (client, leader, other) = knowing_its_leader().await;
     leader.submit.hangs();
     let hurried = client.with_deadline(Duration::from_millis(100));
-    let error = soon("the end", hurried.submit(GROUP, "x")).await.expect_err("no answer");
+    let error = soon("the call times out", hurried.submit(GROUP, "x")).await.expect_err("no answer");
     assert_eq!(error.reason, reason::OUTCOME_UNKNOWN);
     assert_eq!(other.submit.calls(), 0);
 }
@@ -75,7 +75,7 @@ async fn commands_that_a_frozen_leader_has_no_room_for_end_with_their_deadline()
     let hurried = client.with_deadline(Duration::from_millis(100));
     // Far more data than the HTTP/2 and socket buffers hold.
     let command = Bytes::from(vec![0; REQUEST_BYTES_MAX]);
-    let ends = soon("the end", join_all((0..1_000).map(|_| hurried.submit(GROUP, command.clone())))).await;
+    let ends = soon("all calls time out", join_all((0..1_000).map(|_| hurried.submit(GROUP, command.clone())))).await;
     assert!(ends.iter().all(Result::is_err));
 }
 

@@ -98,7 +98,7 @@ async fn a_list_that_never_comes_further_ends() {
         let plugins = vec![Plugin::default()];
         Ok(ListPluginsResponse { plugins, next_page_token: "same".to_owned() })
     });
-    let plugins = soon("an end", client([&node]).list_plugins(None)).await.expect("answered");
+    let plugins = soon("the listing ends", client([&node]).list_plugins(None)).await.expect("answered");
     assert_eq!((plugins.len(), node.list_plugins.calls()), (2, 2));
 }
 
@@ -140,7 +140,7 @@ async fn a_change_of_members_is_asked_for_again_when_its_answer_is_lost() {
         add_voters: vec![4],
         ..ChangeMembersRequest::default()
     };
-    let changed = client([&node]).change_members(request).await.expect("taken down");
+    let changed = client([&node]).change_members(request).await.expect("recorded");
     assert_eq!((changed.changes, node.change_members.calls()), (1, 2));
 }
 
@@ -152,13 +152,13 @@ async fn after_a_transfer_the_leader_is_looked_for_again() {
         Ok(TransferGroupResponse { from_node: 1, leader_node: 2, term: 4 })
     });
     let client = client([&one, &two]);
-    let moved = client.transfer_group(GROUP, Some(2)).await.expect("handed over");
+    let moved = client.transfer_group(GROUP, Some(2)).await.expect("transferred");
     assert_eq!((moved.from_node, moved.leader_node, moved.term), (1, 2, 4));
     assert_eq!(client.leaders().of(GROUP), None);
     one.transfer.answers(|_| Err(told(Code::FailedPrecondition, reason::TRANSFER_FAILED, &[])));
-    let error = client.transfer_group(GROUP, None).await.expect_err("it stays");
+    let error = client.transfer_group(GROUP, None).await.expect_err("the transfer fails");
     assert_eq!(error.reason, reason::TRANSFER_FAILED);
-    assert_eq!(one.transfer.calls(), 2, "not tried again");
+    assert_eq!(one.transfer.calls(), 2, "not retried");
 }
 
 #[tokio::test]
@@ -181,7 +181,7 @@ async fn any_node_takes_down_whether_a_node_is_to_be_emptied() {
         assert_eq!((request.node, request.r#use()), (3, NodeUse::Draining));
         Ok(SetNodeUseResponse {})
     });
-    client([&one]).set_node_use(3, NodeUse::Draining).await.expect("taken down");
+    client([&one]).set_node_use(3, NodeUse::Draining).await.expect("recorded");
     assert_eq!(one.set_use.calls(), 1);
 }
 
@@ -220,7 +220,7 @@ async fn one_node_can_be_asked_and_no_other() {
     assert_eq!(client.node_status().await.expect("answered").id, 1);
     assert!(client.describe_group(GROUP).await.is_ok());
     assert_eq!(
-        client.node_status_at("nonsense").await.expect_err("no address").reason,
+        client.node_status_at("nonsense").await.expect_err("invalid address").reason,
         reason::INVALID_ARGUMENT
     );
 }
@@ -248,6 +248,6 @@ async fn a_recovery_is_asked_of_one_node_and_once() {
     let recovered = client.recover_group_at(&two.address, GROUP, &[2]).await.expect("recovered");
     assert_eq!(recovered.epoch, 1);
     two.recover.answers(|_| Err(told(Code::Aborted, reason::OUTCOME_UNKNOWN, &[])));
-    client.recover_group_at(&two.address, GROUP, &[2]).await.expect_err("nobody knows");
+    client.recover_group_at(&two.address, GROUP, &[2]).await.expect_err("the outcome is unknown");
     assert_eq!((one.recover.calls(), two.recover.calls()), (0, 2));
 }

@@ -21,7 +21,7 @@ async fn a_client_goes_where_the_leader_is_and_remembers_it() {
     }
     assert_eq!((follower.submit.calls(), leader.submit.calls()), (1, 3));
     client.clone().submit(GROUP, "x").await.expect("applied");
-    assert_eq!(follower.submit.calls(), 1, "clones know it too");
+    assert_eq!(follower.submit.calls(), 1, "clones share the leader cache");
 }
 
 #[tokio::test]
@@ -38,7 +38,7 @@ async fn leaders_are_remembered_for_each_group() {
         client.submit("a/one", "x").await.expect("applied");
         client.submit("a/two", "x").await.expect("applied");
     }
-    assert_eq!((one.submit.calls(), two.submit.calls()), (6, 5), "one redirection in all");
+    assert_eq!((one.submit.calls(), two.submit.calls()), (6, 5), "one redirect in total");
 }
 
 #[tokio::test]
@@ -109,7 +109,7 @@ async fn nodes_that_send_each_other_the_client_do_not_hold_it_for_ever() {
         node.submit.answers(move |_| Err(not_leader(Some(&address))));
     }
     let client = connected([&one, &two]).await.with_config(short_of_time());
-    let error = soon("given up", client.submit(GROUP, "x")).await.expect_err("nobody leads");
+    let error = soon("the call fails", client.submit(GROUP, "x")).await.expect_err("no leader");
     assert_eq!(error.reason, reason::NOT_LEADER);
     // After a few consecutive redirects the client backs off for at least 50 ms, and it starts no attempt
     // after 500 ms.
@@ -122,7 +122,7 @@ async fn when_nobody_knows_of_a_leader_until_the_end_there_is_no_quorum() {
     let node = FakeNode::start().await;
     node.submit.answers(|_| Err(not_leader(None)));
     let client = connected([&node]).await.with_config(short_of_time());
-    let error = soon("given up", client.submit(GROUP, "x")).await.expect_err("nobody leads");
+    let error = soon("the call fails", client.submit(GROUP, "x")).await.expect_err("no leader");
     assert_eq!(error.reason, reason::NO_QUORUM, "{error}");
     assert!(!error.outcome_unknown());
     assert!(error.message.contains(GROUP) && error.cure.contains("majority"), "{error:?}");
@@ -132,13 +132,13 @@ async fn when_nobody_knows_of_a_leader_until_the_end_there_is_no_quorum() {
     let client = Client::lazy(&addresses, config()).expect("addresses");
     client.node_status_at(&node.address).await.expect("connected");
     let client = client.with_config(short_of_time());
-    let error = soon("given up", client.submit(GROUP, "x")).await.expect_err("nobody leads");
+    let error = soon("the call fails", client.submit(GROUP, "x")).await.expect_err("no leader");
     assert_eq!(error.reason, reason::NO_QUORUM, "{error}");
 
     let mut pipeline = client.pipeline(GROUP);
     node.submit_stream.answers(|_| Err(not_leader(None)));
-    let submission = pipeline.submit("x").await.expect("room");
-    let error = soon("given up", submission).await.expect_err("nobody leads");
+    let submission = pipeline.submit("x").await.expect("enqueued");
+    let error = soon("the call fails", submission).await.expect_err("no leader");
     assert_eq!(error.reason, reason::NO_QUORUM, "{error}");
     assert!(!error.outcome_unknown());
 }
@@ -149,7 +149,7 @@ async fn a_leader_that_only_nodes_can_reach_is_told_as_such() {
     let named = gone.clone();
     node.submit.answers(move |_| Err(not_leader(Some(&named))));
     let client = connected([&node]).await.with_config(short_of_time());
-    let error = soon("given up", client.submit(GROUP, "x")).await.expect_err("its leader is not there");
+    let error = soon("the call fails", client.submit(GROUP, "x")).await.expect_err("the leader is unreachable");
     assert_eq!(error.reason, reason::UNREACHABLE, "{error}");
     assert!(error.message.contains(&gone), "{error}");
 }
@@ -160,7 +160,7 @@ async fn a_leader_that_takes_too_long_is_told_as_such_whoever_named_it() {
     let address = leader.address.clone();
     follower.submit.answers(move |_| Err(not_leader(Some(&address))));
     leader.submit.answers(|_| Err(told(Code::DeadlineExceeded, reason::DEADLINE_EXCEEDED, &[])));
-    let error = soon("given up", client([&follower]).submit(GROUP, "x")).await.expect_err("it is too late");
+    let error = soon("the call fails", client([&follower]).submit(GROUP, "x")).await.expect_err("the deadline is exceeded");
     assert_eq!(error.reason, reason::DEADLINE_EXCEEDED, "{error}");
 }
 
@@ -181,7 +181,7 @@ async fn a_cluster_that_cannot_be_reached_has_done_nothing() {
     let addresses = [nobody().await, nobody().await];
     let client =
         Client::lazy(&addresses, config()).expect("addresses").with_deadline(Duration::from_millis(200));
-    let error = soon("given up", client.submit(GROUP, "x")).await.expect_err("nobody is there");
+    let error = soon("the call fails", client.submit(GROUP, "x")).await.expect_err("no node is reachable");
     assert_eq!(error.reason, reason::UNREACHABLE);
     assert!(!error.outcome_unknown());
 }

@@ -21,7 +21,7 @@ fn hang<Asked: Send + 'static, Answer: Send + 'static>(
 fn assert_unknown(error: &ClientError) {
     assert_eq!(error.reason, reason::OUTCOME_UNKNOWN, "{error:?}");
     assert!(error.outcome_unknown());
-    assert_eq!(error.code, Code::Aborted, "which is no code to try again on");
+    assert_eq!(error.code, Code::Aborted, "the status code must not invite a retry");
     assert!(!error.cause.is_empty() && !error.cure.is_empty());
 }
 
@@ -67,7 +67,7 @@ async fn a_command_whose_outcome_the_node_does_not_know_is_not_submitted_again()
     }
     let error = client([&one, &two]).submit(GROUP, "x").await.expect_err("unknown");
     assert_unknown(&error);
-    assert_eq!(error.cause, "the cause", "as the node told it");
+    assert_eq!(error.cause, "the cause", "the node's cause is preserved");
     assert_eq!(one.submit.calls() + two.submit.calls(), 1);
 }
 
@@ -101,9 +101,9 @@ async fn a_deadline_that_passes_leaves_the_outcome_of_a_command_unknown_and_ends
     node.submit.hangs();
     node.query.hangs();
     let client = connected([&node]).await.with_deadline(Duration::from_millis(500));
-    let error = soon("given up", client.submit(GROUP, "x")).await.expect_err("no answer");
+    let error = soon("the call fails", client.submit(GROUP, "x")).await.expect_err("no answer");
     assert_unknown(&error);
-    let error = soon("given up", client.query(GROUP, "x", Consistency::Local)).await.expect_err("no answer");
+    let error = soon("the call fails", client.query(GROUP, "x", Consistency::Local)).await.expect_err("no answer");
     assert!(!error.outcome_unknown(), "a query changes nothing: {error:?}");
     assert!(node.submit.calls() <= 1 && node.query.calls() <= 1);
 }

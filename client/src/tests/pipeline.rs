@@ -36,7 +36,7 @@ async fn commands_go_in_order_and_each_gets_its_answer() {
         }
         pipeline.finish().await;
     };
-    soon("all is answered", async { tokio::join!(serve, submit) }).await;
+    soon("all commands are answered", async { tokio::join!(serve, submit) }).await;
     assert_eq!(node.submit_stream.calls(), 1);
 }
 
@@ -48,14 +48,14 @@ async fn only_so_many_commands_are_on_their_way_at_once() {
     let mut pipeline = client_with([&node], limited).pipeline(GROUP);
     let mut submissions = Vec::new();
     for _ in 0..3 {
-        submissions.push(pipeline.submit("x").await.expect("room"));
+        submissions.push(pipeline.submit("x").await.expect("enqueued"));
     }
-    assert!(pipeline.submit("x").now_or_never().is_none(), "no room");
+    assert!(pipeline.submit("x").now_or_never().is_none(), "the pipeline is full");
     let mut stream = soon("a stream comes", streams.recv()).await.expect("open");
     let (sequence, _) = stream.next().await;
     stream.answer(applied_in_stream(sequence, ""));
-    submissions.push(soon("room", pipeline.submit("x")).await.expect("room"));
-    assert!(pipeline.submit("x").now_or_never().is_none(), "no room again");
+    submissions.push(soon("room", pipeline.submit("x")).await.expect("enqueued"));
+    assert!(pipeline.submit("x").now_or_never().is_none(), "the pipeline is full again");
 }
 
 #[tokio::test]
@@ -67,7 +67,7 @@ async fn answers_that_come_together_free_all_their_room_also_with_the_end_of_the
         let mut pipeline = client_with([&node], limited).pipeline(GROUP);
         let mut fill = async || {
             for _ in 0..3 {
-                drop(soon("room", pipeline.submit("x")).await.expect("room"));
+                drop(soon("room", pipeline.submit("x")).await.expect("enqueued"));
             }
         };
         fill().await;
@@ -85,17 +85,17 @@ async fn only_so_many_bytes_are_on_their_way_at_once_and_a_larger_command_goes_a
     let mut streams = node.streams();
     let limited = ClientConfig { pipeline_bytes_max: 100, ..config() };
     let mut pipeline = client_with([&node], limited).pipeline(GROUP);
-    let first = pipeline.submit(vec![1; 60]).await.expect("room");
-    assert!(pipeline.submit(vec![2; 60]).now_or_never().is_none(), "no room");
-    let second = pipeline.submit(vec![3; 40]).await.expect("room");
+    let first = pipeline.submit(vec![1; 60]).await.expect("enqueued");
+    assert!(pipeline.submit(vec![2; 60]).now_or_never().is_none(), "the pipeline is full");
+    let second = pipeline.submit(vec![3; 40]).await.expect("enqueued");
     let mut stream = soon("a stream comes", streams.recv()).await.expect("open");
     for submission in [first, second] {
         let (sequence, _) = stream.next().await;
         stream.answer(applied_in_stream(sequence, ""));
         soon("an answer", submission).await.expect("applied");
     }
-    let large = soon("room", pipeline.submit(vec![4; 1000])).await.expect("room");
-    assert!(pipeline.submit("x").now_or_never().is_none(), "no room beside it");
+    let large = soon("room", pipeline.submit(vec![4; 1000])).await.expect("enqueued");
+    assert!(pipeline.submit("x").now_or_never().is_none(), "the large command takes all capacity");
     let (sequence, command) = stream.next().await;
     assert_eq!(command.len(), 1000);
     stream.answer(applied_in_stream(sequence, ""));
@@ -108,9 +108,9 @@ async fn a_node_is_told_how_long_a_command_of_a_pipeline_may_take() {
     let mut streams = node.streams();
     let patient = ClientConfig { deadline: Duration::from_secs(90), ..config() };
     let mut pipeline = client_with([&node], patient).pipeline(GROUP);
-    let _submission = pipeline.submit("x").await.expect("room");
+    let _submission = pipeline.submit("x").await.expect("enqueued");
     let mut stream = soon("a stream comes", streams.recv()).await.expect("open");
-    let asked = soon("a command comes", stream.asked.message()).await.expect("a frame").expect("no end");
+    let asked = soon("a command comes", stream.asked.message()).await.expect("a frame").expect("the stream is open");
     assert_eq!(asked.timeout_ms, 90_000);
 }
 
@@ -121,7 +121,7 @@ async fn a_pipeline_goes_to_the_leader_and_takes_everything_along_in_order() {
     let mut pipeline = client([&one, &two]).pipeline(GROUP);
     let mut submissions = Vec::new();
     for command in ["a", "b", "c", "d"] {
-        submissions.push(pipeline.submit(command).await.expect("room"));
+        submissions.push(pipeline.submit(command).await.expect("enqueued"));
     }
     let mut stream = soon("a stream comes", at_one.recv()).await.expect("open");
     for _ in 0..4 {
@@ -154,7 +154,7 @@ async fn a_refusal_when_the_stream_is_opened_is_followed_too() {
     one.submit_stream.answers(move |_| Err(not_leader(Some(&address))));
     let mut at_two = two.streams();
     let mut pipeline = client([&one]).pipeline(GROUP);
-    let submission = pipeline.submit("x").await.expect("room");
+    let submission = pipeline.submit("x").await.expect("enqueued");
     let mut stream = soon("a stream comes", at_two.recv()).await.expect("open");
     let (sequence, _) = stream.next().await;
     stream.answer(applied_in_stream(sequence, ""));
@@ -166,8 +166,8 @@ async fn a_node_that_shuts_down_hands_what_it_did_not_take_to_another() {
     let (one, two) = (FakeNode::start().await, FakeNode::start().await);
     let (mut at_one, mut at_two) = (one.streams(), two.streams());
     let mut pipeline = client([&one, &two]).pipeline(GROUP);
-    let first = pipeline.submit("a").await.expect("room");
-    let second = pipeline.submit("b").await.expect("room");
+    let first = pipeline.submit("a").await.expect("enqueued");
+    let second = pipeline.submit("b").await.expect("enqueued");
     let mut stream = soon("a stream comes", at_one.recv()).await.expect("open");
     stream.next().await;
     stream.answer(applied_in_stream(0, ""));
@@ -185,7 +185,7 @@ async fn an_idle_stream_that_ended_is_opened_again_for_the_next_command() {
     let mut streams = node.streams();
     let mut pipeline = client([&node]).pipeline(GROUP);
     for _ in 0..2 {
-        let submission = pipeline.submit("x").await.expect("room");
+        let submission = pipeline.submit("x").await.expect("enqueued");
         let mut stream = soon("a stream comes", streams.recv()).await.expect("open");
         let (sequence, _) = stream.next().await;
         stream.answer(applied_in_stream(sequence, ""));
@@ -194,7 +194,7 @@ async fn an_idle_stream_that_ended_is_opened_again_for_the_next_command() {
         // did not accept it.
         stream.answers.send(Err(told(Code::Unavailable, reason::SHUTTING_DOWN, &[]))).expect("open");
     }
-    let last = pipeline.submit("x").await.expect("room");
+    let last = pipeline.submit("x").await.expect("enqueued");
     let mut stream = soon("a stream comes", streams.recv()).await.expect("open");
     let (sequence, _) = stream.next().await;
     assert_eq!(sequence, 2);
@@ -207,7 +207,7 @@ async fn a_pipeline_that_is_dropped_still_submits_what_it_was_given() {
     let node = FakeNode::start().await;
     let mut streams = node.streams();
     let mut pipeline = client([&node]).pipeline(GROUP);
-    let submission = pipeline.submit("x").await.expect("room");
+    let submission = pipeline.submit("x").await.expect("enqueued");
     drop(pipeline);
     let mut stream = soon("a stream comes", streams.recv()).await.expect("open");
     stream.next().await;
@@ -219,6 +219,6 @@ async fn a_pipeline_that_is_dropped_still_submits_what_it_was_given() {
 #[tokio::test]
 async fn a_pipeline_without_commands_connects_to_nobody() {
     let node = FakeNode::start().await;
-    soon("an end", client([&node]).pipeline(GROUP).finish()).await;
+    soon("the pipeline finishes", client([&node]).pipeline(GROUP).finish()).await;
     assert_eq!(node.submit_stream.calls(), 0);
 }

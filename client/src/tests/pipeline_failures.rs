@@ -14,7 +14,7 @@ async fn on_their_way(node: &FakeNode, commands: usize) -> (Pipeline, Vec<Submis
     let mut pipeline = client([node]).pipeline(GROUP);
     let mut submissions = Vec::new();
     for _ in 0..commands {
-        submissions.push(pipeline.submit("x").await.expect("room"));
+        submissions.push(pipeline.submit("x").await.expect("enqueued"));
     }
     let mut stream = soon("a stream comes", streams.recv()).await.expect("open");
     for _ in 0..commands {
@@ -114,13 +114,13 @@ async fn the_node_of_a_stream_that_broke_is_no_longer_taken_for_the_leader() {
     let mut streams = node.streams();
     let client = client([&node]);
     let mut pipeline = client.pipeline(GROUP);
-    let applied = pipeline.submit("x").await.expect("room");
+    let applied = pipeline.submit("x").await.expect("enqueued");
     let mut stream = soon("a stream comes", streams.recv()).await.expect("open");
     stream.next().await;
     stream.answer(applied_in_stream(0, ""));
     soon("an answer", applied).await.expect("applied");
     assert!(client.leaders().of(GROUP).is_some());
-    let lost = pipeline.submit("x").await.expect("room");
+    let lost = pipeline.submit("x").await.expect("enqueued");
     stream.next().await;
     node.cut();
     soon("an answer", lost).await.expect_err("the stream broke");
@@ -178,7 +178,7 @@ async fn an_answer_to_what_was_not_asked_is_not_believed() {
     match pipeline.submit("x").await {
         Err(error) => assert_eq!(error.reason, reason::BEHIND_FAILURE),
         Ok(submission) => {
-            soon("an answer", submission).await.expect_err("not believed");
+            soon("an answer", submission).await.expect_err("the pipeline has ended");
         }
     }
     assert_ended(pipeline).await;
@@ -191,7 +191,7 @@ async fn a_cluster_that_cannot_be_reached_fails_the_first_command_and_those_behi
     let mut pipeline = client.with_deadline(Duration::from_millis(200)).pipeline(GROUP);
     let mut submissions = Vec::new();
     for _ in 0..3 {
-        submissions.push(pipeline.submit("x").await.expect("room"));
+        submissions.push(pipeline.submit("x").await.expect("enqueued"));
     }
     let results = results(submissions).await;
     assert_eq!(reasons(&results), [reason::UNREACHABLE, reason::BEHIND_FAILURE, reason::BEHIND_FAILURE]);
@@ -205,7 +205,7 @@ async fn a_node_that_never_answers_leaves_the_outcome_unknown_after_the_deadline
     let _streams = node.streams();
     let client = connected([&node]).await.with_deadline(Duration::from_millis(300));
     let mut pipeline = client.pipeline(GROUP);
-    let submission = pipeline.submit("x").await.expect("room");
+    let submission = pipeline.submit("x").await.expect("enqueued");
     let error = soon("an answer", submission).await.expect_err("no answer");
     assert!(error.outcome_unknown(), "{error:?}");
     assert_ended(pipeline).await;
@@ -218,7 +218,7 @@ async fn commands_that_come_behind_it_give_a_silent_node_no_more_time() {
     let _streams = node.streams();
     let client = connected([&node]).await.with_deadline(Duration::from_millis(300));
     let mut pipeline = client.pipeline(GROUP);
-    let first = pipeline.submit("x").await.expect("room");
+    let first = pipeline.submit("x").await.expect("enqueued");
     let others = async {
         for _ in 0..100 {
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -227,7 +227,7 @@ async fn commands_that_come_behind_it_give_a_silent_node_no_more_time() {
     };
     let error = tokio::select! {
         answered = first => answered.expect_err("no answer"),
-        () = others => panic!("it was waited for as long as others came"),
+        () = others => panic!("later commands extended the first command's deadline"),
     };
     assert!(error.outcome_unknown(), "{error:?}");
 }

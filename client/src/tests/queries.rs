@@ -30,7 +30,7 @@ async fn a_query_carries_its_request_and_consistency_and_brings_the_answer() {
         let queried = client.query(GROUP, "value", consistency).await.expect("answered");
         assert_eq!((queried.applied, queried.fuel), (17, 7));
         assert_eq!(queried.outcome, Outcome::Reply(Bytes::from_static(b"five")));
-        let asked = asked.try_recv().expect("asked");
+        let asked = asked.try_recv().expect("a request was received");
         assert_eq!((asked.consistency(), asked.group.as_str()), (on_the_wire, GROUP));
         assert_eq!((asked.max_staleness_ms, &asked.request[..]), (staleness_ms, &b"value"[..]));
     }
@@ -61,7 +61,7 @@ async fn answers_that_are_lost_in_the_end_do_not_hide_what_was_told_before() {
     });
     let client = connected([&node]).await.with_config(short_of_time());
     let query = client.query(GROUP, "x", Consistency::Linearizable);
-    let error = soon("given up", query).await.expect_err("no majority");
+    let error = soon("the query fails", query).await.expect_err("no quorum");
     assert_eq!((error.reason.as_str(), error.cure.as_str()), (reason::NO_QUORUM, "the cure"), "{error}");
 }
 
@@ -74,7 +74,7 @@ async fn a_node_at_which_queries_fail_is_passed_over_and_each_is_asked_once() {
     client.query(GROUP, "x", Consistency::Local).await.expect("answered");
     assert_eq!((one.query.calls(), two.query.calls()), (1, 1));
     two.query.answers(|_| Err(told(Code::Internal, reason::QUERY_FAILED, &[])));
-    let error = soon("given up", client.query(GROUP, "x", Consistency::Local)).await.expect_err("failed");
+    let error = soon("the query fails", client.query(GROUP, "x", Consistency::Local)).await.expect_err("failed");
     assert_eq!(error.reason, reason::QUERY_FAILED);
     assert_eq!(one.query.calls() + two.query.calls(), 4);
 }

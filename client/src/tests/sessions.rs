@@ -24,7 +24,7 @@ async fn open(client: &Client) -> Session {
 }
 
 fn ticket(request: &SubmitRequest) -> Ticket {
-    request.ticket.expect("of a session")
+    request.ticket.expect("a session command has a ticket")
 }
 
 /// Makes the node answer commands with `answer`, which receives the call's number, starting at 1. Returns the
@@ -106,7 +106,7 @@ async fn a_refusal_behind_a_lost_answer_says_nothing_of_the_command() {
         let error = command.submit().await.expect_err("refused");
         assert!(error.outcome_unknown() && error.message.contains(reason), "{error:?}");
         let error = command.submit().await.expect_err("refused");
-        assert!(error.outcome_unknown(), "also when it is asked for again: {error:?}");
+        assert!(error.outcome_unknown(), "the outcome stays unknown after a resubmission: {error:?}");
         assert_eq!(tickets.lock().expect("no panic").len(), 3);
         // A command that is refused on its first attempt was certainly not applied.
         let error = session.submit("y").await.expect_err("refused");
@@ -127,11 +127,11 @@ async fn a_refusal_behind_an_attempt_that_was_dropped_says_nothing_of_the_comman
     let mut command = session.command("x").await;
     let dropped = async {
         tokio::select! {
-            answered = command.submit() => panic!("nobody answers: {answered:?}"),
+            answered = command.submit() => panic!("expected no response: {answered:?}"),
             came = calls.recv() => came.expect("open"),
         }
     };
-    soon("the command comes", dropped).await;
+    soon("the command arrives", dropped).await;
     answers(&node, |_| Err(told(Code::NotFound, reason::SESSION_EXPIRED, &[])));
     let error = command.submit().await.expect_err("refused");
     assert!(error.outcome_unknown(), "{error:?}");
@@ -187,7 +187,7 @@ async fn a_session_is_kept_alive_and_closed() {
     });
     let session = open(&client([&node])).await;
     session.submit("x").await.expect("applied");
-    session.keep_alive().await.expect("kept");
+    session.keep_alive().await.expect("kept alive");
     session.close().await.expect("closed");
     assert_eq!((node.keep_session.calls(), node.close_session.calls()), (1, 1));
 }

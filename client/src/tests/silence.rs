@@ -21,7 +21,7 @@ async fn nothing_is_sent_to_a_node_that_is_frozen() {
     let addresses = [&frozen.address, &node.address];
     let client = soon("connected", Client::connect_with(addresses, impatient())).await.expect("connected");
     let mut streams = node.streams();
-    let submission = client.pipeline(GROUP).submit("x").await.expect("room");
+    let submission = client.pipeline(GROUP).submit("x").await.expect("enqueued");
     soon("a stream", streams.recv()).await.expect("open").answer(applied_in_stream(0, ""));
     soon("applied", submission).await.expect("applied");
 }
@@ -53,7 +53,7 @@ async fn a_command_that_a_silent_node_has_keeps_its_time_and_the_next_goes_elsew
     node.submit.answers(|_| Ok(applied(1, "")));
     let client = connected([&hanging, &node]).await;
     let short = client.with_deadline(Duration::from_millis(500));
-    let error = soon("given up", short.submit(GROUP, "x")).await.expect_err("no answer");
+    let error = soon("the call fails", short.submit(GROUP, "x")).await.expect_err("no answer");
     assert!(error.outcome_unknown(), "{error:?}");
     soon("applied", client.submit(GROUP, "x")).await.expect("applied");
     assert_eq!((hanging.submit.calls(), node.submit.calls()), (1, 1));

@@ -98,7 +98,7 @@ async fn a_failed_replica_is_not_asked_for_ever() {
     for node in [&one, &two] {
         node.submit.answers(|_| Err(told(Code::Internal, reason::REPLICA_FAILED, &[])));
     }
-    let error = soon("given up", client([&one, &two]).submit(GROUP, "x")).await.expect_err("failed");
+    let error = soon("the call fails", client([&one, &two]).submit(GROUP, "x")).await.expect_err("failed");
     assert_eq!(error.reason, reason::REPLICA_FAILED);
     assert_eq!((one.submit.calls(), two.submit.calls()), (1, 1));
 }
@@ -109,11 +109,11 @@ async fn no_attempt_begins_when_almost_no_time_is_left() {
     node.submit.answers(|_| Ok(applied(1, "")));
     let least = Duration::from_secs(5);
     let short = ClientConfig { attempt_time_min: least, deadline: least / 2, ..config() };
-    let error = client_with([&node], short).submit(GROUP, "x").await.expect_err("too late");
+    let error = client_with([&node], short).submit(GROUP, "x").await.expect_err("deadline exceeded");
     assert_eq!((error.code, error.reason.as_str()), (Code::DeadlineExceeded, reason::DEADLINE_EXCEEDED));
     assert!(!error.outcome_unknown());
     assert_eq!(node.submit.calls(), 0);
-    client([&node]).with_deadline(Duration::ZERO).submit(GROUP, "x").await.expect_err("too late");
+    client([&node]).with_deadline(Duration::ZERO).submit(GROUP, "x").await.expect_err("deadline exceeded");
     assert_eq!(node.submit.calls(), 0);
 }
 
@@ -122,7 +122,7 @@ async fn when_the_time_is_over_the_last_error_says_why() {
     let node = FakeNode::start().await;
     node.submit.answers(|_| Err(told(Code::Unavailable, reason::GROUP_NOT_READY, &[])));
     let client = connected([&node]).await.with_config(short_of_time());
-    let error = soon("given up", client.submit(GROUP, "x")).await.expect_err("never ready");
+    let error = soon("the call fails", client.submit(GROUP, "x")).await.expect_err("never ready");
     assert_eq!(error.reason, reason::GROUP_NOT_READY);
     assert!(!error.outcome_unknown());
 }
@@ -139,7 +139,7 @@ async fn a_last_attempt_without_time_does_not_hide_what_was_wrong_before() {
         };
         Err(told(code, why, &[]))
     });
-    let error = soon("given up", client([&node]).submit(GROUP, "x")).await.expect_err("no majority");
+    let error = soon("the call fails", client([&node]).submit(GROUP, "x")).await.expect_err("no quorum");
     assert_eq!((error.reason.as_str(), node.submit.calls()), (reason::NO_QUORUM, 2));
 }
 

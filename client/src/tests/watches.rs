@@ -34,7 +34,7 @@ async fn events_and_gaps_come_in_order_and_then_the_end_with_its_reason() {
             Err(told(Code::Unavailable, reason::SHUTTING_DOWN, &[])),
         ]))
     });
-    let mut watch = client([&node]).watch(GROUP, ["one", "two"]).await.expect("begun");
+    let mut watch = client([&node]).watch(GROUP, ["one", "two"]).await.expect("started");
     assert_eq!(
         asked.try_recv(),
         Ok((
@@ -50,7 +50,7 @@ async fn events_and_gaps_come_in_order_and_then_the_end_with_its_reason() {
     assert_eq!(watch.next().await, Some(Ok(Watched::Event(event("one")))));
     assert_eq!(watch.next().await, Some(Ok(Watched::Missed(3))));
     assert_eq!(watch.next().await, Some(Ok(Watched::Event(event("two")))));
-    let error = watch.next().await.expect("an end").expect_err("an end");
+    let error = watch.next().await.expect("a final item").expect_err("an error");
     assert_eq!(error.reason, reason::SHUTTING_DOWN);
     assert_eq!(watch.next().await, None);
 }
@@ -74,17 +74,17 @@ async fn a_watch_goes_on_behind_its_last_event_once_its_token_is_of_no_use() {
     .into_iter();
     node.watch.answers(move |(_, [_, seen])| {
         sender.send(seen).expect("open");
-        Ok(frames(answers.next().expect("it gives up")))
+        Ok(frames(answers.next().expect("the client stops retrying")))
     });
-    let mut watch = client([&node]).watch(GROUP, ["a"]).await.expect("begun");
+    let mut watch = client([&node]).watch(GROUP, ["a"]).await.expect("started");
     // The watch has no event to resume after, so it must report a gap.
-    assert_eq!(soon("it goes on", watch.next()).await, Some(Ok(Watched::Missed(0))));
+    assert_eq!(soon("the watch resumes", watch.next()).await, Some(Ok(Watched::Missed(0))));
     for (index, ordinal) in [(7, 1), (7, 1), (8, 0)] {
-        let next = soon("the next event", watch.next()).await.expect("no end").expect("no error");
+        let next = soon("the next event", watch.next()).await.expect("the watch is open").expect("no error");
         let Watched::Event(Event { position: Some(position), .. }) = next else { panic!("{next:?}") };
         assert_eq!((position.index, position.ordinal), (index, ordinal));
     }
-    let error = soon("an end", watch.next()).await.expect("an end").expect_err("no token is left");
+    let error = soon("the watch ends", watch.next()).await.expect("a final item").expect_err("no valid token remains");
     assert_eq!(error.reason, reason::TOKEN_INVALID);
     let seen = |id: &str| Some(id.to_owned());
     let expected = [None, None, seen("7.1.2"), seen("8.0.1"), seen("8.0.1")];
@@ -97,7 +97,7 @@ async fn a_watch_begins_at_another_node_when_the_first_is_not_ready() {
     one.watch.answers(|_| Err(told(Code::Unavailable, reason::GROUP_NOT_READY, &[])));
     two.watch.answers(|_| Ok(frames(vec![started(), Ok(Message::Event(event("here")))])));
     let no_topics: [&str; 0] = [];
-    let mut watch = soon("begun", client([&one, &two]).watch(GROUP, no_topics)).await.expect("begun");
+    let mut watch = soon("begun", client([&one, &two]).watch(GROUP, no_topics)).await.expect("started");
     assert_eq!(watch.next().await, Some(Ok(Watched::Event(event("here")))));
 }
 
@@ -105,8 +105,8 @@ async fn a_watch_begins_at_another_node_when_the_first_is_not_ready() {
 async fn a_watch_that_the_node_ends_without_a_word_ends_with_an_error() {
     let node = FakeNode::start().await;
     node.watch.answers(|_| Ok(frames(vec![started()])));
-    let mut watch = client([&node]).watch(GROUP, ["a"]).await.expect("begun");
-    let error = watch.next().await.expect("an end").expect_err("an end");
+    let mut watch = client([&node]).watch(GROUP, ["a"]).await.expect("started");
+    let error = watch.next().await.expect("a final item").expect_err("an error");
     assert_eq!(error.reason, reason::UNREACHABLE);
     assert_eq!(watch.next().await, None);
 }
@@ -116,7 +116,7 @@ async fn a_watch_that_does_not_begin_is_tried_elsewhere() {
     let (one, two) = (FakeNode::start().await, FakeNode::start().await);
     one.watch.answers(|_| Ok(frames(vec![Ok(Message::Event(event("too early")))])));
     two.watch.answers(|_| Ok(frames(vec![started()])));
-    soon("begun", client([&one, &two]).watch(GROUP, ["a"])).await.expect("begun");
+    soon("begun", client([&one, &two]).watch(GROUP, ["a"])).await.expect("started");
     assert_eq!((one.watch.calls(), two.watch.calls()), (1, 1));
 }
 
@@ -128,8 +128,8 @@ async fn a_cut_connection_ends_a_watch() {
         let open: Frames<WatchResponse> = Box::pin(open);
         Ok(open)
     });
-    let mut watch = client([&node]).watch(GROUP, ["a"]).await.expect("begun");
+    let mut watch = client([&node]).watch(GROUP, ["a"]).await.expect("started");
     node.cut();
-    soon("an end", watch.next()).await.expect("an end").expect_err("an end");
+    soon("the watch ends", watch.next()).await.expect("a final item").expect_err("an error");
     assert_eq!(watch.next().await, None);
 }

@@ -46,7 +46,7 @@ impl Commands {
     /// Waits for the next command, and returns it with its sequence number.
     pub(in crate::tests) async fn next(&mut self) -> (u64, Bytes) {
         let frame =
-            super::soon("a command comes", self.asked.message()).await.expect("a frame").expect("no end");
+            super::soon("a command comes", self.asked.message()).await.expect("a frame").expect("the stream is open");
         (frame.sequence, frame.command)
     }
 
@@ -57,7 +57,7 @@ impl Commands {
     }
 
     pub(in crate::tests) fn answer(&self, answer: SubmitStreamResponse) {
-        self.answers.send(Ok(answer)).expect("the client listens");
+        self.answers.send(Ok(answer)).expect("the client is listening");
     }
 }
 

@@ -75,7 +75,7 @@ pub(super) async fn connected<'a>(nodes: impl IntoIterator<Item = &'a FakeNode> 
 pub(super) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
     match tokio::time::timeout(GUARD, future).await {
         Ok(done) => done,
-        Err(_) => panic!("did not happen: {what}"),
+        Err(_) => panic!("timed out waiting for: {what}"),
     }
 }
 
