@@ -7,57 +7,57 @@ use crate::{
 use quorate_types::{GroupPlacement, MemberRole, NodeId};
 use std::{cmp::Reverse, collections::BTreeMap};
 
-/// A node that a new group might use.
+/// A node that may receive a replica of a new group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidate {
     pub node: NodeFacts,
-    /// The number of replicas that it holds.
+    /// The number of replicas on the node.
     pub replicas: usize,
-    /// The number of groups whose first member it is.
+    /// The number of groups that list this node as their first member, and so start with their leader on it.
     pub first_choices: usize,
 }
 
-/// What a new group needs.
+/// The placement requirements of a new group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Wanted<'a> {
     /// The number of nodes to choose.
     pub replicas: usize,
-    /// The engine that data replicas need.
+    /// The fingerprint of the WebAssembly engine that data replicas must run.
     pub engine_fingerprint: &'a str,
     pub placement: &'a GroupPlacement,
-    /// The size of the initial state.
+    /// The size of the group's initial state.
     pub bytes: u64,
-    /// A disk that the state would fill beyond this percentage is the last choice.
+    /// A node is chosen last if the state would fill its disk beyond this percentage.
     pub disk_fill_percent: u32,
 }
 
 /// Why a group cannot be placed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlacementError {
-    /// A group of no replicas.
+    /// Zero replicas were requested.
     #[error("a group needs at least one replica")]
     NoneWanted,
-    /// Too few nodes fit.
+    /// Fewer nodes are eligible than replicas were requested.
     #[error("not enough nodes for {wanted} replicas: {fitting} of \
         {known} nodes are eligible{}", unfit(.not_live, .not_open, .other_engine))]
     TooFew {
-        /// How many replicas were asked for.
+        /// The requested number of replicas.
         wanted: usize,
-        /// How many nodes fit.
+        /// The number of eligible nodes.
         fitting: usize,
-        /// How many nodes there are.
+        /// The number of nodes that were considered, eligible or not.
         known: usize,
-        /// Those that were not heard of lately.
+        /// The nodes that are silent or dead.
         not_live: Vec<NodeId>,
-        /// Those of the others that are given no new replicas.
+        /// The live nodes that accept no new replicas.
         not_open: Vec<NodeId>,
-        /// Those of the others that have another engine.
+        /// The live, open nodes that run a different engine.
         other_engine: Vec<NodeId>,
     },
 }
 
 impl PlacementError {
-    /// How many nodes fit.
+    /// Returns the number of eligible nodes.
     #[must_use]
     pub fn fitting(&self) -> usize {
         match self {
@@ -67,7 +67,7 @@ impl PlacementError {
     }
 }
 
-/// The nodes that do not fit, with the reasons.
+/// Formats the ineligible nodes and the reasons as a suffix for the error message.
 fn unfit(not_live: &[NodeId], not_open: &[NodeId], other_engine: &[NodeId]) -> String {
     let reasons = [
         (not_live, "cannot be reached"),
@@ -82,12 +82,12 @@ fn unfit(not_live: &[NodeId], not_open: &[NodeId], other_engine: &[NodeId]) -> S
 
 /// Chooses the nodes for a new group's data voters, in addition to the voters on `taken`.
 ///
-/// In order of precedence, it looks for room on disk, the best spread, one node with the preferred leader label, the
-/// fewest replicas and the lowest IDs. The first node is to lead.
+/// The criteria, in order of precedence, are free disk space, the best spread, one node with the preferred
+/// leader label, the fewest replicas and the lowest IDs. The first node of the result is the intended leader.
 ///
 /// # Errors
 ///
-/// Fails if no replica is wanted, or if too few nodes are live, open and on the wanted engine.
+/// Fails if zero replicas are requested, or if too few nodes are live, open and on the required engine.
 pub fn place(
     candidates: &[Candidate],
     taken: &[NodeId],
@@ -138,7 +138,8 @@ fn choose<'a>(
             let is_full =
                 one.node.disk.is_some_and(|disk| disk.room(wanted.disk_fill_percent) < Some(wanted.bytes));
             let cannot_lead = needs_leader && !is_preferred(one, wanted);
-            // The first choice has no peers yet, but an unlabelled node would crowd all later ones.
+            // The first node chosen has no peers to conflict with, but if it is unlabeled, it counts as
+            // sharing a domain with every later node.
             let is_unlabelled = wanted.replicas > 1 && topology.is_unlabelled(*index);
             (
                 is_full,
@@ -157,7 +158,7 @@ fn choose<'a>(
     Ok(chosen)
 }
 
-/// The indexes of the eligible candidates, if there are enough.
+/// Returns the indexes of the eligible candidates, or an error if there are too few.
 fn eligible(
     candidates: &[Candidate],
     taken: &[NodeId],
@@ -190,8 +191,8 @@ fn eligible(
     Err(PlacementError::TooFew { wanted, fitting, known, not_live, not_open, other_engine })
 }
 
-/// The engine for a new group: the most common one among the live, open nodes. The lowest node ID breaks a tie.
-/// There are two engines during a rolling upgrade.
+/// Returns the engine for a new group: the most common engine among the live, open nodes. The lowest node ID
+/// breaks a tie. A cluster has two engines during a rolling upgrade.
 #[must_use]
 pub fn prevailing_engine(candidates: &[Candidate]) -> Option<&str> {
     let nodes = candidates.iter().map(|one| &one.node).filter(|node| node.accepts_replicas());

@@ -14,9 +14,10 @@ use quorate_types::{
     GroupId, GroupPlacement, Member, MemberRole, PlacementAction, PlacementDecision, ReplicaId,
 };
 
-/// What the group or the catalog lacks, what the planner does about it, and why it passes over each other node.
+/// Explains the placement of a group or the catalog: its problems, the planner's decision, and why each other
+/// node is not chosen.
 ///
-/// Returns `None` for an unknown group. It costs about as much as two plans.
+/// Returns `None` for an unknown group. The cost is about that of two plans.
 #[must_use]
 pub fn explain(facts: &ClusterFacts, group: GroupId) -> Option<Explanation> {
     let model = Model::new(facts);
@@ -36,7 +37,7 @@ pub fn explain(facts: &ClusterFacts, group: GroupId) -> Option<Explanation> {
     Some(explanation)
 }
 
-/// The findings about each group's quorum, nodes and disks. Unknown groups are left out.
+/// Returns the problems with each group's quorum, nodes and disks. Unknown groups are omitted.
 #[must_use]
 pub fn availability_problems(
     facts: &ClusterFacts,
@@ -172,7 +173,7 @@ fn explain_group(model: &Model<'_>, group: usize, decision: Option<PlacementDeci
     Explanation { problems, decision, waits: Vec::new(), replacing, nodes: nodes.collect() }
 }
 
-/// The member that the earliest rule wants to move.
+/// Returns the member that the rule with the highest precedence would move.
 fn due_seat(model: &Model<'_>, targets: &mut Targets, group: usize) -> Option<Seat> {
     let seats = || model.seats(group).iter().copied();
     let dead = seats().filter(|seat| model.nodes[seat.node].facts.is_dead());
@@ -191,7 +192,7 @@ fn unmet_preferences(model: &Model<'_>, targets: &mut Targets, group: usize) -> 
     let (facts, seats) = (model.groups[group].facts, model.seats(group));
     let voters: Vec<_> =
         seats.iter().filter(|seat| seat.role.votes()).map(|seat| &*model.nodes[seat.node].facts).collect();
-    // Five voters in three zones have to share, and are safe.
+    // Five voters in three zones must share zones, but still survive the loss of any one zone.
     let is_at_risk = seats.iter().any(|seat| spread::voters_around(model, group, *seat) * 2 >= voters.len());
     let mut problems = Vec::new();
     if is_at_risk || facts.placement.spread.is_some() || spread::improvement(model, targets, group).is_some()
@@ -211,7 +212,7 @@ fn unmet_preferences(model: &Model<'_>, targets: &mut Targets, group: usize) -> 
     problems
 }
 
-/// What keeps some of the rules away from the group.
+/// Returns the conditions that exempt the group from some placement rules, such as pinning or a cooldown.
 fn restraints(model: &Model<'_>, group: usize) -> Vec<Problem> {
     let facts = model.groups[group].facts;
     let is_active = facts.phase == GroupPhase::Active;
@@ -228,7 +229,7 @@ fn restraints(model: &Model<'_>, group: usize) -> Vec<Problem> {
     all.into_iter().filter_map(|(applies, problem)| applies.then_some(problem)).collect()
 }
 
-/// Why the node is not among the replica's targets with a crowding of at most `best`.
+/// Returns the reason why the node is not among the replica's targets with a crowding of at most `best`.
 fn obstacle(model: &Model<'_>, replica: &Replica, node: usize, best: Crowding) -> Option<Obstacle> {
     let crowding = model.crowding(replica, node);
     let key = model.pools.topology(replica.pool).differing_key(crowding, best).filter(|_| crowding > best);
@@ -241,7 +242,7 @@ fn obstacle(model: &Model<'_>, replica: &Replica, node: usize, best: Crowding) -
         .or(model.has_failed(replica.group, node).then_some(Obstacle::RecentFailure))
 }
 
-/// Why an eligible node does not get a replica that is due to move.
+/// Returns the reason why an eligible node does not receive a replica that is due to move.
 fn runner_up(model: &Model<'_>, replica: &Replica, node: usize, chosen: Option<usize>) -> Obstacle {
     let is_preferred = |node: usize| model.is_preferred(replica.group, node);
     match chosen {
@@ -256,7 +257,8 @@ fn runner_up(model: &Model<'_>, replica: &Replica, node: usize, chosen: Option<u
     }
 }
 
-/// Why the node gets no replica of a group in which none is due to move, judged for the member that suits it best.
+/// Returns the reason why the node receives no replica of a group that has no move due. The node is evaluated
+/// as a replacement for the member that suits it best.
 fn obstacle_at_rest(model: &Model<'_>, group: usize, node: usize) -> Obstacle {
     let obstacles = model.seats(group).iter().map(|seat| {
         let replica = model.replica(group, *seat);

@@ -1,54 +1,54 @@
-//! How a group comes from the members it has to those it should have: facts in, the next step out.
+//! Computes the next step of a membership change from a group's current and desired members.
 //!
-//! Newcomers are learners first and become voters when they have caught up; whoever leaves does so in the
-//! same change, so that a group never has fewer voters that hold its log than before. A witness comes in the
-//! same way, and never leads. Every step is taken from what is so now, so it does not matter who took the one
-//! before, or whether anybody saw it done.
+//! New members join as learners and become voters once they have caught up. Departing members are removed in
+//! the same change as that promotion, so the number of voters that hold the log never drops. A witness joins
+//! in the same way, and never leads. Each step depends only on the current state, so it does not matter which
+//! leader took the previous step, or whether its completion was observed.
 
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
 use std::fmt;
 
-/// What a group's leader knows of one of its members.
+/// The leader's view of one member of its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemberFacts {
-    /// The member, as the group's log has it now.
+    /// The member according to the group's current Raft configuration.
     pub member: Member,
-    /// Whether it was heard of lately.
+    /// Whether the leader had contact with the member recently.
     pub is_live: bool,
-    /// Up to where its log agrees with the leader's.
+    /// The highest index up to which the member's log matches the leader's.
     pub matched: u64,
-    /// Whether it holds nearly all that the leader holds.
+    /// Whether the member has nearly all of the leader's log.
     pub is_caught_up: bool,
-    /// Whether its state machine is too far behind the leader's to serve requests.
+    /// Whether the member's state machine is too far behind the leader's to serve requests.
     pub is_apply_lagging: bool,
-    /// Whether the group would have it as its leader: its priority is not 0.
+    /// Whether the member is eligible to lead: its priority is not 0.
     pub may_lead: bool,
 }
 
-/// What the leader of a group is to do next.
+/// The leader's next action in a membership change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MembersStep {
-    /// Nothing: the members are those that are wanted.
+    /// The group already has the desired members.
     Done,
-    /// Change the members to these.
+    /// Propose this membership.
     Propose(Vec<Member>),
-    /// Hand the leadership to this voter, because the leader is not to be one any more.
+    /// Transfer the leadership to this voter, because the current leader will no longer be a voter.
     HandOver(ReplicaId),
-    /// Nothing before something else happens.
+    /// The change cannot proceed until a condition is met.
     Wait(MembersWait),
 }
 
-/// What a change of members waits for.
+/// The condition that blocks a membership change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MembersWait {
-    /// The group is between two configurations.
+    /// The group is in a joint configuration.
     Joint,
-    /// These nodes lack what the leader holds.
+    /// The replicas on these nodes have not caught up with the leader.
     CatchUp(Vec<NodeId>),
-    /// These nodes, of those that are to vote, were not heard of lately, and without them there would be no
-    /// majority.
+    /// These future voters have not responded recently, and the new configuration has no quorum without them.
     Majority(Vec<NodeId>),
-    /// All that are to vote are on these nodes, and have priority 0: none of them would ever lead.
+    /// The future voters, which are on these nodes, all have priority 0 or are witnesses, so the group would
+    /// never have a leader.
     Priority(Vec<NodeId>),
 }
 
@@ -79,14 +79,14 @@ fn has(members: &[Member], replica: ReplicaId) -> bool {
     members.iter().any(|member| member.replica == replica)
 }
 
-/// Whether these are the same members.
+/// Returns whether both lists contain the same members, in any order.
 #[must_use]
 pub fn same_members(one: &[Member], other: &[Member]) -> bool {
     one.len() == other.len() && one.iter().all(|member| other.contains(member))
 }
 
-/// Who of these members can lead best in place of `leader`: of the voters that live and may lead, the one
-/// whose log has come furthest. A voter whose state machine lags is the last resort.
+/// Returns the best member to take over from `leader`: the live voter that may lead and has the longest
+/// matching log. A voter whose state machine lags is the last resort.
 #[must_use]
 pub fn successor<'a>(
     leader: ReplicaId,
@@ -101,8 +101,8 @@ pub fn successor<'a>(
     Some(best.member)
 }
 
-/// The next step of the replica `leader` towards the wanted members. `now` is what its log has, and
-/// `is_joint` whether that is between two configurations.
+/// Returns the next step that `leader` should take toward the `wanted` members. `current` lists the members
+/// in its log, and `is_joint` indicates a joint configuration.
 #[must_use]
 pub fn members_step(
     leader: ReplicaId,
@@ -147,7 +147,8 @@ pub fn members_step(
     if !voters.iter().any(|facts| may_lead(&facts)) {
         return MembersStep::Wait(MembersWait::Priority(nodes(&|_| true)));
     }
-    // Where nobody who votes now stays, the change itself is what hands over.
+    // If no eligible successor is already a voter, skip the transfer: the membership change itself forces a
+    // new leader.
     if !voters.iter().any(|facts| facts.member.replica == leader)
         && let Some(successor) = successor(leader, voters.iter().copied())
     {

@@ -3,15 +3,16 @@
 use crate::{Obstacle, Problem, Wait};
 use quorate_types::{GroupId, MemberRole, NodeId, PlacementDecision};
 
-/// What to do next, and the state of the cluster before that.
+/// The planner's next decisions, and statistics of the cluster before they are executed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// At most one decision per group, the most urgent first. Together they respect the bounds.
+    /// At most one decision per group, the most urgent first. Together they respect the limits on moves and
+    /// transfers.
     pub decisions: Vec<PlacementDecision>,
-    /// What keeps the planner from doing more.
+    /// The conditions that prevent further decisions.
     pub waits: Vec<Wait>,
     pub counts: GroupCounts,
-    /// The registered nodes by ID. Moves in flight count as done, and `decisions` do not.
+    /// The registered nodes, sorted by ID. Moves in flight count as done, and `decisions` do not.
     pub nodes: Vec<NodeFigures>,
 }
 
@@ -22,52 +23,53 @@ pub struct GroupCounts {
     pub under_replicated: u64,
     /// Groups that cannot reach a majority of their voters.
     pub without_quorum: u64,
-    /// Active, unpinned groups whose voters the open nodes could spread better.
+    /// Active, unpinned groups whose voters could be spread better over the open nodes.
     pub badly_spread: u64,
     /// Active groups whose leader lacks the preferred label.
     pub misplaced_leaders: u64,
 }
 
-/// What a node holds, without the catalog.
+/// The replicas and load of a node, without the catalog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeFigures {
     pub node: NodeId,
     pub replicas: u64,
     pub leaders: u64,
     pub bytes: u64,
-    /// In microseconds per second.
+    /// The time spent on commands, in microseconds per second.
     pub command_load: u64,
-    /// In microseconds per second.
+    /// The time spent on queries, in microseconds per second.
     pub query_load: u64,
 }
 
-/// Why a group is placed as it is.
+/// The reasons for a group's current placement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explanation {
-    /// What is missing, and what holds the group back. Empty if all is well.
+    /// The group's placement problems, and the conditions that prevent fixing them. Empty if the group is
+    /// well placed.
     pub problems: Vec<Problem>,
     /// The group's decision in the current plan.
     pub decision: Option<PlacementDecision>,
     /// The cluster-wide waits that delay a remedy.
     pub waits: Vec<Wait>,
-    /// The member that moves or most needs to. `nodes` judges each node as a replacement for it, or else for
-    /// the member that suits that node best.
+    /// The node of the member that is moving or most needs to move. `nodes` evaluates each node as a
+    /// replacement for that member. If `None`, each node is evaluated against the member that suits it best.
     pub replacing: Option<NodeId>,
-    /// All nodes by ID.
+    /// All nodes, sorted by ID.
     pub nodes: Vec<NodeVerdict>,
 }
 
-/// One node's part in an [`Explanation`].
+/// The evaluation of one node in an [`Explanation`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeVerdict {
     pub node: NodeId,
     /// The role of the node's replica, if it has one.
     pub role: Option<MemberRole>,
-    /// Why the node was passed over. `None` for a member and for the chosen target.
+    /// The reason why the node was not chosen. `None` for a member and for the chosen target.
     pub obstacle: Option<Obstacle>,
 }
 
-/// One replica of a node that is drained.
+/// The planned step for one replica of a drained node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DrainMove {
     pub group: GroupId,
@@ -75,7 +77,7 @@ pub struct DrainMove {
     pub step: DrainStep,
 }
 
-/// How a replica leaves a node that is drained.
+/// How a replica leaves a drained node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DrainStep {
     /// The replica will move to this node.
@@ -101,6 +103,7 @@ pub struct HandOver {
 pub struct Rebalance {
     /// At most one transfer per group, in the order of execution.
     pub hand_overs: Vec<HandOver>,
-    /// How many selected groups each node leads before the transfers, for the nodes that lead one or could.
+    /// The number of selected groups that each node leads before the transfers. Lists only the nodes that
+    /// lead, or could lead, a selected group.
     pub leaders: Vec<(NodeId, u64)>,
 }

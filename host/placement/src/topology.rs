@@ -6,15 +6,15 @@ use crate::NodeFacts;
 use quorate_types::{GroupPlacement, LabelKey, MemberRole};
 use std::collections::BTreeMap;
 
-/// The pairs of voters that share a domain; lower is better.
+/// A score for the pairs of voters that share a failure domain. Lower is better.
 ///
-/// Each level has 16 bits, and the widest level is the most significant. The upper byte counts all pairs, and the
-/// lower byte the pairs without a witness. So a quorum is protected first, and the data second.
+/// Each level has 16 bits, and the widest level is the most significant. The upper byte counts all pairs, and
+/// the lower byte the pairs without a witness. The quorum is therefore protected first, and the data second.
 pub(crate) type Crowding = u128;
 
 const BITS_PER_LEVEL: usize = 16;
 const LEVELS_MAX: usize = Crowding::BITS as usize / BITS_PER_LEVEL;
-/// More voters than the catalog allows in a group.
+/// The capacity of `Peers`, which exceeds the number of voters that the catalog allows in a group.
 const PEERS_MAX: usize = 8;
 pub const DEFAULT_SPREAD: [&str; 2] = ["zone", "rack"];
 /// The fewest domains with which a group keeps its quorum when any one of them fails.
@@ -22,7 +22,7 @@ pub(crate) const SAFE_DOMAINS_MIN: usize = 3;
 /// The domain of a node that lacks the label.
 pub(crate) const UNLABELLED: usize = 0;
 
-/// The label keys over which a group is spread, the widest first.
+/// Returns the label keys over which a group is spread, the widest first.
 pub(crate) fn spread_keys(placement: &GroupPlacement) -> Vec<&str> {
     match &placement.spread {
         Some(keys) => keys.iter().map(LabelKey::as_str).collect(),
@@ -30,7 +30,7 @@ pub(crate) fn spread_keys(placement: &GroupPlacement) -> Vec<&str> {
     }
 }
 
-/// The voters from which one replica should keep its distance.
+/// The voters with which a replica should not share a failure domain.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Peers {
     nodes: [usize; PEERS_MAX],
@@ -43,7 +43,7 @@ pub(crate) struct Peers {
 pub(crate) type PeerSet = u8;
 
 impl Peers {
-    /// The peers of a replica with `role` among the `others`. A learner has none.
+    /// Collects the peers of a replica with `role` from `others`. A learner has no peers.
     pub(crate) fn new(role: MemberRole, others: impl IntoIterator<Item = (usize, MemberRole)>) -> Self {
         let mut peers = Self::default();
         for (node, other) in others {
@@ -60,13 +60,14 @@ impl Peers {
 /// The domains of one label key.
 pub(crate) struct Level<'a> {
     pub(crate) key: &'a str,
-    /// By node index.
+    /// The domain ID of each node, by node index.
     pub(crate) domains: Vec<usize>,
 }
 
 /// The nested domains of the nodes under one list of label keys.
 pub(crate) struct Topology<'a> {
-    /// Omits keys with fewer than two values, which separate no nodes.
+    /// The levels, the widest first. Keys with fewer than two values are omitted, because they separate no
+    /// nodes.
     pub(crate) levels: Vec<Level<'a>>,
 }
 
@@ -85,7 +86,8 @@ impl<'a> Topology<'a> {
         Self { levels: levels.take(LEVELS_MAX).collect() }
     }
 
-    /// Those of the `near` peers that may be in `domain`, and the crowding that they add at this level.
+    /// Returns the subset of the `near` peers that may be in `domain`, and the crowding that they add at this
+    /// level.
     pub(crate) fn narrow(
         &self,
         level: usize,
@@ -105,7 +107,7 @@ impl<'a> Topology<'a> {
         (nearer, Crowding::from(cost) << (BITS_PER_LEVEL * (LEVELS_MAX - 1 - level)))
     }
 
-    /// The crowding that a replica on `node` adds to its group.
+    /// Returns the crowding that a replica on `node` adds to its group.
     pub(crate) fn crowding(&self, node: usize, peers: &Peers) -> Crowding {
         let (mut near, mut crowding) = (PeerSet::MAX, 0);
         for (index, level) in self.levels.iter().enumerate() {
@@ -118,7 +120,7 @@ impl<'a> Topology<'a> {
         crowding
     }
 
-    /// The widest label key at which two crowdings differ.
+    /// Returns the widest label key at which two crowding scores differ.
     pub(crate) fn differing_key(&self, one: Crowding, other: Crowding) -> Option<&'a str> {
         self.levels.get((one ^ other).leading_zeros() as usize / BITS_PER_LEVEL).map(|level| level.key)
     }

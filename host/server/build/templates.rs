@@ -2,7 +2,7 @@
 
 use std::{env, error::Error, fs, io, path::Path};
 
-/// Relative to this package.
+/// The SDK directory, relative to this package.
 const SDKS: &str = "../../guest-sdk";
 const MANIFESTS: [&str; 4] =
     ["rust/Cargo.toml", "rust-typed/Cargo.toml", "rust-typed/macros/Cargo.toml", "values/Cargo.toml"];
@@ -59,7 +59,7 @@ fn list(directory: &str, paths: &mut Vec<String>) -> io::Result<()> {
     Ok(())
 }
 
-/// Whether a tool or an editor left this file or directory behind.
+/// Returns whether this file or directory is an artifact of a tool or an editor.
 fn is_output(name: &str) -> bool {
     name.starts_with('.')
         || ["__pycache__", "node_modules", "quorate-dev", "target"].contains(&name)

@@ -2,9 +2,9 @@
 
 use std::ops::{AddAssign, Index, SubAssign};
 
-/// A smaller difference between two nodes is not worth a move.
+/// The smallest difference in stored bytes between two nodes that justifies a move.
 const BYTES_GAP_MIN: u64 = 64 << 20;
-/// Likewise for load, in microseconds per second.
+/// The smallest difference in load between two nodes that justifies a move, in microseconds per second.
 const LOAD_GAP_MIN: u64 = 50_000;
 /// Load fluctuates, so its tolerance is this multiple of the configured one.
 const LOAD_TOLERANCE_FACTOR: u64 = 2;
@@ -17,7 +17,7 @@ pub(crate) enum Measure {
 }
 
 impl Measure {
-    /// In order of precedence.
+    /// All measures, in order of precedence.
     pub(crate) const ALL: [Self; 3] = [Self::Bytes, Self::Count, Self::Load];
 
     fn gap_min(self) -> u64 {
@@ -28,7 +28,8 @@ impl Measure {
         }
     }
 
-    /// How far a node may be below one that holds `higher`: the tolerance, as a percentage of the lower node.
+    /// Returns how far a node may be below a node that holds `higher` and still count as balanced. The
+    /// tolerance is a percentage of the lower node's amount.
     pub(crate) fn margin(self, higher: u64, tolerance_percent: u32) -> u64 {
         let percent =
             u64::from(tolerance_percent) * if self == Self::Load { LOAD_TOLERANCE_FACTOR } else { 1 };
@@ -66,8 +67,8 @@ impl SubAssign for Amounts {
     }
 }
 
-/// Makes the measures comparable, by expressing each in the difference that is tolerable for an average node.
-/// Moves do not change the scale.
+/// Makes the measures comparable, by expressing each in units of the difference that is tolerated for an
+/// average node. Moves do not change the scale.
 #[derive(Default)]
 pub(crate) struct Scale([f64; 3]);
 
@@ -85,12 +86,13 @@ impl Scale {
         }))
     }
 
-    /// The scalar product.
+    /// Returns the dot product of the scaled amounts.
     pub(crate) fn product(&self, one: Amounts, other: Amounts) -> f64 {
         (0..self.0.len()).map(|index| self.0[index] * one.0[index] as f64 * other.0[index] as f64).sum()
     }
 
-    /// Half of the amount by which moving `weight` reduces the sum of the squares of all nodes' scaled amounts.
+    /// Returns the benefit of moving `weight` between two nodes: half of the reduction in the sum of the
+    /// squares of all nodes' scaled amounts.
     pub(crate) fn gain(&self, weight: Amounts, mut from: Amounts, to: Amounts) -> f64 {
         from -= weight;
         self.product(weight, from) - self.product(weight, to)

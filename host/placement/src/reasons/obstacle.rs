@@ -1,4 +1,4 @@
-//! Why a node is passed over.
+//! The reasons why the planner does not choose a node.
 
 use super::count_text;
 use quorate_types::NodeId;
@@ -11,7 +11,7 @@ pub enum Obstacle {
     Silent,
     Draining,
     Closed,
-    /// An earlier replica of the group is still there.
+    /// An earlier replica of the group is still being removed from the node.
     RemovalPending,
     OtherEngine,
     NoRoom {
@@ -38,14 +38,15 @@ pub enum Obstacle {
     NoMoveNeeded {
         replicas: u64,
     },
-    /// Applies only to the catalog, like the following variants.
+    /// The node is warming up, catching up or has a wrong clock. This and the following variants apply only
+    /// to the catalog.
     Cold,
     Lost,
     NoVoteNeeded,
 }
 
 impl Obstacle {
-    /// The stable name in the API.
+    /// Returns the stable name that the API uses.
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self {

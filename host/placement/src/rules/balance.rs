@@ -1,10 +1,11 @@
-//! Evens out bytes, replica counts and command load.
+//! Balances bytes, replica counts and command load across nodes.
 //!
-//! Nodes are compared in pairs, and only if a replica can move between them without a worse spread. The cluster's
-//! mean would be the wrong goal: the nodes of a small zone have to hold more than those of a large one.
+//! Nodes are compared in pairs, and only if a replica can move between them without a worse spread. The
+//! cluster's mean would be the wrong goal: the nodes of a small zone have to hold more than those of a large
+//! zone.
 //!
-//! Every move has a positive [`Scale::gain`](crate::model::Scale::gain), so it reduces one sum over all measures.
-//! The three rules therefore cannot chase each other, and the moves cease.
+//! Every move has a positive [`Scale::gain`](crate::model::Scale::gain), so it reduces a single sum over all
+//! measures. The three rules therefore cannot undo each other's moves, and balancing converges.
 
 use crate::{
     LeaderHold, Wait,
@@ -24,7 +25,7 @@ const LEADER_MERIT_FACTOR: f64 = 0.9;
 
 pub(crate) fn plan(planner: &mut Planner<'_>) {
     for measure in Measure::ALL {
-        // The moves that an earlier rule still has to make will change the figures, and need the slots.
+        // The pending moves of an earlier rule will change the nodes' usage, and need the move slots.
         if !planner.has_backlog() {
             even_out(planner, measure);
         }
@@ -74,7 +75,7 @@ enum Found {
     Target(usize),
 }
 
-/// A node that might give up a replica.
+/// A node from which a replica might be moved.
 struct Source<'a> {
     model: &'a Model<'a>,
     node: usize,
@@ -95,14 +96,15 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// The replicas worth moving, with the limits for their targets.
+    /// Returns the replicas worth moving, with the search limits for their targets.
     fn replicas(&self) -> impl Iterator<Item = (Replica, Limits)> {
         let (model, node) = (self.model, &self.model.nodes[self.node]);
-        // Otherwise a node with one huge group would shed all its small ones, to little effect.
+        // Skip replicas far below the node's average. Otherwise a node with one huge group would shed all its
+        // small groups, to little effect.
         let weight_min = (self.held / node.held[Measure::Count].max(1) / 2).max(1);
         node.groups.iter().filter_map(move |index| {
             let group = &model.groups[*index];
-            // A move would hand a replica's leader priority to another node.
+            // A move would pass the replica's leader priority to another node.
             let has_priorities = !group.facts.outranked.is_empty();
             if !group.is_movable
                 || has_priorities
@@ -115,7 +117,8 @@ impl<'a> Source<'a> {
                 replica.pool = group.pool;
             }
             let weight = Some(replica.weight[self.measure]).filter(|weight| *weight > 0)?;
-            // The target has to stay clearly below where the source was, or noise could reverse the move.
+            // The target must stay clearly below the source's previous usage, or noise could reverse the
+            // move.
             let gap_min = (self.margin + 1).max(weight.saturating_add(self.margin.div_ceil(2)));
             Some((
                 replica,
@@ -127,7 +130,8 @@ impl<'a> Source<'a> {
         })
     }
 
-    /// Checks everything but the pool, the spread, the cooldown and the bounds.
+    /// Returns whether `to` is a suitable target. The pool, the spread, the cooldown and the move limits are
+    /// not checked.
     fn suits(&self, replica: &Replica, limits: Limits, to: usize) -> bool {
         let model = self.model;
         let (source, target) = (&model.nodes[self.node], &model.nodes[to]);
@@ -135,7 +139,8 @@ impl<'a> Source<'a> {
             let weight = replica.weight[earlier];
             let higher = target.held[earlier].saturating_add(weight);
             let gap = higher.saturating_sub(source.held[earlier].saturating_sub(weight));
-            // Between equal counts, a gap of two is the first half of exchanging a busy replica for an idle one.
+            // Always allow a gap of two: between nodes with equal counts, it is the first half of exchanging
+            // a busy replica for an idle replica.
             weight == 0
                 || higher <= source.held[earlier]
                 || gap <= earlier.margin(higher, model.facts.settings.tolerance_percent).max(2)
@@ -193,8 +198,8 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// The replica whose proportions best match the difference between the nodes, so that one series of moves
-    /// closes the gap in all measures.
+    /// Returns the replica whose proportions best match the difference between the nodes, so that one series
+    /// of moves closes the gap in all measures.
     fn best_replica(&self, to: usize) -> Option<Replica> {
         let model = self.model;
         let suitable = self.replicas().filter(|(replica, limits)| {

@@ -3,7 +3,7 @@
 use crate::model::Measure;
 use std::cmp::Reverse;
 
-/// A possible transfer.
+/// A possible leadership transfer.
 #[derive(Clone, Copy)]
 pub(super) struct Edge {
     pub(super) group: usize,
@@ -18,7 +18,8 @@ pub(super) struct Vertex {
     pub(super) edges: Vec<Edge>,
 }
 
-/// A transfer from `from`, for the sake of `origin`. They differ if the transfer is the last link of a chain.
+/// A leadership transfer from `from` that serves to relieve `origin`. The two nodes differ if the transfer is
+/// the last link of a chain.
 #[derive(Clone, Copy)]
 pub(super) struct Transfer {
     pub(super) origin: usize,
@@ -29,11 +30,13 @@ pub(super) struct Transfer {
 pub(super) struct LeaderGraph {
     nodes: Vec<Vertex>,
     tolerance_percent: u32,
-    /// A node above this query load gives up busy groups.
+    /// A node above this query load transfers the leadership of busy groups away.
     load_high: u64,
-    /// Balancing counts adds busy groups to a node only up to this load. The distance to `load_high` absorbs noise.
+    /// Balancing by count adds busy groups to a node only up to this query load. The distance to `load_high`
+    /// absorbs noise.
     load_low: u64,
-    /// The nodes from which a search has failed, by query load and by count.
+    /// Marks the nodes from which a search by query load has failed. `count_is_settled` does the same for
+    /// leader counts.
     load_is_settled: Vec<bool>,
     count_is_settled: Vec<bool>,
 }
@@ -51,7 +54,7 @@ impl LeaderGraph {
         }
     }
 
-    /// Accounts for a transfer. Its group takes part in no other.
+    /// Accounts for a transfer, and excludes its group from further transfers.
     pub(super) fn apply(&mut self, Transfer { from, edge, .. }: Transfer) {
         let source = &mut self.nodes[from];
         source.edges.retain(|other| other.group != edge.group);
@@ -62,7 +65,7 @@ impl LeaderGraph {
         target.query_load = target.query_load.saturating_add(edge.query_load);
     }
 
-    /// The transfer that best relieves the node with the highest query load.
+    /// Returns the transfer that best relieves the node with the highest query load.
     pub(super) fn next_by_load(&mut self) -> Option<Transfer> {
         let is_due =
             |node: &usize| !self.load_is_settled[*node] && self.nodes[*node].query_load > self.load_high;
@@ -71,7 +74,8 @@ impl LeaderGraph {
         for from in sources {
             let source = &self.nodes[from];
             let margin = Measure::Load.margin(source.query_load, self.tolerance_percent);
-            // Otherwise a node with one hot group would shed all its quiet ones, to little effect.
+            // Skip groups far below the node's average. Otherwise a node with one hot group would shed all
+            // its quiet groups, to little effect.
             let load_min = (source.query_load / source.leaders.max(1) / 2).max(1);
             let candidates =
                 source.edges.iter().filter(|edge| edge.query_load >= load_min).filter_map(|edge| {
@@ -79,7 +83,8 @@ impl LeaderGraph {
                     let rest = gap.checked_sub(edge.query_load)?;
                     // Transfers of this load would even out the loads and the counts together.
                     let ideal = gap / source.leaders.saturating_sub(self.nodes[edge.to].leaders).max(2);
-                    // The target has to stay clearly below where the source was, or noise could reverse the transfer.
+                    // The target must stay clearly below the source's previous load, or noise could reverse
+                    // the transfer.
                     (rest >= margin.max(edge.query_load / 2))
                         .then_some(((Reverse(gap), edge.query_load.abs_diff(ideal)), *edge))
                 });
@@ -91,10 +96,11 @@ impl LeaderGraph {
         None
     }
 
-    /// The next transfer on the shortest path from the node with the most leaders to one with too few.
+    /// Returns the next transfer on the shortest path from the node with the most leaders to a node with too
+    /// few.
     ///
-    /// A chain is executed from its end. No step makes the counts less even, and each brings the shortage closer to
-    /// the origin, so a plan may end anywhere and the next one continues.
+    /// A chain is executed from its end. No step makes the counts less even, and each brings the shortage
+    /// closer to the origin, so a plan may stop at any step and the next plan continues the chain.
     pub(super) fn next_by_count(&mut self) -> Option<Transfer> {
         let mut origins: Vec<_> = (0..self.nodes.len()).collect();
         origins.sort_by_key(|node| Reverse(self.nodes[*node].leaders));
@@ -142,9 +148,10 @@ impl LeaderGraph {
     fn keeps_load_balanced(&self, from: usize, edge: &Edge) -> bool {
         let target = &self.nodes[edge.to];
         let after = target.query_load.saturating_add(edge.query_load);
-        // Balancing by load ignores groups of up to twice this load, so it would not send this one back.
+        // Balancing by load ignores groups of up to twice this load, so it would not transfer this group
+        // back.
         let is_quiet = edge.query_load <= target.query_load / target.leaders.max(1) / 4;
-        // A busy group also needs room for its own noise.
+        // A busy group also needs a margin for the fluctuation of its own load.
         is_quiet
             || after.saturating_add(edge.query_load / 2) <= self.load_low
             || after <= self.nodes[from].query_load

@@ -1,4 +1,5 @@
-//! Moves voters apart, and one voter to a node with the preferred leader label.
+//! Spreads a group's voters over failure domains, and moves one voter to a node with the preferred leader
+//! label.
 
 use crate::{
     GroupPhase,
@@ -33,7 +34,8 @@ fn gain(model: &Model<'_>, tier: &Tier) -> Crowding {
     model.crowding(&tier.replica, tier.replica.seat.node) - tier.crowding
 }
 
-/// The number of voters known to be in the seat's widest domain.
+/// Counts the voters that are known to be in the same top-level failure domain as `assignment`, including
+/// itself.
 pub(crate) fn voters_around(model: &Model<'_>, group: usize, seat: Seat) -> usize {
     let topology = model.pools.topology(model.groups[group].pool);
     model
@@ -43,10 +45,10 @@ pub(crate) fn voters_around(model: &Model<'_>, group: usize, seat: Seat) -> usiz
         .count()
 }
 
-/// The move that improves the group's spread most.
+/// Returns the move that improves the group's spread most.
 ///
-/// A missing label alone triggers no move. Otherwise, labelling the nodes one by one would draw every group to the
-/// first few.
+/// A missing label alone triggers no move. Otherwise, labeling the nodes one by one would draw every group to
+/// the first few.
 pub(crate) fn improvement(model: &Model<'_>, targets: &mut Targets, group: usize) -> Option<Tier> {
     let crowded = model.seats(group).iter().filter(|seat| {
         voters_around(model, group, **seat) > 1 && model.nodes[seat.node].facts.accepts_replicas()
@@ -102,7 +104,7 @@ pub(crate) fn lacks_preferred_voter(model: &Model<'_>, group: usize) -> bool {
             .any(|seat| seat.role == MemberRole::Voter && model.is_preferred(group, seat.node))
 }
 
-/// The move that gives the group a voter on a preferred node without worsening its spread.
+/// Returns the move that gives the group a voter on a preferred node without worsening its spread.
 pub(crate) fn preferred_move(model: &Model<'_>, targets: &mut Targets, group: usize) -> Option<Tier> {
     // Explicit priorities outrank the preference.
     if !lacks_preferred_voter(model, group) || !model.groups[group].facts.outranked.is_empty() {

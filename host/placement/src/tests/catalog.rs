@@ -1,3 +1,5 @@
+//! Tests of choosing the catalog's voters.
+
 use super::*;
 
 fn settled(zones: &str, voters: &[u64], edit: impl Fn(&mut Cluster)) -> Vec<u64> {

@@ -1,3 +1,5 @@
+//! Tests of choosing the nodes of a new group.
+
 use super::*;
 
 pub(super) fn wanted(replicas: usize, placement: &GroupPlacement) -> Wanted<'_> {

@@ -1,10 +1,12 @@
+//! Tests of leadership transfers.
+
 use super::*;
 
 fn pin(group: &mut GroupFacts) {
     group.placement.is_pinned = true;
 }
 
-/// No two neighbours differ by more than one leader.
+/// Creates a cluster in which the leader counts of adjacent nodes differ by at most one.
 fn staircase() -> Cluster {
     let mut cluster = Cluster::new("-----");
     for (count, voters) in [(5, [1, 2]), (4, [2, 3]), (3, [3, 4]), (2, [4, 5]), (1, [5, 4])] {

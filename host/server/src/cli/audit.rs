@@ -1,4 +1,4 @@
-//! `quorate audit`
+//! Implements `quorate audit`.
 
 mod follow;
 
@@ -15,17 +15,17 @@ use quorate_client::{AuditRecord, Client, ClientConfig, Refusal};
 use serde::Serialize;
 use std::fmt;
 
-/// What became of what was done.
+/// The outcome shown for an action that succeeded.
 const DONE: &str = "done";
 
-/// `quorate audit`
+/// The subcommands of `quorate audit`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuditCommand {
     /// Show the audit log: administrative actions, who performed them, and denied requests.
     List(AuditListArguments),
 }
 
-/// `quorate audit list`
+/// The arguments of `quorate audit list`.
 #[derive(Args, Debug)]
 pub(crate) struct AuditListArguments {
     /// Filter by tenant.
@@ -50,7 +50,8 @@ pub(super) async fn run(command: AuditCommand, output: Output) -> Result<(), Fai
     output.print(&look(&client, &arguments).await?.0)
 }
 
-/// What was changed and refused, and the last change.
+/// Fetches the recent changes and denied requests. Also returns the last change, from which a watch can
+/// resume.
 async fn look(
     client: &Client,
     arguments: &AuditListArguments,
@@ -73,7 +74,7 @@ async fn look(
     Ok((AuditList { records, unanswered }, last))
 }
 
-/// What each node has refused, or why it does not say.
+/// Fetches each node's denied requests, or the error that the node returned.
 async fn refusals(
     client: &Client,
     arguments: &AuditListArguments,
@@ -86,23 +87,23 @@ async fn refusals(
     Ok(join_all(asked).await)
 }
 
-/// One change, or something else that was done or refused.
+/// One audit record: a catalog change, or a request that a node performed or denied.
 #[derive(Debug, PartialEq, Serialize)]
 struct AuditRow {
     time_ms: u64,
-    /// Of a change: where it stands in the catalog's log.
+    /// The index in the catalog's log, if the record is a change.
     index: Option<u64>,
     actor: String,
-    /// The number of the token that was shown.
+    /// The ID of the token with which the caller authenticated.
     token: Option<u64>,
     from: Option<String>,
     tenant: Option<String>,
     change: String,
-    /// `done`, or the reason why it was refused.
+    /// `done`, or the reason why the request was denied.
     outcome: String,
-    /// How often, one right after the other.
+    /// The number of consecutive occurrences.
     count: u64,
-    /// The node that alone knows of it.
+    /// The node that holds the record, if it is not replicated.
     node: Option<u64>,
 }
 
@@ -128,7 +129,7 @@ impl From<AuditRecord> for AuditRow {
 }
 
 impl AuditRow {
-    /// When, who, from where, what, and with which outcome.
+    /// Returns the table cells: time, actor, source address, action and outcome.
     fn cells(&self) -> [String; 5] {
         let from = self.from.as_deref().unwrap_or("-");
         let who = if self.actor.is_empty() { "-" } else { &self.actor };
@@ -162,7 +163,7 @@ impl Report for AuditRow {
     }
 }
 
-/// A node that does not say what it has refused.
+/// A node whose denied requests could not be fetched.
 #[derive(Debug, Serialize)]
 struct UnansweredNode {
     node: u64,
@@ -175,12 +176,12 @@ impl fmt::Display for UnansweredNode {
     }
 }
 
-/// `audit list`
+/// The output of `quorate audit list`.
 #[derive(Debug, Serialize)]
 struct AuditList {
-    /// The latest last.
+    /// The records, oldest first.
     records: Vec<AuditRow>,
-    /// Nodes whose refusals are missing.
+    /// The nodes whose denied requests are missing from `records`.
     unanswered: Vec<UnansweredNode>,
 }
 

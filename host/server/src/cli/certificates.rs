@@ -1,5 +1,5 @@
-//! `quorate certificates`: for those who have no authority of their own. It needs files alone, and no node that
-//! runs.
+//! Implements `quorate certificates`, for operators who have no CA of their own. The command works only on
+//! files, and needs no running node.
 
 use super::{
     failure::Failure,
@@ -25,15 +25,15 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-/// The files of the authority.
+/// The file name of the CA certificate.
 const AUTHORITIES: &str = "authorities.pem";
 const AUTHORITY_KEY: &str = "authority.key";
 const FILE_BYTES_MAX: usize = 1024 * 1024;
 const EXTEND_CA: &str = "to extend the CA, remove authorities.pem and run this command with --renew";
-/// Keeps dates representable. The CA's expiry is the practical limit.
+/// The longest validity period, which keeps dates representable. In practice, the CA's expiry is the limit.
 const VALIDITY_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3_600);
 
-/// `quorate certificates`
+/// The subcommands of `quorate certificates`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum CertificatesCommand {
     /// Generate a cluster CA, and certificates for the nodes in a configuration file. Existing files are
@@ -41,7 +41,7 @@ pub(crate) enum CertificatesCommand {
     Create(CertificatesCreateArguments),
 }
 
-/// `quorate certificates create`
+/// The arguments of `quorate certificates create`.
 #[derive(Args, Debug)]
 #[command(after_help = "Copy authorities.pem to every node, along with that node's certificate and key. Do \
          not store authority.key on the nodes: anyone who has it can impersonate any node.")]
@@ -114,7 +114,8 @@ fn create(arguments: &CertificatesCreateArguments) -> Result<CertificatesMade, F
             }
             continue;
         }
-        // Clients may use any previous name. A misplaced file must not pass on another node's identity.
+        // Keep the previous names, because clients may use any of them. Node names are excluded, so that a
+        // misplaced file cannot pass on another node's identity.
         let is_node_name =
             |name: &str| name.starts_with("node-") && name.ends_with(&format!(".{cluster}.quorate"));
         names.extend(previous_names.into_iter().filter(|name| !is_node_name(name)));
@@ -136,7 +137,8 @@ fn create(arguments: &CertificatesCreateArguments) -> Result<CertificatesMade, F
     Ok(CertificatesMade { files: made, expires_ms: expiry.map(|expiry| expiry.as_secs() * 1_000), warnings })
 }
 
-/// The time until the CA expires. A trial certificate shows which of the trusted CAs is the issuer, if any.
+/// Returns the time until the CA expires. A trial certificate determines which of the trusted CAs is the
+/// issuer, if any.
 fn remaining_validity(
     authority: &Authority,
     trusted: &[u8],
@@ -162,7 +164,7 @@ fn read(path: &Path) -> Result<Bytes, Failure> {
     lines::read_whole(path, FILE_BYTES_MAX)
 }
 
-/// The authority in a folder, which is made if there is none.
+/// Loads the CA from `directory`, or creates it if there is none. Adds each file that it writes to `written`.
 fn authority(folder: &Path, cluster: &str, made: &mut Vec<PathBuf>) -> Result<Authority, Failure> {
     let [certificate, key] = [AUTHORITIES, AUTHORITY_KEY].map(|file| folder.join(file));
     match fs::read_to_string(&key) {
@@ -192,13 +194,14 @@ fn authority(folder: &Path, cluster: &str, made: &mut Vec<PathBuf>) -> Result<Au
     }
 }
 
-/// The key first: a certificate without one would pass for whole.
+/// Writes a key and its certificate. The key is written first, because an existing certificate is taken to
+/// mean that the pair is complete.
 fn write(certified: &Certified, certificate: &Path, key: &Path) -> Result<(), Failure> {
     write_file(key, &certified.key, 0o600)?;
     write_file(certificate, &certified.certificate, 0o644)
 }
 
-/// In the place of what was there, whole or not at all: a node may read it at any time.
+/// Replaces a file atomically, because a node may read it at any time.
 fn write_file(path: &Path, text: &str, mode: u32) -> Result<(), Failure> {
     let beside = path.with_extension("new");
     let written = (|| {
@@ -216,16 +219,16 @@ fn unwritten(path: &Path, error: &io::Error) -> Failure {
         .cure("specify a writable directory")
 }
 
-#[allow(clippy::needless_pass_by_value)] // So that it can be named where errors are mapped.
+#[allow(clippy::needless_pass_by_value)] // Takes the error by value so that it can be passed to `map_err`.
 fn unmade(error: TlsError) -> Failure {
     Failure::new(reason::INVALID_ARGUMENT, error.to_string())
         .cure("check the names, and that the directory contains this cluster's CA")
 }
 
-/// `certificates create`
+/// The output of `quorate certificates create`.
 #[derive(Debug, Serialize)]
 struct CertificatesMade {
-    /// What was written.
+    /// The files that were written.
     files: Vec<PathBuf>,
     /// The earliest expiry of the usable node certificates and their CA, in milliseconds since the Unix epoch.
     expires_ms: Option<u64>,
@@ -296,7 +299,7 @@ mod tests {
         let mode = fs::metadata(made.join("node-1.key")).expect("it is there").permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         assert_eq!(one.reload(), Ok(true), "it is another one, of the same authority");
-        // An authority that ends has its certificate made anew, and those of the nodes hold on.
+        // Removing the CA certificate recreates it from the same key, and the node certificates stay valid.
         fs::remove_file(made.join(AUTHORITIES)).expect("it is there");
         arguments.renew = false;
         assert_eq!(create(&arguments).expect("anew").files, [made.join(AUTHORITIES)]);

@@ -1,4 +1,4 @@
-//! `quorate consumer`
+//! Implements `quorate consumer`.
 
 use super::{
     arguments::ServerArguments,
@@ -24,7 +24,7 @@ Examples:
   quorate watch acme/orders --consumer billing --ack
   quorate consumer list acme/orders";
 
-/// `quorate consumer`
+/// The subcommands of `quorate consumer`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConsumerCommand {
     /// Create a consumer, unless it exists. The group must retain events.
@@ -51,7 +51,7 @@ pub(crate) enum ConsumerCommand {
     Delete(ConsumerArguments),
 }
 
-/// Commands about one consumer.
+/// Arguments of the commands that act on one consumer.
 #[derive(Args, Debug)]
 pub(crate) struct ConsumerArguments {
     /// The group: tenant/name.
@@ -155,7 +155,7 @@ impl Report for ChangeReport {
 struct ConsumerList {
     group: String,
     consumers: Vec<ConsumerRow>,
-    /// Absent if the group does not retain events.
+    /// The cursor of the newest event. `None` if the group does not retain events.
     newest_cursor: Option<String>,
 }
 

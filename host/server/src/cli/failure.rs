@@ -1,46 +1,47 @@
+//! Defines the error type of CLI commands, and its text and JSON formats.
+
 use super::exit::Exit;
 use serde::Serialize;
 use std::fmt;
 
-/// Why a command of the command line ends badly: what happened, why, and what to do.
+/// The error of a CLI command, with its message, cause and suggested remedy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Failure {
-    /// The code, which `docs/reference/errors.md` explains.
+    /// The stable error code, which `docs/reference/errors.md` explains.
     pub(crate) reason: String,
-    /// What happened.
     pub(crate) message: String,
-    /// Why.
+    /// The underlying cause.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) cause: Option<String>,
-    /// What to do.
+    /// The suggested remedy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) cure: Option<String>,
-    /// How the process ends.
+    /// The exit status of the process.
     #[serde(skip)]
     pub(crate) exit: Exit,
 }
 
 impl Failure {
-    /// A failure of this reason.
+    /// Creates a failure without a cause or remedy, which exits with [`Exit::Failed`].
     pub(crate) fn new(reason: impl Into<String>, message: impl Into<String>) -> Self {
         Self { reason: reason.into(), message: message.into(), cause: None, cure: None, exit: Exit::Failed }
     }
 
-    /// Says why.
+    /// Sets the underlying cause.
     #[must_use]
     pub(crate) fn cause(mut self, cause: impl Into<String>) -> Self {
         self.cause = Some(cause.into());
         self
     }
 
-    /// Says what to do.
+    /// Sets the suggested remedy.
     #[must_use]
     pub(crate) fn cure(mut self, cure: impl Into<String>) -> Self {
         self.cure = Some(cure.into());
         self
     }
 
-    /// Ends the process otherwise than with [`Exit::Failed`].
+    /// Sets an exit status other than [`Exit::Failed`].
     #[must_use]
     pub(crate) fn exit(mut self, exit: Exit) -> Self {
         self.exit = exit;
@@ -48,7 +49,7 @@ impl Failure {
     }
 }
 
-/// Text from elsewhere may hold several lines; all stand below the first.
+/// Indents the continuation lines of multi-line text, so that they align with the first line.
 fn indented(text: &str) -> String {
     text.trim_end().replace('\n', "\n        ")
 }

@@ -1,33 +1,33 @@
-//! `--limit NAME=NUMBER`: the limits of a group by name.
+//! Parses `--limit NAME=NUMBER`, and converts between named limits and `GroupLimits`.
 
 use quorate_proto::v1::GroupLimits;
 
 macro_rules! limits {
     ($($name:ident),*) => {
-        /// Every limit that can be set.
+        /// The names of all limits that can be set.
         pub(crate) const NAMES: &[&str] = &[$(stringify!($name)),*];
 
-        /// Limits of which these are set and all others are left to the default.
+        /// Builds a `GroupLimits` message in which only the given limits are set.
         #[must_use]
         pub(crate) fn to_message(limits: &[(String, u64)]) -> GroupLimits {
             let mut message = GroupLimits::default();
             for (name, value) in limits {
                 match name.as_str() {
                     $(stringify!($name) => message.$name = Some(*value),)*
-                    // Refused when it was parsed.
+                    // Unreachable: `parse` refuses unknown names.
                     _ => {}
                 }
             }
             message
         }
 
-        /// The limits that a message sets, with their values.
+        /// Returns the names and values of the limits that the message sets.
         #[must_use]
         pub(crate) fn present(limits: &GroupLimits) -> Vec<(&'static str, u64)> {
             [$(limits.$name.map(|value| (stringify!($name), value))),*].into_iter().flatten().collect()
         }
 
-        /// Every limit of a group with its value.
+        /// Returns the names and values of all limits. An unset limit is 0.
         #[must_use]
         pub(crate) fn all(limits: &GroupLimits) -> Vec<(&'static str, u64)> {
             vec![$((stringify!($name), limits.$name.unwrap_or_default())),*]
@@ -37,7 +37,7 @@ macro_rules! limits {
 
 quorate_types::with_group_limits!(limits);
 
-/// Reads `NAME=NUMBER`; digits may be grouped by `_`.
+/// Parses `NAME=NUMBER`. Digits may be grouped by `_`.
 pub(crate) fn parse(text: &str) -> Result<(String, u64), String> {
     let (name, number) = text.split_once('=').ok_or("expected NAME=NUMBER")?;
     if !NAMES.contains(&name) {

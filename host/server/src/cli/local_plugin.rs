@@ -1,4 +1,4 @@
-//! `plugin build` and `plugin check`: what needs no cluster.
+//! Implements `quorate plugin build` and `quorate plugin check`, which need no cluster.
 
 use super::{
     failure::Failure,
@@ -24,7 +24,7 @@ use std::{
 use tempfile::TempDir;
 use tokio::{task::spawn_blocking, time::timeout};
 
-/// `quorate plugin build`
+/// The arguments of `quorate plugin build`.
 #[derive(Args, Debug)]
 pub(crate) struct PluginBuildArguments {
     /// The plugin's source directory, which contains its Cargo.toml or quorate.toml.
@@ -35,7 +35,7 @@ pub(crate) struct PluginBuildArguments {
     pub(crate) out: Option<PathBuf>,
 }
 
-/// `quorate plugin check`
+/// The arguments of `quorate plugin check`.
 #[derive(Args, Debug)]
 pub(crate) struct PluginCheckArguments {
     /// The WebAssembly component file.
@@ -50,18 +50,18 @@ pub(crate) struct PluginCheckArguments {
 /// The log target of a build's slow steps, which `quorate dev` shows.
 pub(super) const BUILD_LOG_TARGET: &str = "build";
 
-/// Larger files are not even looked at.
+/// The maximum size of a component file.
 pub(crate) const COMPONENT_BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// Instances that are alive at once while a plugin is tried: the lives that are compared, and what disturbs
-/// them.
+/// The maximum number of concurrent instances during a plugin's trial run: the instances that are compared,
+/// and those that run alongside to expose nondeterminism.
 const TRIAL_INSTANCES: u32 = 16;
-/// How much compiled code the user's cache keeps. A plugin in Python has 60 MiB.
+/// The maximum size of the user's cache of compiled code. A Python plugin takes 60 MiB.
 pub(super) const COMPILED_BYTES_MAX: u64 = 512 << 20;
 /// How long an interrupted compiler may take to exit before its files are removed.
 const INTERRUPT_GRACE: Duration = Duration::from_secs(1);
 
-/// Shown while somebody waits; nothing when standard error is no terminal.
+/// Creates a progress spinner, which is hidden if standard error is not a terminal.
 pub(super) fn spinner() -> ProgressBar {
     let style = ProgressStyle::with_template("{spinner} {msg}").expect("the template is a constant");
     let spinner = ProgressBar::new_spinner().with_style(style);
@@ -69,7 +69,7 @@ pub(super) fn spinner() -> ProgressBar {
     spinner
 }
 
-/// `quorate plugin build`
+/// Runs `quorate plugin build`.
 pub(super) async fn build(arguments: &PluginBuildArguments, output: Output) -> Result<(), Failure> {
     let out = match &arguments.out {
         Some(out) => out.clone(),
@@ -112,7 +112,8 @@ pub(super) async fn build(arguments: &PluginBuildArguments, output: Output) -> R
     })
 }
 
-/// The name of the plugin's folder, in the current one.
+/// Returns the default output file: the name of the plugin's directory with `.wasm` appended, in the current
+/// directory.
 fn default_out(arguments: &PluginBuildArguments) -> Result<PathBuf, Failure> {
     let folder = arguments.folder.canonicalize().map_err(|error| {
         let message = format!("failed to read directory {}: {error}", arguments.folder.display());
@@ -120,14 +121,15 @@ fn default_out(arguments: &PluginBuildArguments) -> Result<PathBuf, Failure> {
             .cure("specify the directory that contains the plugin's Cargo.toml or quorate.toml")
     })?;
     match folder.file_name() {
-        // Appended: the folder `kv.v2` is not about a file `kv`.
+        // Append the extension instead of replacing one, so that the directory `kv.v2` does not yield
+        // `kv.wasm`.
         Some(name) => Ok(PathBuf::from([name, OsStr::new(".wasm")].into_iter().collect::<OsString>())),
         None => Err(Failure::new(reason::FILE_FAILED, "the root directory cannot be a plugin directory")
             .cure("specify the plugin's source directory")),
     }
 }
 
-/// `quorate plugin check`
+/// Runs `quorate plugin check`.
 pub(super) fn check(arguments: PluginCheckArguments, output: Output) -> Result<(), Failure> {
     let bytes = lines::read_whole(&arguments.file, COMPONENT_BYTES_MAX)?;
     let commands = match &arguments.commands {
@@ -144,7 +146,7 @@ pub(super) fn check(arguments: PluginCheckArguments, output: Output) -> Result<(
     let examined =
         examine_and_log(&engine, &bytes, ExecutionVersion::LATEST, &commands, &mut |lines| logs.add(lines));
     spinner.finish_and_clear();
-    // Also when it is refused: whoever looks for the cause has the plugin print.
+    // Show the plugin's log even if the check fails, because authors debug failures by printing.
     if let Some(text) = logs.below("the plugin logged").filter(|_| !output.is_json()) {
         note(&text);
     }
@@ -184,22 +186,23 @@ pub(super) fn check(arguments: PluginCheckArguments, output: Output) -> Result<(
     })
 }
 
-/// Where the user's programs share the code of compiled plugins.
+/// Returns the directory in which the user's Quorate commands share compiled plugin code.
 pub(super) fn compiled_folder() -> Option<PathBuf> {
     quorate_toolchain::cache_folder().map(|folder| folder.join("compiled"))
 }
 
-/// An engine for one plugin in a handful of replicas: the pool need not be large.
+/// Creates an engine with a small instance pool, for running one plugin in a few replicas.
 pub(super) fn trial_engine() -> Result<Engine, Failure> {
     let config = EngineConfig { instances_max: TRIAL_INSTANCES, ..EngineConfig::default() };
-    // A plugin in Python takes seconds to compile, and is tested, checked and tested again.
+    // Cache compiled code, because a Python plugin takes seconds to compile and is tested and checked
+    // repeatedly.
     let code_cache = compiled_folder().map(|folder| CodeCacheConfig {
         folder,
         owner: None,
         bytes_max: COMPILED_BYTES_MAX,
     });
     Engine::new(&EngineConfig { code_cache, ..config.clone() })
-        // The folder may be somebody else's.
+        // Continue without the cache if its directory is unusable, for example because another user owns it.
         .or_else(|_| Engine::new(&config))
         .map_err(|error| Failure::new(reason::INTERNAL, error.to_string()))
 }
@@ -212,7 +215,7 @@ impl From<BuildError> for Failure {
             }
             _ => reason::PLUGIN_DOES_NOT_BUILD,
         };
-        // Each of these errors says what to do.
+        // The messages of these errors already include a remedy.
         Self::new(reason, error.to_string())
     }
 }

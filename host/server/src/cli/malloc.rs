@@ -1,28 +1,29 @@
-//! How much memory the C library's allocator keeps for itself. RocksDB uses it, while Rust code uses mimalloc.
+//! Limits the memory that the C library's allocator retains. RocksDB uses that allocator, while Rust code
+//! uses mimalloc.
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 use std::{env, ffi::OsString};
 
-/// A setting of the allocator: the variable in which somebody may have chosen it, its number, and its value here.
+/// The allocator settings, as (environment variable that overrides it, `mallopt` parameter, value).
 ///
-/// A node has many threads, and what one allocates another frees. With an arena for nearly each of them,
-/// which is what the library does by itself, a third of the memory of a node with many idle groups is room
-/// between what is in use.
+/// A node has many threads, and memory is often freed by a different thread than allocated it. By default,
+/// glibc creates an arena for nearly every thread, and fragmentation then takes a third of the memory of a
+/// node with many idle groups.
 ///
-/// And whoever asks about many groups is answered from a large piece of memory. Having freed one, the library
-/// by itself takes the next from the heap, and gives back none of the heap's end below twice its size: up to
-/// 64 MiB are kept for nothing. With thresholds that are set it does neither.
+/// In addition, a request about many groups needs a large allocation. After freeing one, glibc by default
+/// serves the next from the heap, and does not trim the heap until twice that size is free, which wastes up
+/// to 64 MiB. Explicit thresholds disable both behaviors.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 const SETTINGS: [(&str, libc::c_int, libc::c_int); 3] = [
     ("MALLOC_ARENA_MAX", libc::M_ARENA_MAX, 2),
     ("MALLOC_MMAP_THRESHOLD_", libc::M_MMAP_THRESHOLD, 2 << 20),
     ("MALLOC_TRIM_THRESHOLD_", libc::M_TRIM_THRESHOLD, 2 << 20),
 ];
-/// All of them and more.
+/// The environment variable that can configure all of these settings, and others.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 const TUNABLES_VARIABLE: &str = "GLIBC_TUNABLES";
 
-/// The settings that nobody has chosen.
+/// Returns the settings that the environment does not override.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 fn missing(
     variable: impl Fn(&str) -> Option<OsString>,
@@ -31,13 +32,13 @@ fn missing(
     SETTINGS.into_iter().filter(move |(name, ..)| !all_chosen && variable(name).is_none())
 }
 
-/// Bounds what the allocator keeps, as far as nobody has chosen it. To be called before there are other threads.
-/// Another library's allocator is left alone.
+/// Limits the memory that glibc's allocator retains, except where the environment overrides a setting. Must
+/// be called before other threads start. With another C library, this does nothing.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub(super) fn bound() {
     for (_, setting, value) in missing(|name| env::var_os(name)) {
-        // SAFETY: it takes two numbers, and changes nothing but how the library allocates from now on. What it does not
-        // take stays as it is: a node works as well with more memory.
+        // SAFETY: `mallopt` takes two integers, and only affects future allocations. A refused setting keeps
+        // its old value, which is harmless: the node only uses more memory.
         #[allow(unsafe_code)]
         let _ = unsafe { libc::mallopt(setting, value) };
     }

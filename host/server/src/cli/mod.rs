@@ -1,4 +1,5 @@
-//! The command line: what `quorate` does when it is called.
+//! The `quorate` command line: parses the arguments, sets up logging and the async runtime, and dispatches to
+//! a subcommand.
 
 mod anew;
 mod arguments;
@@ -67,24 +68,25 @@ use output::Output;
 use quorate_proto::reason;
 use std::{env, process::ExitCode, time::Duration};
 
-/// The level of the log of a node that serves, and of everything else: who tries things out reads the
-/// terminal.
+/// The default log filter of `quorate serve` and `quorate backup run`. Interactive commands log less, to keep
+/// the terminal readable.
 const LOG_OF_NODES: &str = "info";
-/// Who develops a plugin reads what it prints, and nothing else while all is well.
+/// The default log filter of `quorate dev`: the plugin's output, and otherwise only warnings.
 const LOG_OF_DEV: &str = "warn,plugin=trace";
 const LOG_OF_COMMANDS: &str = "warn";
-/// How long the tasks of a node that has stopped may take to let go of what they hold.
+/// How long a stopped node waits for its tasks to release their resources.
 const NODE_END_TIMEOUT: Duration = Duration::from_secs(10);
-/// The same during plugin development, where Ctrl-C often meets a compilation that cannot be canceled.
+/// The shutdown timeout during plugin development, where Ctrl-C often arrives during a compilation that
+/// cannot be canceled.
 const DEVELOPMENT_END_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The commands with their arguments, as they are parsed.
+/// Returns the clap definition of the command line.
 #[must_use]
 pub fn command() -> clap::Command {
     Arguments::command()
 }
 
-/// Parses the command line, does what it says and returns how it went.
+/// Parses the command line, runs the command, and returns the exit code.
 #[must_use]
 pub fn main() -> ExitCode {
     if let Some(answered) = help::asked(env::args_os()) {
@@ -96,8 +98,7 @@ pub fn main() -> ExitCode {
             }
         };
     }
-    // Ends the process when there is nothing to do: with help or the version, or what is wrong with the
-    // arguments.
+    // Exits the process after printing the help, the version or a usage error.
     let arguments = Arguments::of(env::args_os()).unwrap_or_else(|error| masking::masked(error).exit());
     let output = Output::new(arguments.output);
     for warning in &arguments.warnings {
@@ -138,10 +139,11 @@ fn run(arguments: Arguments, output: Output, log_of: LogOf) -> Result<Exit, Fail
     let patience = match arguments.command {
         Command::Serve(_) | Command::Dev(_) => {
             quorate_runtime::drive_in_short_turns(&mut builder);
-            // What still holds a database when the process ends would find it half written.
+            // Wait for the tasks, because a database that is still open when the process exits could be left
+            // partly written.
             if log_of == LogOf::PluginDevelopment { DEVELOPMENT_END_TIMEOUT } else { NODE_END_TIMEOUT }
         }
-        // A thread that waits for standard input would hold the process up for ever.
+        // Do not wait: a thread that is blocked on standard input would keep the process alive forever.
         _ => Duration::ZERO,
     };
     let runtime = builder

@@ -1,4 +1,4 @@
-//! `quorate node label`
+//! Implements `quorate node label`.
 
 use super::{
     arguments::ServerArguments,
@@ -15,7 +15,7 @@ use quorate_types::{Label, LabelKey};
 use serde::Serialize;
 use std::collections::HashMap;
 
-/// `quorate node label`
+/// The arguments of `quorate node label`.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 These labels survive restarts, and override those with the same keys in the node's configuration.
@@ -56,7 +56,7 @@ pub(super) async fn run(arguments: &NodeLabelArguments, output: Output) -> Resul
     })
 }
 
-/// `node label`
+/// The output of `quorate node label`.
 #[derive(Debug, Serialize)]
 struct LabelReport {
     node: u64,

@@ -1,3 +1,5 @@
+//! Prints results and errors as text or JSON, and provides helpers for formatting tables, counts and sizes.
+
 use super::{
     arguments::OutputFormat,
     failure::Failure,
@@ -14,35 +16,33 @@ use std::{
 };
 use tokio::{io::Interest, net::unix::pipe::Sender};
 
-/// Something to print: as JSON for programs, as text for people.
+/// A command's result, which can be printed as JSON or as human-readable text.
 pub(crate) trait Report: Serialize {
-    /// The text for people, without a newline at its end.
+    /// Returns the human-readable text, without a trailing newline.
     fn human(&self) -> String;
 }
 
-/// Where results go.
+/// Prints results and errors in the selected output format.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Output {
     format: OutputFormat,
 }
 
 impl Output {
-    /// Prints in this format.
     #[must_use]
     pub(crate) fn new(format: OutputFormat) -> Self {
         Self { format }
     }
 
-    /// Whether programs read it.
     #[must_use]
     pub(crate) fn is_json(self) -> bool {
         self.format == OutputFormat::Json
     }
 
-    /// Prints a result to standard output: JSON on one line, or text.
+    /// Prints a result to standard output, as one line of JSON or as text.
     ///
     /// # Errors
-    /// If standard output cannot be written.
+    /// Fails if standard output cannot be written.
     pub(crate) fn print(self, report: &impl Report) -> Result<(), Failure> {
         write(&[self.text(report).as_bytes(), b"\n"])
     }
@@ -50,15 +50,16 @@ impl Output {
     /// Like [`Self::print`], but returns `false` if the reader has closed standard output.
     ///
     /// # Errors
-    /// If standard output cannot be written.
+    /// Fails if standard output cannot be written.
     pub(crate) fn deliver(self, report: &impl Report) -> Result<bool, Failure> {
         write_if_open(&[self.text(report).as_bytes(), b"\n"])
     }
 
-    /// Prints an answer; raw, only the bytes of a reply go to standard output, as they are.
+    /// Prints the outcome of a command or query. With `raw`, a reply's bytes go to standard output unchanged,
+    /// and any other outcome goes to standard error.
     ///
     /// # Errors
-    /// If standard output cannot be written.
+    /// Fails if standard output cannot be written.
     pub(crate) fn print_answer(self, answer: &Answer, raw: bool) -> Result<(), Failure> {
         match &answer.kind {
             AnswerKind::Reply { reply } if raw => write(&[&reply.0]),
@@ -77,7 +78,7 @@ impl Output {
         }
     }
 
-    /// The text of a failure.
+    /// Formats a failure, with any authentication tokens masked.
     pub(crate) fn failure(self, failure: &Failure) -> String {
         #[derive(Serialize)]
         struct Wrapped<'a> {
@@ -96,10 +97,10 @@ impl Output {
     }
 }
 
-/// Writes all of this to standard output.
+/// Writes all parts to standard output, and flushes it.
 ///
 /// # Errors
-/// If standard output cannot be written.
+/// Fails if standard output cannot be written. A broken pipe is not an error.
 pub(super) fn write(parts: &[&[u8]]) -> Result<(), Failure> {
     write_if_open(parts).map(drop)
 }
@@ -107,7 +108,7 @@ pub(super) fn write(parts: &[&[u8]]) -> Result<(), Failure> {
 fn write_if_open(parts: &[&[u8]]) -> Result<bool, Failure> {
     let mut out = io::stdout().lock();
     match parts.iter().try_for_each(|part| out.write_all(part)).and_then(|()| out.flush()) {
-        // Whoever read it has seen enough, as `head` has.
+        // The reader has closed the pipe, as `head` does. This is not an error.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
         Err(error) => {
             Err(Failure::new(reason::FILE_FAILED, format!("failed to write to standard output: {error}")))
@@ -116,14 +117,13 @@ fn write_if_open(parts: &[&[u8]]) -> Result<bool, Failure> {
     }
 }
 
-/// Waits until nobody reads standard output any more, as behind `| head`: what only writes there is done
-/// then.
+/// Completes when the reader closes standard output, as in `| head`, so that a streaming command can exit.
 pub(crate) async fn reader_gone() {
     let stdout = io::stdout().as_fd().try_clone_to_owned();
     match stdout.and_then(|stdout| Sender::from_file_unchecked(File::from(stdout))) {
-        // Of a pipe the only error is that its other end is closed.
+        // The only error that a pipe reports is that its read end was closed.
         Ok(stdout) => drop(stdout.ready(Interest::ERROR).await),
-        // A file always takes more.
+        // A regular file has no reader that could close it.
         Err(_) => std::future::pending().await,
     }
 }
@@ -132,12 +132,12 @@ fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).expect("reports are plain values with text as keys")
 }
 
-/// Prints a line to standard error, which may be gone.
+/// Prints a line to standard error, and ignores write errors.
 pub(crate) fn note(text: &str) {
     let _ = writeln!(io::stderr().lock(), "{text}");
 }
 
-/// A table with these columns.
+/// Creates a borderless table with these column headers.
 #[must_use]
 pub(crate) fn table(columns: &[&str]) -> Table {
     let mut table = Table::new();
@@ -148,19 +148,19 @@ pub(crate) fn table(columns: &[&str]) -> Table {
     table
 }
 
-/// The text of a table, without spaces at the ends of lines.
+/// Renders a table without trailing spaces.
 #[must_use]
 pub(crate) fn table_text(table: &Table) -> String {
     table.lines().map(|line| line.trim_end().to_owned()).collect::<Vec<_>>().join("\n")
 }
 
-/// So many of something, with the word for one or for several of them.
+/// Formats a number followed by the singular or plural noun, such as `3 groups`.
 #[must_use]
 pub(crate) fn count(number: u64, one: &str, several: &str) -> String {
     format!("{number} {}", if number == 1 { one } else { several })
 }
 
-/// A size for people.
+/// Formats a size in binary units, such as `1.5 MiB`.
 #[must_use]
 pub(crate) fn size(bytes: u64) -> String {
     const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
@@ -168,7 +168,7 @@ pub(crate) fn size(bytes: u64) -> String {
         return format!("{bytes} B");
     }
     let mut unit = 0;
-    // In tenths of the unit, without floating point.
+    // Compute in tenths of the unit to avoid floating point.
     let mut tenths = u128::from(bytes) * 10 / 1024;
     while tenths >= 10_240 && unit + 1 < UNITS.len() {
         tenths /= 1024;

@@ -1,4 +1,4 @@
-//! `quorate plugin`
+//! Implements `quorate plugin`.
 
 use super::{
     arguments::ServerArguments,
@@ -19,7 +19,7 @@ use quorate_types::PluginReference;
 use serde::Serialize;
 use std::{path::PathBuf, time::Duration};
 
-/// `quorate plugin`
+/// The subcommands of `quorate plugin`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum PluginCommand {
     /// Create a plugin project from a template.
@@ -41,7 +41,7 @@ pub(crate) enum PluginCommand {
     Remove(PluginRemoveArguments),
 }
 
-/// `quorate plugin remove`
+/// The arguments of `quorate plugin remove`.
 #[derive(Args, Debug)]
 #[command(
     after_help = "A group needs the version that it runs, the one that it is being upgraded to, and the one that \
@@ -67,7 +67,7 @@ impl Report for PluginRemoved {
     }
 }
 
-/// `quorate plugin upload`
+/// The arguments of `quorate plugin upload`.
 #[derive(Args, Debug)]
 pub(crate) struct PluginUploadArguments {
     /// The name to publish under: tenant/name@version.
@@ -80,7 +80,7 @@ pub(crate) struct PluginUploadArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// `quorate plugin list`
+/// The arguments of `quorate plugin list`.
 #[derive(Args, Debug)]
 pub(crate) struct PluginListArguments {
     /// Filter by tenant.

@@ -1,4 +1,4 @@
-//! `quorate node reload`
+//! Implements `quorate node reload`.
 
 use super::{
     arguments::ServerArguments,
@@ -19,7 +19,7 @@ use std::{
 };
 use tokio::time::timeout;
 
-/// `quorate node reload`
+/// The arguments of `quorate node reload`.
 #[derive(Args, Debug)]
 #[command(
     group = ArgGroup::new("target").required(true),
@@ -69,7 +69,7 @@ async fn reload_remote(id: u64, arguments: &ServerArguments) -> Result<ReloadNod
     };
     let node =
         nodes.iter().find(|node| node.id == id).ok_or_else(|| not_found(format!("node {id} not found")))?;
-    // A replacement may have taken over the address.
+    // Check the node's ID, because a replacement node may have taken over the address.
     let answering = client.node_status_at(&node.address).await?.id;
     if answering != id {
         return Err(not_found(format!("node {answering} answers at {}, not node {id}", node.address)));

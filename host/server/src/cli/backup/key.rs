@@ -1,4 +1,4 @@
-//! `quorate backup key`
+//! Implements `quorate backup key`.
 
 use super::options::read_key;
 use crate::cli::{
@@ -17,7 +17,7 @@ use std::{
 };
 use tempfile::NamedTempFile;
 
-/// `quorate backup key`
+/// The subcommands of `quorate backup key`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
     /// Generate a root key for a new archive.

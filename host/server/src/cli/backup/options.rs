@@ -1,4 +1,4 @@
-//! The options that the commands for archives share.
+//! Options shared by the commands that use a backup archive.
 
 use crate::cli::{exit::Exit, failure::Failure};
 use clap::Args;
@@ -16,7 +16,7 @@ use std::{
 
 const KEY_VARIABLE: &str = "QUORATE_BACKUP_KEY_FILE";
 
-/// An archive and its secrets.
+/// Options that locate an archive and its secrets.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ArchiveArguments {
     /// The archive: a directory, s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX.
@@ -75,7 +75,7 @@ pub(super) fn read_key(file: Option<&Path>) -> Result<Key, Failure> {
         .map_err(|error| Failure::from(error).exit(Exit::Usage))
 }
 
-/// An archive to read from.
+/// Options that select an archive to read from.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct SourceArguments {
     #[command(flatten)]
@@ -96,7 +96,7 @@ impl SourceArguments {
     }
 }
 
-/// A point in a group's history.
+/// Options that select a point in a group's history.
 #[derive(Args, Clone, Copy, Debug)]
 pub(crate) struct PointArguments {
     /// Use the state at this time, such as 2026-03-01T14:30:00Z, '2026-03-01 15:30:00+01:00' or '10min ago'. [default:
@@ -121,7 +121,7 @@ impl PointArguments {
     }
 }
 
-/// A group, a tenant or the cluster.
+/// Options that select a group, a tenant or the whole cluster.
 #[derive(Args, Clone, Debug)]
 #[group(multiple = false)]
 pub(crate) struct ScopeArguments {

@@ -1,4 +1,4 @@
-//! `quorate backup restore`
+//! Implements `quorate backup restore`.
 
 mod admin_token;
 mod report;
@@ -37,7 +37,7 @@ Examples:
   quorate backup restore /backups --tenant acme --key backup.key --before '3days ago'
   quorate backup restore /backups --cluster --key backup.key --tokens --admin-token-out admin.token";
 
-/// `quorate backup restore`
+/// The arguments of `quorate backup restore`.
 #[derive(Args, Debug)]
 #[command(
     after_help = HELP,

@@ -1,4 +1,4 @@
-//! `quorate backup run`
+//! Implements `quorate backup run`.
 
 use super::options::{ArchiveArguments, ScopeArguments};
 use crate::cli::{
@@ -26,9 +26,10 @@ use tokio::net::TcpListener;
 /// The bounds of `--every` and `--keep`: one second to 100 years.
 pub(super) const PERIODS: RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_secs(100 * 31_557_600);
-/// Nodes release their log holds after ten minutes without a poll.
+/// The bounds of `--poll-interval`. Nodes release their log holds after ten minutes without a poll.
 const POLL_INTERVALS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(300);
-/// `timeout` signals both its child and the process group. The duplicate must not abort the final flush.
+/// A second signal within this time is ignored. `timeout` signals both its child and the process group, and
+/// the duplicate must not abort the final flush.
 const SIGNAL_DEBOUNCE: Duration = Duration::from_secs(1);
 
 const HELP: &str = "\
@@ -95,7 +96,8 @@ pub(super) async fn run(arguments: &RunArguments, output: Output) -> Result<(), 
     };
     let stop = stop_on_signals_debounced(SIGNAL_DEBOUNCE)?;
     let runner = Runner::start(&client, &archive, options).await?;
-    // Not earlier: the metrics of a service that repeatedly fails to start must be absent, so that the alert fires.
+    // Serve metrics only after a successful start: a service that repeatedly fails to start must have no
+    // metrics, so that the alert fires.
     if let Some(listener) = listener {
         tokio::spawn(runner.metrics().serve(listener));
     }

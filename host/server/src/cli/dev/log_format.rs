@@ -39,14 +39,15 @@ where
             "tenant" | "index" => {}
             name => text.push_str(&format!(" {name}={value:?}")),
         });
-        // A trap quotes lines that the log shows anyway.
+        // Remove the log lines that a trap's message quotes, because the log already shows them.
         if has("trap")
             && let Some(quote) = text.find("; the plugin logged: ")
         {
             text.truncate(quote);
         }
         let level = if has("trap") { Level::ERROR } else { *metadata.level() };
-        // The sandbox escapes line breaks. Other levels keep them, because a logged JSON string has the same escape.
+        // The sandbox escapes line breaks, so unescape them in errors. Other levels keep the escapes, because
+        // a logged JSON string contains the same sequence.
         if level == Level::ERROR {
             text = text.replace("\\n", "\n");
         }

@@ -1,4 +1,4 @@
-//! The group that runs the plugin, and the plugin's `dev-N` versions.
+//! Manages the group that runs the plugin under development, and the plugin's `dev-N` versions.
 
 use crate::cli::failure::Failure;
 use bytes::Bytes;
@@ -9,16 +9,16 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 const DEFAULT_TENANT: &str = "dev";
-/// The pause between checks of an upgrade in progress.
+/// The interval for polling an upgrade in progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// The alternative to every remedy for state that does not fit the new version.
+/// The alternative remedy that is offered whenever the group's state is incompatible with the new version.
 pub(super) const RESET_REMEDY: &str = "restart `quorate dev` with --reset to delete this group's state";
 
 #[derive(Clone)]
 pub(super) struct Target {
     client: Client,
     pub(super) group: String,
-    /// The reference of each version, without its number.
+    /// The plugin reference without the version number: `tenant/name@dev-`.
     prefix: String,
 }
 
@@ -86,7 +86,8 @@ impl Target {
         }
     }
 
-    /// Removes the versions that no group runs or can roll back to. The newest stays, so that no number is reused.
+    /// Removes the versions that no group runs or can roll back to. The newest version stays, so that no
+    /// version number is reused.
     pub(super) async fn remove_unused_versions(&self) -> Result<(), Failure> {
         for number in self.versions().await?.into_iter().rev().skip(1) {
             match self.client.remove_plugin(&format!("{}{number}", self.prefix)).await {
@@ -97,7 +98,7 @@ impl Target {
         Ok(())
     }
 
-    /// The published version numbers, in ascending order.
+    /// Returns the published version numbers, in ascending order.
     async fn versions(&self) -> Result<Vec<u64>, Failure> {
         let plugins = self.client.list_plugins(None).await?;
         let numbers = plugins.iter().filter_map(|plugin| plugin.reference.strip_prefix(&self.prefix));

@@ -15,12 +15,13 @@ use std::{
 
 /// The moves of a drain. All times are measured from its start.
 pub(super) struct Progress {
-    /// By group ID.
+    /// The moves, by group ID.
     moves: BTreeMap<u64, Move>,
     wait: Duration,
-    /// When a move last finished or first started. Queued moves wait from here, so a long queue does not time out.
+    /// The last time that a move finished or first started. The timeout of queued moves counts from here, so
+    /// a long queue does not time out.
     advanced: Duration,
-    /// Why the driver starts no further move.
+    /// The reason why the driver starts no further move, if the drain was canceled or placement is paused.
     halt: Option<Failure>,
 }
 
@@ -32,14 +33,15 @@ struct Move {
 }
 
 impl Progress {
-    /// Takes the plan from before the request, which includes moves that finish before the first poll.
+    /// Creates the tracker from the plan fetched before the drain was requested, which includes moves that
+    /// finish before the first poll.
     pub(super) fn new(plan: DrainPlan, wait: Duration) -> Self {
         let moves =
             plan.moves.into_iter().map(|planned| (planned.group_id, Move { planned, ..Move::default() }));
         Self { moves: moves.collect(), wait, advanced: Duration::ZERO, halt: None }
     }
 
-    /// Records the current plan, and returns the groups that have left the node since the previous one.
+    /// Records the current plan, and returns the groups that have left the node since the previous plan.
     pub(super) fn observe(&mut self, now: Duration, plan: DrainPlan) -> Vec<String> {
         self.halt = halt(&plan);
         let remaining: BTreeSet<u64> = plan.moves.iter().map(|planned| planned.group_id).collect();
@@ -73,7 +75,8 @@ impl Progress {
         })
     }
 
-    /// Replaces predicted targets with actual ones, because a move can start and finish between two polls.
+    /// Replaces predicted targets with the actual targets, because a move can start and finish between two
+    /// polls.
     pub(super) fn correct_targets(&mut self, before: &[Group], after: &[Group]) {
         let before: BTreeSet<(u64, u64)> = before
             .iter()
@@ -90,7 +93,7 @@ impl Progress {
         }
     }
 
-    /// The outcomes by group ID, with the catalog last.
+    /// Returns the outcome of each move, ordered by group ID with the catalog last.
     pub(super) fn reports(&self) -> Vec<MoveReport> {
         let mut moves: Vec<&Move> = self.moves.values().collect();
         moves.sort_by_key(|known| GroupId(known.planned.group_id) == GroupId::CATALOG);

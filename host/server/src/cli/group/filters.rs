@@ -1,4 +1,4 @@
-//! The filters of `quorate group list`, which the server applies.
+//! The filters of `quorate group list`, which are applied on the server.
 
 use crate::cli::{
     failure::Failure,

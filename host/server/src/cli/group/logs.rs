@@ -1,4 +1,4 @@
-//! `quorate group logs`
+//! Implements `quorate group logs`.
 
 use super::GroupNameArguments;
 use crate::cli::{
@@ -64,7 +64,7 @@ struct Row {
 impl Report for Logs {
     fn human(&self) -> String {
         let lines = self.records.iter().map(|Row { time_ms, group, index, level, message, .. }| {
-            // A plugin must not control the terminal, or forge a record.
+            // Replace control characters, so that a plugin cannot control the terminal or forge a record.
             format!(
                 "{} {level:<5} {group} #{index} {}",
                 time(*time_ms),

@@ -1,4 +1,5 @@
-//! `quorate group placement`, and the same preferences for `quorate group create`.
+//! Implements `quorate group placement`, and defines the placement options that it shares with
+//! `quorate group create`.
 
 use crate::cli::{
     arguments::ServerArguments,
@@ -27,7 +28,7 @@ pub(crate) struct PreferenceArguments {
     pub(crate) lead: Option<String>,
 }
 
-/// `quorate group placement`
+/// The arguments of `quorate group placement`.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 A preference that the nodes cannot satisfy is accepted with a warning, and met as far as possible.
@@ -75,7 +76,7 @@ pub(super) async fn run(arguments: GroupPlacementArguments, output: Output) -> R
     let request =
         SetGroupPlacementRequest { name: group.clone(), spread, lead, pinned, replicas: arguments.replicas };
     let response = client.set_group_placement(request).await?;
-    // A node of an earlier release ignores the field.
+    // A node of an earlier release silently ignores the `replicas` field.
     if arguments.replicas.is_some()
         && response.placement.as_ref().is_none_or(|placement| placement.replicas == 0)
     {
@@ -91,7 +92,7 @@ pub(super) async fn run(arguments: GroupPlacementArguments, output: Output) -> R
     })
 }
 
-/// `group placement`
+/// The output of `quorate group placement`.
 #[derive(Debug, Serialize)]
 struct PreferencesReport {
     group: String,

@@ -1,4 +1,4 @@
-//! `quorate group recover`
+//! Implements `quorate group recover`.
 
 use crate::cli::{
     arguments::{CATALOG, ServerArguments},
@@ -19,7 +19,7 @@ use std::{
 };
 use tokio::time::{Instant, sleep};
 
-/// `quorate group recover`
+/// The arguments of `quorate group recover`.
 #[derive(Args, Debug)]
 pub(crate) struct RecoverArguments {
     /// The groups: tenant/name. Use quorate/catalog for the catalog.
@@ -41,14 +41,14 @@ pub(crate) struct RecoverArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// `group recover` of one group
+/// The output of `quorate group recover` for one group.
 #[derive(Debug, Serialize)]
 pub(crate) struct RecoveryReport {
-    /// The group.
+    /// The group's name.
     pub(crate) name: String,
-    /// How many times it was recovered.
+    /// The group's new epoch, which counts its recoveries.
     pub(crate) epoch: u64,
-    /// The nodes of its members.
+    /// The nodes of the group's remaining members.
     pub(crate) nodes: Vec<u64>,
 }
 
@@ -63,14 +63,14 @@ impl Report for RecoveryReport {
     }
 }
 
-/// `group recover` of several groups, or of all
+/// The output of `quorate group recover` for several groups, or with `--all`.
 #[derive(Debug, Default, Serialize)]
 struct RecoveriesReport {
     recovered: Vec<RecoveryReport>,
     failed: Vec<FailedRecovery>,
 }
 
-/// A group that was not recovered, or of which that is not known.
+/// A group whose recovery failed or has an unknown outcome.
 #[derive(Debug, Serialize)]
 struct FailedRecovery {
     name: String,
@@ -91,7 +91,7 @@ impl RecoveriesReport {
         report
     }
 
-    /// What the process ends with when not all groups were recovered.
+    /// Returns the command's error if any group was not recovered.
     fn failure(&self) -> Option<Failure> {
         let failed = self.failed.len();
         if failed == 0 {
@@ -118,29 +118,30 @@ impl Report for RecoveriesReport {
     }
 }
 
-/// A group to recover, and the nodes with whose replicas it is to go on.
+/// A group to recover, and the nodes whose replicas it will continue with.
 #[derive(Debug, PartialEq, Eq)]
 struct LostGroup {
     name: String,
     survivors: Vec<u64>,
 }
 
-/// What came of one attempt to recover a group. If it failed: which nodes refused, or the one error that ended it.
+/// The result of one attempt to recover a group. The error lists the nodes that refused, or the single other
+/// error that ended the attempt.
 type Recovery = Result<RecoveryReport, Vec<(u64, ClientError)>>;
 
-/// A node that is left, and how long the logs of its replicas are, by the names of their groups.
+/// A surviving node, with the last log index of each of its replicas by group name.
 struct Survivor {
     node: u64,
     address: String,
     logs_last: HashMap<String, u64>,
 }
 
-/// How long a refusal is not taken for the last word. Nodes need a moment to notice that others are gone, and the
-/// leader of a group that sleeps does not look before it is asked.
+/// How long refused recoveries are retried. Nodes need time to detect that their peers are gone, and the
+/// leader of a hibernating group does not check its peers until it receives a request.
 const REFUSALS_LAST: Duration = Duration::from_secs(5);
-/// The pause between attempts.
+/// The delay between attempts.
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(500);
-/// Groups that are recovered at the same time.
+/// The maximum number of groups that are recovered concurrently.
 const RECOVERIES_AT_ONCE: usize = 16;
 
 pub(super) async fn run(arguments: &RecoverArguments, output: Output) -> Result<(), Failure> {
@@ -169,7 +170,7 @@ fn print_one(recovery: Recovery, output: Output) -> Result<(), Failure> {
     Err(failure(refusals))
 }
 
-/// The first of them stands for all.
+/// Converts the survivors' errors to one failure, using the first error.
 fn failure(refusals: Vec<(u64, ClientError)>) -> Failure {
     let first = refusals.into_iter().next().map(|(_, error)| Failure::from(error));
     first.unwrap_or_else(|| {
@@ -177,13 +178,13 @@ fn failure(refusals: Vec<(u64, ClientError)>) -> Failure {
     })
 }
 
-/// Whether the survivors refused, which they may not do any more in a moment.
+/// Returns whether all survivors refused the recovery, which may be temporary.
 fn is_refused(refusals: &[(u64, ClientError)]) -> bool {
     !refusals.is_empty() && refusals.iter().all(|(_, error)| error.reason == reason::RECOVERY_REFUSED)
 }
 
-/// The groups of these names or, without any, those of which the survivors hold a replica and no majority. Whether a
-/// leader is known does not count: replicas that sleep go on naming one that is lost.
+/// Returns the named groups or, if `names` is empty, the groups that have a replica but no quorum on the
+/// survivors. A known leader is ignored, because hibernating replicas keep reporting a leader that is lost.
 fn lost_groups(groups: &[Group], names: &[GroupName], survivors: &[u64]) -> Vec<LostGroup> {
     let lost = |group: &Group| {
         let nodes = group.members.iter().map(|member| member.node);
@@ -197,7 +198,8 @@ fn lost_groups(groups: &[Group], names: &[GroupName], survivors: &[u64]) -> Vec<
     let names: BTreeSet<String> = names.iter().map(ToString::to_string).collect();
     let named = names.into_iter().map(|name| match groups.iter().find(|group| group.name == name) {
         Some(group) => lost(group),
-        // The catalog, which is not listed, or a group that is not there, as the survivors will say.
+        // This is the catalog, which is never listed, or an unknown group, which the survivors will report as
+        // an error.
         None => LostGroup { name, survivors: survivors.to_vec() },
     });
     named.collect()
@@ -211,8 +213,8 @@ fn has_majority(group: &Group, nodes: &[u64]) -> bool {
     voters.iter().filter(|node| nodes.contains(node)).count() * 2 > voters.len()
 }
 
-/// Recovers several groups at a time, and tries those again that are refused, for as long as `patience` after the
-/// first attempt at all.
+/// Recovers groups concurrently, and retries refused recoveries for up to `retry_period` after the first
+/// round of attempts.
 async fn recover_all(
     client: &Client,
     groups: Vec<LostGroup>,
@@ -241,8 +243,9 @@ async fn recover_all(
     Ok(ended)
 }
 
-/// Asks the survivor whose log is longest, and the next when that has less after all: of logs from several
-/// terms the longest need not be the latest. A wrong one does no harm, for the others do not elect it.
+/// Requests the recovery from the survivor with the longest log, and tries the next survivor if it refuses:
+/// across terms, the longest log is not necessarily the most up to date. Choosing the wrong survivor is safe,
+/// because the others do not elect it.
 async fn recover(client: &Client, group: &LostGroup, survivors: &[Survivor]) -> Recovery {
     let log_last = |survivor: &Survivor| survivor.logs_last.get(&group.name).copied().unwrap_or_default();
     let mut holders: Vec<&Survivor> =
@@ -262,7 +265,8 @@ async fn recover(client: &Client, group: &LostGroup, survivors: &[Survivor]) -> 
     Err(refusals)
 }
 
-/// What the survivors hold. Every one must answer: one that does not could not vote.
+/// Fetches the log positions of each survivor's replicas. Every survivor must answer, because an unreachable
+/// node could not vote.
 async fn survivors(client: &Client, nodes: &[u64]) -> Result<Vec<Survivor>, Failure> {
     let known: HashMap<u64, Node> =
         client.list_nodes().await?.nodes.into_iter().map(|node| (node.id, node)).collect();

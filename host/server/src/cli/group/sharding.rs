@@ -25,7 +25,7 @@ pub(crate) struct ShardingArguments {
 }
 
 impl ShardingArguments {
-    /// The options for the request; none for an unsharded group.
+    /// Returns the sharding options for the request, or `None` for an unsharded group.
     pub(super) fn options(self) -> Result<Option<ShardingOptions>, Failure> {
         let policy = self.policy.message();
         let partitioning = match self.hashed {
@@ -79,7 +79,7 @@ impl PolicyArguments {
     }
 }
 
-/// Rounds up, because 0 selects the default.
+/// Parses a duration into milliseconds. Rounds up, because 0 selects the default.
 fn parse_ms(text: &str) -> Result<u64, String> {
     let time = humantime::parse_duration(text).map_err(|error| error.to_string())?;
     u64::try_from(time.as_nanos().div_ceil(1_000_000)).map_err(|_| "the time is too long".to_owned())

@@ -1,4 +1,5 @@
-//! The version that a group runs: `quorate group upgrade`, `rollback` and `history`
+//! Implements `quorate group upgrade`, `rollback` and `history`, which manage the plugin version that a group
+//! runs.
 
 use super::{Gathered, GroupNameArguments, gather, ranges::expand};
 use crate::cli::{
@@ -37,7 +38,7 @@ pub(super) async fn run(command: VersionsCommand, output: Output) -> Result<(), 
     }
 }
 
-/// `quorate group upgrade`
+/// The arguments of `quorate group upgrade`.
 #[derive(Args, Debug)]
 pub(crate) struct UpgradeArguments {
     /// The group: tenant/name.
@@ -57,7 +58,7 @@ pub(crate) struct UpgradeArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// Whether a version is tried before a group is told to run it.
+/// Options for verifying a plugin version before a group is upgraded to it.
 #[derive(Args, Debug)]
 pub(crate) struct VerifyArguments {
     /// Verify first: in a copy of the group, replay the commands since the latest snapshot with both
@@ -72,7 +73,7 @@ pub(crate) struct VerifyArguments {
     pub(crate) accept_differences: bool,
 }
 
-/// `quorate group rollback`
+/// The arguments of `quorate group rollback`.
 #[derive(Args, Debug)]
 pub(crate) struct RollbackArguments {
     /// The group: tenant/name.
@@ -84,7 +85,7 @@ pub(crate) struct RollbackArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// The pause between looks at an upgrade that is waited for.
+/// The interval for polling an upgrade in progress.
 const LOOK_PAUSE: Duration = Duration::from_millis(100);
 
 async fn upgrade(arguments: &UpgradeArguments, output: Output) -> Result<(), Failure> {
@@ -108,7 +109,8 @@ async fn upgrade(arguments: &UpgradeArguments, output: Output) -> Result<(), Fai
     finish(&client, &taken, Some(&plugin), arguments.wait.no_wait, arguments.server.timeout, output).await
 }
 
-/// Reports what a version does in a copy of the group, and fails if that is not what the version before did.
+/// Runs a plugin version in a copy of the group and prints the report. Fails if the migration fails or,
+/// unless `accepts_differences` is set, if the version behaves differently from the current version.
 async fn verify(
     client: &Client,
     group: &GroupName,
@@ -168,15 +170,18 @@ async fn history(arguments: &GroupNameArguments, output: Output) -> Result<(), F
     output.print(&HistoryReport::new(arguments.name.to_string(), plugin, described.upgrades))
 }
 
-/// The last change of version of a group.
+/// Fetches the report of a group's latest upgrade.
 async fn last(client: &Client, group: &Group) -> Result<UpgradeReport, Failure> {
     let described = client.describe_group(&group.name).await?;
     let upgrade = described.upgrades.into_iter().find(|upgrade| upgrade.number == group.upgrades_asked);
     Ok(UpgradeReport::new(group, upgrade))
 }
 
-/// What came of the last change of version; none: the node that shows the group has not heard of it yet. A group that
-/// runs what was asked for was not asked to change: what failed before was another version.
+/// Returns the outcome of the latest upgrade, or `None` if the responding node has not applied the request
+/// yet.
+///
+/// If the group already runs the `requested` version, the request started no upgrade, so an earlier failure
+/// belongs to another version and is ignored.
 fn outcome(
     taken: &Group,
     group: &Group,
@@ -186,7 +191,8 @@ fn outcome(
     if group.upgrades_asked < taken.upgrades_asked {
         return None;
     }
-    // In a sharded group, that request starts a rollout to the ranges that run another version.
+    // In a sharded group, requesting the current version starts a rollout to the ranges that run another
+    // version.
     let has_rollout =
         group.sharding.is_some() && last.as_ref().is_some_and(|last| Some(last.to.as_str()) == asked);
     let is_met = asked == Some(group.plugin.as_str()) && !has_rollout;
@@ -198,7 +204,7 @@ fn obstacle(replicas: &[ReplicaStatus]) -> Option<String> {
     replicas.iter().map(|replica| &replica.upgrade_waits_for).find(|what| !what.is_empty()).cloned()
 }
 
-/// The first range that holds up the rollout of a sharded group, and why.
+/// Returns the first range that blocks the rollout of a sharded group, and the reason.
 async fn rollout_obstacle(client: &Client, name: &str) -> Result<Option<String>, Failure> {
     let listed = client.list_ranges(name, false).await?;
     for range in &listed.ranges {
@@ -211,7 +217,8 @@ async fn rollout_obstacle(client: &Client, name: &str) -> Result<Option<String>,
     Ok(listed.reshardings.first().map(|one| format!("the split or merge of range {} to end", one.source)))
 }
 
-/// Waits until it is known what came of it, and fails if nothing did.
+/// Waits for the outcome of an upgrade or rollback and prints it. Fails if the upgrade fails or the wait
+/// times out.
 async fn finish(
     client: &Client,
     taken: &Group,

@@ -1,4 +1,4 @@
-//! The copy of the Rust SDK that a plugin gets outside a clone of Quorate.
+//! Generates the copy of the Rust SDK that a new plugin gets outside a clone of Quorate.
 
 use super::{
     SDK_COPY,
@@ -9,7 +9,8 @@ use toml::{Table, Value};
 /// The manifest from which the crates outside the typed SDK's workspace inherit.
 const WORKSPACE: &str = include_str!("../../../../../Cargo.toml");
 
-/// The files of the SDK, by their paths in the plugin's directory. The crates keep their relative positions.
+/// Returns the files of the SDK, with their paths in the plugin's directory. The crates keep their relative
+/// positions.
 pub(super) fn files(is_typed: bool) -> Files {
     let crates: &[&str] = if is_typed { &["rust", "rust-typed", "values"] } else { &["rust"] };
     let mut files = Files::new();
@@ -31,7 +32,8 @@ fn parse(manifest: &str) -> Table {
     manifest.parse().expect("Cargo has read this manifest")
 }
 
-/// A manifest that needs no workspace, and has nothing that only Quorate's developers need.
+/// Rewrites a manifest so that it needs no workspace, and removes the parts that only Quorate's developers
+/// need.
 fn standalone(manifest: &str, root: &Table) -> String {
     let mut manifest = parse(manifest);
     manifest.retain(|key, _| !["dev-dependencies", "lints", "profile", "workspace"].contains(&key));
@@ -39,7 +41,7 @@ fn standalone(manifest: &str, root: &Table) -> String {
     manifest.to_string()
 }
 
-/// Replaces each `workspace = true` in a section, and in those below it, with the workspace's value.
+/// Replaces each `workspace = true` in a section and its subsections with the workspace's value.
 fn inherit(table: &mut Table, section: &str, workspace: &Value) {
     for (key, value) in table.iter_mut() {
         if value.get("workspace").is_some() {

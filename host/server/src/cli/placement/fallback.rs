@@ -1,4 +1,5 @@
-//! Plans drains and rebalances in a cluster without a placement driver, by running the planner on what the API shows.
+//! Plans drains and rebalances in a cluster without a placement driver, by running the planner locally on
+//! data from the API.
 
 use crate::cli::{arguments::CATALOG, failure::Failure, server};
 use futures::future::join_all;
@@ -46,7 +47,7 @@ fn drain_moves(groups: &[Group], nodes: &[Node], drained: &Node) -> Vec<DrainMov
         if group.name == CATALOG {
             let nodes = |members: &Vec<Member>| members.iter().map(|member| NodeId(member.node)).collect();
             let (voters, wanted) = (nodes(&group.members), wanted.map(nodes));
-            // The pin keeps the number of voters.
+            // Pinning the catalog prevents the planner from changing the number of voters.
             facts.catalog = CatalogFacts { voters, wanted, is_pinned: true, ..CatalogFacts::default() };
             continue;
         }
@@ -162,7 +163,8 @@ mod tests {
         Node { id, reachable: true, ..Node::default() }
     }
 
-    /// The targets for three groups that node 1 leads, given each voter's priority and whether it is alive.
+    /// Returns the transfer targets for three groups that node 1 leads, given each voter's priority and
+    /// liveness.
     fn targets(voters: [(u32, bool); 3], nodes: &[Node]) -> Vec<u64> {
         let members = (1..).zip(voters).map(|(node, (priority, alive))| MemberStatus {
             member: Some(voter(node)),

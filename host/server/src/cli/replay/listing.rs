@@ -48,7 +48,7 @@ pub(super) fn run(context: &ReplayContext, span: Span, step: bool, output: Outpu
     output.print(&Line::summary(Span { last: replay.index(), ..span }, Totals::Listed { commands }))
 }
 
-/// Answers queries until the user moves on. The end of the input quits.
+/// Answers queries from standard input until the user steps, continues or quits. The end of the input quits.
 fn pause(
     context: &ReplayContext,
     replay: &mut Replay<'_>,
@@ -56,7 +56,7 @@ fn pause(
     output: Output,
 ) -> Result<Pace, Failure> {
     loop {
-        // A separate thread reads, so that a signal can interrupt the wait.
+        // Read on a separate thread, so that a signal can interrupt the wait.
         let line = context.wait(spawn_blocking(read_line))?.map_err(io::Error::from).flatten();
         let line = line.map_err(|error| {
             Failure::new(reason::FILE_FAILED, format!("failed to read standard input: {error}"))

@@ -1,62 +1,61 @@
+//! The printed outcome of a command or query.
+
 use crate::{cli::exit::Exit, cli::failure::Failure, cli::output::Report, cli::payload::Payload};
 use quorate_client::{Outcome, Queried, Submitted, TrapKind, reason};
 use serde::Serialize;
 
-/// What became of one command or query.
+/// The outcome of one command or query.
 #[derive(Debug, Serialize)]
 pub(crate) struct Answer {
-    /// Its line, of many commands.
+    /// The input line number, for `submit --lines`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) line: Option<u64>,
-    /// What the plugin made of it, or why it made nothing.
+    /// The plugin's result, or the error that prevented one.
     #[serde(flatten)]
     pub(crate) kind: AnswerKind,
-    /// Of a command: the index of its entry. Of a query: up to where the state it saw was applied.
+    /// For a command, the index of its log entry. For a query, the applied index of the state that it read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) index: Option<u64>,
-    /// Of a command: its place in the entry.
+    /// The command's position within its log entry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) ordinal: Option<u32>,
-    /// Of a command: the time that the leader stamped it with.
+    /// The log time that the leader assigned to the command.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) time_ms: Option<u64>,
-    /// Fuel that it cost.
+    /// The fuel that the call consumed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) fuel: Option<u64>,
-    /// Of a command of a session: an earlier attempt had been applied, and this is what came of it.
+    /// Whether the command was a retry that had already been applied, in which case this is the original
+    /// outcome.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) repeated: bool,
 }
 
-/// The ways an answer can be. As JSON, the field `outcome` says which.
+/// The kinds of outcome. In JSON, the field `outcome` names the variant.
 #[derive(Debug, Serialize)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
 pub(crate) enum AnswerKind {
-    /// The plugin did it.
+    /// The plugin accepted the request.
     Reply {
-        /// The plugin's bytes.
         reply: Payload,
     },
-    /// The plugin refused.
+    /// The plugin rejected the request.
     Rejection {
-        /// The plugin's bytes.
         rejection: Payload,
     },
-    /// The plugin broke.
+    /// The plugin trapped.
     Trapped {
-        /// Which way.
+        /// The kind of trap, such as `out_of_fuel`.
         trap: &'static str,
-        /// In words.
+        /// A human-readable description of the trap.
         message: String,
     },
-    /// The plugin was not asked.
+    /// The request failed before it reached the plugin.
     Failed {
-        /// Why.
         error: Failure,
     },
-    /// It is not known whether the plugin was asked.
+    /// The command may or may not have been applied.
     Unknown {
-        /// Why.
         error: Failure,
     },
 }
@@ -76,7 +75,7 @@ pub(super) fn trap_name(kind: TrapKind) -> &'static str {
 }
 
 impl Answer {
-    /// What became of a command.
+    /// Creates the answer for an applied command.
     #[must_use]
     pub(crate) fn of_command(submitted: Submitted) -> Self {
         let position = submitted.position;
@@ -91,7 +90,7 @@ impl Answer {
         }
     }
 
-    /// What became of a query.
+    /// Creates the answer for a query.
     #[must_use]
     pub(crate) fn of_query(queried: Queried) -> Self {
         Self {
@@ -105,7 +104,7 @@ impl Answer {
         }
     }
 
-    /// A command that got no answer from the plugin.
+    /// Creates the answer for a command that failed or has an unknown outcome.
     #[must_use]
     pub(crate) fn of_failure(error: Failure) -> Self {
         let kind = if error.reason == reason::OUTCOME_UNKNOWN {
@@ -116,14 +115,14 @@ impl Answer {
         Self { line: None, kind, index: None, ordinal: None, time_ms: None, fuel: None, repeated: false }
     }
 
-    /// Of the command on this line.
+    /// Sets the input line number.
     #[must_use]
     pub(crate) fn at_line(mut self, line: u64) -> Self {
         self.line = Some(line);
         self
     }
 
-    /// How a process ends that has only this to tell.
+    /// Returns the exit status that corresponds to this outcome.
     #[must_use]
     pub(crate) fn exit(&self) -> Exit {
         match &self.kind {

@@ -1,3 +1,5 @@
+//! The output of `quorate node drain` and `quorate node activate`.
+
 use super::{role_name, some_node};
 use crate::{cli::failure::Failure, cli::output::Report, cli::output::table, cli::output::table_text};
 use quorate_client::{DrainMove, DrainState};
@@ -5,33 +7,33 @@ use quorate_proto::reason;
 use serde::Serialize;
 use std::fmt::Write;
 
-/// `node drain`
+/// The output of `quorate node drain`.
 #[derive(Debug, Serialize)]
 pub(crate) struct DrainReport {
-    /// The node that is emptied.
+    /// The drained node.
     pub(crate) node: u64,
-    /// What was moved, or could not be.
+    /// The result for each replica on the node.
     pub(crate) moves: Vec<MoveReport>,
-    /// Nothing was done.
+    /// Whether the moves were only planned.
     pub(crate) dry_run: bool,
 }
 
-/// A replica that was moved, or was not.
+/// The result of moving one replica.
 #[derive(Debug, Serialize)]
 pub(crate) struct MoveReport {
-    /// Its group.
+    /// The name of the replica's group.
     pub(crate) group: String,
-    /// What it is to the group.
+    /// The replica's role, such as `voter`.
     pub(crate) role: &'static str,
-    /// The node that was chosen.
+    /// The target node, if there is one.
     pub(crate) to_node: Option<u64>,
-    /// Why it is not there.
+    /// The reason why the replica was not moved.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) error: Option<Failure>,
 }
 
 impl From<&DrainMove> for MoveReport {
-    /// The outcome that the plan predicts.
+    /// Returns the outcome that the plan predicts.
     fn from(planned: &DrainMove) -> Self {
         let reason = match planned.state() {
             DrainState::NoTarget => Some(reason::NOT_ENOUGH_NODES),
@@ -48,12 +50,12 @@ impl From<&DrainMove> for MoveReport {
 }
 
 impl DrainReport {
-    /// The first group whose replica stays, and why.
+    /// Returns the first group whose replica stays on the node, and the reason.
     pub(crate) fn failure(&self) -> Option<(&str, &Failure)> {
         self.moves.iter().find_map(|one| Some((one.group.as_str(), one.error.as_ref()?)))
     }
 
-    /// How many replicas are still there, or would be.
+    /// Returns the number of replicas that remain on the node, or would remain in a dry run.
     pub(crate) fn left(&self) -> usize {
         self.moves.iter().filter(|one| one.error.is_some()).count()
     }
@@ -92,10 +94,10 @@ impl Report for DrainReport {
     }
 }
 
-/// `node activate`
+/// The output of `quorate node activate`.
 #[derive(Debug, Serialize)]
 pub(crate) struct ActivateReport {
-    /// The node that may be given replicas.
+    /// The node that now accepts new replicas.
     pub(crate) node: u64,
 }
 

@@ -1,4 +1,4 @@
-//! The origin of a restored group, and the state of a detached one.
+//! Formats the origin of a restored group, and the phase of a deleted or importing group.
 
 use super::time;
 use quorate_proto::v1::{self, GroupPhase};

@@ -1,3 +1,5 @@
+//! The output of `quorate node list`, `status` and `remove`.
+
 use super::{
     ReplicaReport,
     placement::{DriverStatus, NodeLabels},
@@ -10,17 +12,18 @@ use quorate_proto::{reason::metadata, v1};
 use serde::Serialize;
 use std::{fmt::Write, time::Duration};
 
-/// A node as the catalog has it.
+/// A node's record in the catalog.
 #[derive(Debug, Serialize)]
 pub(crate) struct NodeRow {
     id: u64,
     address: String,
     reachable: bool,
-    /// When the called node lost its connection to it, in milliseconds since the Unix epoch.
+    /// When the responding node lost its connection to this node, in milliseconds since the Unix epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
     last_contact_ms: Option<u64>,
     draining: bool,
-    /// Whether the driver moves its replicas away, in addition to placing no new ones.
+    /// Whether the placement driver moves the node's replicas away, in addition to placing no new replicas on
+    /// it.
     drain_requested: bool,
     labels: NodeLabels,
     replicas: u64,
@@ -32,15 +35,15 @@ pub(crate) struct NodeRow {
     /// The version of wasmtime in that binary.
     #[serde(skip_serializing_if = "Option::is_none")]
     wasmtime: Option<String>,
-    /// Why it takes no part.
+    /// The reason why the node is unavailable.
     #[serde(skip_serializing_if = "Option::is_none")]
     failure: Option<Failure>,
-    /// What an operator should look at there.
+    /// The node's alarms, which need an operator's attention.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     alarms: Vec<String>,
 }
 
-/// `node remove`
+/// The output of `quorate node remove`.
 #[derive(Debug, Serialize)]
 pub(crate) struct NodeRemoved {
     /// The node that was removed.
@@ -57,7 +60,7 @@ impl Report for NodeRemoved {
     }
 }
 
-/// `node list`
+/// The output of `quorate node list`.
 #[derive(Debug, Serialize)]
 pub(crate) struct NodeList {
     cluster: String,
@@ -101,17 +104,17 @@ fn failure_of(failure: v1::Failure) -> Failure {
     Failure { cause, cure, ..Failure::new(reason, message) }
 }
 
-/// That a node takes no part, and why, and what to do.
+/// Formats the message that a node is unavailable, with the cause and the remedy.
 fn no_part(id: u64, failure: &Failure) -> String {
     let Failure { reason, message, cure, .. } = failure;
     let cure = cure.as_deref().map_or_else(String::new, |cure| format!("\n  cure: {cure}"));
-    // Many messages begin so themselves.
+    // Many messages already start with such a prefix, so strip it to avoid repeating it.
     let prefixes = [format!("node {id} is unavailable: "), format!("node {id} takes no part: ")];
     let why = prefixes.iter().find_map(|prefix| message.strip_prefix(prefix.as_str())).unwrap_or(message);
     format!("node {id} is unavailable ({reason}): {why}{cure}")
 }
 
-/// What an operator should look at on a node, a line each.
+/// Formats a node's alarms, one per line.
 fn alarm_lines(id: u64, alarms: &[String]) -> String {
     alarms.iter().fold(String::new(), |text, alarm| text + &format!("\nalarm: node {id}: {alarm}"))
 }
@@ -166,45 +169,44 @@ impl Report for NodeList {
     }
 }
 
-/// One node, or why it did not say how it is.
+/// The status of one node, or the error from requesting it.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 pub(crate) enum NodeReport {
-    /// It answered.
+    /// The node returned its status.
     Answered {
-        /// Its number.
+        /// The node ID.
         id: u64,
-        /// Where it is reached.
+        /// The node's advertised address.
         address: String,
-        /// The name of its cluster.
+        /// The name of the node's cluster.
         cluster: String,
-        /// The version of its binary.
+        /// The version of the node's binary.
         version: String,
-        /// Whether the catalog has it.
+        /// Whether the node is registered in the catalog.
         registered: bool,
-        /// Why it takes no part.
+        /// The reason why the node is unavailable.
         #[serde(skip_serializing_if = "Option::is_none")]
         failure: Option<Failure>,
-        /// What an operator should look at.
+        /// The node's alarms, which need an operator's attention.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         alarms: Vec<String>,
-        /// When its certificate ends, if it speaks TLS.
+        /// The expiry of the node's certificate, if it uses TLS.
         #[serde(skip_serializing_if = "Option::is_none")]
         certificate_ends_ms: Option<u64>,
-        /// How long it has been running.
         uptime_ms: u64,
-        /// The node that leads the catalog, as far as it knows.
+        /// The catalog's leader, as far as this node knows.
         catalog_leader_node: Option<u64>,
-        /// What it holds.
+        /// The replicas on the node.
         replicas: Vec<ReplicaReport>,
     },
-    /// It did not.
+    /// The node did not answer.
     Silent {
-        /// Its number.
+        /// The node ID.
         id: u64,
-        /// Where it should be reached.
+        /// The node's address according to the catalog.
         address: String,
-        /// What was met there.
+        /// The error of the status request.
         error: Failure,
     },
 }
@@ -227,17 +229,17 @@ impl From<v1::NodeStatusResponse> for NodeReport {
     }
 }
 
-/// `node status`
+/// The output of `quorate node status`.
 #[derive(Debug, Serialize)]
 pub(crate) struct NodeStatusList {
-    /// In the order of their numbers.
+    /// The nodes, sorted by ID.
     pub(crate) nodes: Vec<NodeReport>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) placement: Option<DriverStatus>,
 }
 
 impl NodeStatusList {
-    /// How the process ends: badly when a node did not answer, or takes no part.
+    /// Returns the exit status, which is a failure if any node did not answer or is unavailable.
     #[must_use]
     pub(crate) fn exit(&self) -> Exit {
         let works = |node: &NodeReport| matches!(node, NodeReport::Answered { failure: None, .. });
@@ -267,7 +269,7 @@ fn node_text(node: &NodeReport) -> String {
             replicas,
             ..
         } => {
-            // To the second: more is noise.
+            // Truncate the uptime to whole seconds.
             let uptime = humantime::format_duration(Duration::from_secs(uptime_ms / 1000));
             let registered = match failure {
                 Some(failure) => format!("\n{}", no_part(*id, failure)),
