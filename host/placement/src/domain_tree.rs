@@ -9,20 +9,20 @@ use crate::{
 };
 use std::collections::BTreeMap;
 
-/// A domain that no node is in.
+/// A domain ID that matches no node.
 const EMPTY_DOMAIN: usize = usize::MAX;
 
-/// The inclusive limits of a search.
+/// The maximum crowding and rank (both inclusive) of the nodes that a search may return.
 #[derive(Clone, Copy)]
 pub(crate) struct Limits {
     pub(crate) crowding: Crowding,
     pub(crate) rank: u64,
 }
 
-/// One tree per pool of nodes, built on first use.
+/// One tree of failure domains per node pool, built on first use.
 pub(crate) struct DomainTrees {
-    /// By node index; `None` for a node that accepts nothing. Planned moves do not update the ranks, so callers
-    /// check the current figures of each node that they are offered.
+    /// The sort key of each node, by node index, or `None` if the node accepts no replicas. Planned moves do
+    /// not update the ranks, so callers must check the current usage of each node that a search offers.
     ranks: Vec<Option<u64>>,
     roots: BTreeMap<Pool, Domain>,
 }
@@ -33,7 +33,8 @@ impl DomainTrees {
         Self { ranks: ranks.collect(), roots: BTreeMap::new() }
     }
 
-    /// Offers `accept` the nodes in the replica's pool that are within the limits, until it accepts one.
+    /// Calls `accept` for the nodes in the replica's pool that are within the limits. Returns the first
+    /// accepted node and its crowding.
     pub(crate) fn find(
         &mut self,
         model: &Model<'_>,
@@ -56,9 +57,9 @@ impl DomainTrees {
 struct Domain {
     id: usize,
     rank_min: u64,
-    /// Ranks and node indexes, in ascending order.
+    /// The (rank, node index) pairs of the domain's nodes, in ascending order.
     nodes: Vec<(u64, usize)>,
-    /// By their lowest rank.
+    /// The subdomains, sorted by their lowest rank.
     children: Vec<Self>,
 }
 
@@ -97,7 +98,7 @@ impl<F: FnMut(usize) -> bool> Search<'_, F> {
             let mut nodes = domain.nodes.iter().take_while(|(rank, _)| *rank <= limits.rank);
             return nodes.find(|(_, node)| (self.accept)(*node)).map(|(_, node)| (*node, crowding));
         }
-        // Unlabelled peers crowd every child alike.
+        // Unlabeled peers add the same crowding to every child, so this is a lower bound for all children.
         if crowding + self.topology.narrow(depth, EMPTY_DOMAIN, self.peers, near).1 > limits.crowding {
             return None;
         }

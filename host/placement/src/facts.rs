@@ -4,10 +4,10 @@ use quorate_types::{
     GroupId, GroupPlacement, Label, Labels, Member, NodeId, PlacementRule, PlacementSettings,
 };
 
-/// A state takes up to this multiple of its size on disk, because of its snapshots.
+/// A state occupies up to this multiple of its size on disk, because of its snapshots.
 pub(crate) const DISK_BYTES_PER_STATE_BYTE: u64 = 3;
 
-/// Everything that the planner knows. The order of nodes and groups does not affect any result.
+/// The cluster state from which the planner works. The order of nodes and groups does not affect any result.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterFacts {
     pub settings: PlacementSettings,
@@ -24,18 +24,18 @@ pub enum NodeHealth {
     Live,
     /// The node does not report, but is not dead yet. It keeps its replicas and receives none.
     Silent,
-    /// No reporting node has heard from it for [`PlacementSettings::dead_after_ms`].
+    /// No reporting node has had contact with the node for [`PlacementSettings::dead_after_ms`].
     Dead,
 }
 
-/// What an operator wants a node to do.
+/// The operator's setting for whether a node accepts, keeps or sheds replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeIntent {
     /// The node accepts new replicas.
     Open,
     /// The node keeps its replicas and accepts no new ones.
     Closed,
-    /// The node gives up its replicas, at most `at_once` at a time.
+    /// The node's replicas are moved off it, at most `at_once` at a time.
     Drain { at_once: u32 },
 }
 
@@ -47,17 +47,18 @@ pub struct DiskFacts {
 }
 
 impl DiskFacts {
-    /// The number of bytes in `percent` of the capacity.
+    /// Returns `percent` of the capacity, in bytes.
     pub(crate) fn limit(self, percent: u32) -> u64 {
         u64::try_from(u128::from(self.capacity_bytes) * u128::from(percent) / 100).unwrap_or(u64::MAX)
     }
 
-    /// Rounded up, so that a disk over a limit never appears to be at it.
+    /// Returns the usage in percent, rounded up so that a disk over a limit never appears to be at the limit.
     pub(crate) fn used_percent(self) -> u64 {
         self.used_bytes.saturating_mul(100).div_ceil(self.capacity_bytes.max(1))
     }
 
-    /// The size of the largest state that fits below `percent`. `None` if the disk is already fuller.
+    /// Returns the size of the largest state that keeps the disk usage within `percent`, or `None` if the
+    /// usage is already higher.
     #[must_use]
     pub fn room(self, percent: u32) -> Option<u64> {
         Some(self.limit(percent).checked_sub(self.used_bytes)? / DISK_BYTES_PER_STATE_BYTE)
@@ -72,7 +73,7 @@ pub struct NodeFacts {
     pub health: NodeHealth,
     pub intent: NodeIntent,
     pub engine_fingerprint: String,
-    /// `None` if unknown, in which case the disk limits nothing.
+    /// `None` if the disk usage is unknown, in which case no disk limit applies.
     pub disk: Option<DiskFacts>,
     /// The node has applied its logs and has a correct clock.
     pub can_lead: bool,
@@ -83,7 +84,7 @@ pub struct NodeFacts {
 }
 
 impl NodeFacts {
-    /// A live, open, warm and settled node without labels.
+    /// Creates a live, open, warm and settled node without labels.
     #[must_use]
     pub fn new(id: NodeId) -> Self {
         Self {
@@ -124,7 +125,7 @@ impl NodeFacts {
     }
 }
 
-/// The phase of a group's life.
+/// The lifecycle phase of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupPhase {
     Active,
@@ -137,11 +138,12 @@ pub enum GroupPhase {
 /// Which rules may transfer a group's leadership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaderHold {
-    /// All of them.
+    /// Any rule may transfer the leadership.
     Free,
-    /// Only the leader preference and a requested rebalance, because an operator chose the leader, or may have.
+    /// Only the leader preference and a requested rebalance may transfer the leadership, because an operator
+    /// chose the leader, or may have.
     Manual,
-    /// None, because a transfer is in flight or failed recently.
+    /// No rule may transfer the leadership, because a transfer is in flight or failed recently.
     Busy,
 }
 
@@ -152,9 +154,11 @@ pub struct ChangeFacts {
     pub wanted: Vec<Member>,
     /// The nodes with a replica from a superseded change, which is yet to be removed.
     pub leaving: Vec<NodeId>,
-    /// Set if the change is a move by the driver. Only those count against the bounds.
+    /// The rule that started the change, if it is a move by the placement driver. Only such moves count
+    /// against the limits on concurrent moves.
     pub rule: Option<PlacementRule>,
-    /// The driver has given up on its move, so the planner cancels it. It also does if the target is dead.
+    /// The driver has abandoned the move, so the planner cancels it. The planner also cancels a move whose
+    /// target is dead.
     pub is_stalled: bool,
 }
 
@@ -169,29 +173,31 @@ pub struct GroupFacts {
     pub change: Option<ChangeFacts>,
     pub phase: GroupPhase,
     pub placement: GroupPlacement,
-    /// The engine that its data replicas need. `None` if any engine will do.
+    /// The engine that the group's data replicas need, or `None` if any engine is acceptable.
     pub engine_fingerprint: Option<String>,
     /// The leader's node, or the target of a transfer in flight. `None` if no live node reports that it leads.
     pub leader: Option<NodeId>,
     pub leader_hold: LeaderHold,
-    /// The voters that explicit priorities keep from leading: below the highest priority of a live voter, or 0.
+    /// The voters that may not lead because of explicit priorities: their priority is 0, or lower than that
+    /// of another live voter.
     pub outranked: Vec<NodeId>,
-    /// The members that the leader does not hear, or that are far behind it.
+    /// The members that do not respond to the leader, or that are far behind it.
     pub lagging: Vec<NodeId>,
-    /// The targets of recently cancelled moves. They are chosen last, and only for repair or a drain.
+    /// The targets of recently canceled moves. They are chosen last, and only for repair or a drain.
     pub failed_targets: Vec<NodeId>,
     /// A replica moved within [`PlacementSettings::cooldown_ms`].
     pub is_cooling_down: bool,
     /// The size of one replica's state.
     pub bytes: u64,
-    /// What commands cost each data replica, in microseconds per second. Should be averaged over about a minute.
+    /// The time that each data replica spends on commands, in microseconds per second. It should be averaged
+    /// over about a minute.
     pub command_load: u64,
-    /// What queries cost the leader, likewise.
+    /// The time that the leader spends on queries, in microseconds per second, averaged like `command_load`.
     pub query_load: u64,
 }
 
 impl GroupFacts {
-    /// An active, empty and idle group without preferences or a known leader.
+    /// Creates an active, empty and idle group without preferences or a known leader.
     #[must_use]
     pub fn new(id: GroupId, members: Vec<Member>) -> Self {
         Self {
@@ -214,7 +220,7 @@ impl GroupFacts {
         }
     }
 
-    /// The members once the change in flight, if any, is done.
+    /// Returns the members that the group will have once the change in flight, if any, is done.
     #[must_use]
     pub fn wanted(&self) -> &[Member] {
         self.change.as_ref().map_or(&self.members, |change| &change.wanted)
@@ -224,7 +230,7 @@ impl GroupFacts {
 /// The catalog's own group, which has a replica on every node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CatalogFacts {
-    /// The voters in the catalog's log. If empty, the planner leaves the catalog alone.
+    /// The voters in the catalog's log. If empty, the planner makes no decision for the catalog.
     pub voters: Vec<NodeId>,
     /// The requested voters, while they differ from `voters`.
     pub wanted: Option<Vec<NodeId>>,

@@ -1,4 +1,4 @@
-//! Runs the rules in order of precedence, within the bounds.
+//! Runs the placement rules in order of precedence, within the limits on moves and transfers.
 
 use crate::{
     ClusterFacts, GroupCounts, GroupPhase, NodeHealth, NodeIntent, Plan, Wait,
@@ -8,11 +8,11 @@ use crate::{
 };
 use quorate_types::{NodeId, PlacementAction, PlacementDecision, PlacementRule, PlacementSettings};
 
-/// A plan stops looking for a free target after this many replicas have found theirs busy. Moves are in flight
-/// then, and the next plan continues.
+/// A plan stops looking for a free target once this many replicas have found all their targets busy. Moves
+/// are in flight in that case, and the next plan continues the search.
 const BUSY_REPLICAS_MAX: usize = 4096;
 
-/// What one plan may contain. Its moves are bounded by the settings.
+/// Restrictions on one plan. The number of moves is limited by the settings instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlanOptions {
     /// The maximum number of leadership transfers.
@@ -22,7 +22,7 @@ pub struct PlanOptions {
 }
 
 impl PlanOptions {
-    /// All rules, with one second's worth of transfers.
+    /// Returns options that enable all rules, with one second's worth of transfers.
     #[must_use]
     pub fn all(settings: &PlacementSettings) -> Self {
         Self { transfers_max: settings.transfers_per_second_max as usize, drains_only: false }
@@ -62,7 +62,7 @@ pub fn plan(facts: &ClusterFacts, options: PlanOptions) -> Plan {
     planner.plan
 }
 
-/// A plan in the making.
+/// The state of the planner while it builds one plan.
 pub(crate) struct Planner<'a> {
     pub(crate) model: Model<'a>,
     pub(crate) targets: Targets,
@@ -91,7 +91,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Whether a move is due, but has to wait for one in flight.
+    /// Returns whether a move is due, but must wait for a move in flight to finish.
     pub(crate) fn has_backlog(&self) -> bool {
         self.plan.waits.contains(&Wait::MoveSlots)
     }
@@ -120,7 +120,7 @@ impl<'a> Planner<'a> {
         self.decide(replica.group, action, rule, reason);
     }
 
-    /// Moves the replica to the best node of its tier, or notes that it waits for a slot.
+    /// Moves the replica to the best node of its tier, or records that the move waits for a slot.
     pub(crate) fn try_move(
         &mut self,
         tier: &Tier,
@@ -138,10 +138,10 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Notes the nodes that hold up a rule, and returns whether optional moves may start.
+    /// Records the nodes that block a rule, and returns whether optional moves may start.
     fn note_node_waits(&mut self) -> bool {
         let model = &self.model;
-        // A drained node can be stopped without holding up the cluster.
+        // A drained node can be stopped without blocking optional moves.
         let matters = |node: &Node<'_>| node.facts.intent == NodeIntent::Open || !node.groups.is_empty();
         let silent = model.ids_where(|node| matters(node) && node.facts.health == NodeHealth::Silent);
         let unsettled =
@@ -167,7 +167,7 @@ impl<'a> Planner<'a> {
     }
 }
 
-/// All counts except that of badly spread groups, which takes a search.
+/// Computes all group counts except `badly_spread`, which requires a search.
 fn count(model: &Model<'_>) -> GroupCounts {
     let dead = model.ids_where(|node| node.facts.is_dead());
     let mut counts = GroupCounts::default();

@@ -7,7 +7,7 @@ use crate::{
     topology::Crowding,
 };
 
-/// The equally well spread targets of a replica, of which there is at least one.
+/// A non-empty set of targets for a replica that all give the same spread.
 #[derive(Clone, Copy)]
 pub(crate) struct Tier {
     pub(crate) replica: Replica,
@@ -15,7 +15,7 @@ pub(crate) struct Tier {
     includes_failed: bool,
 }
 
-/// Searches the nodes that have room for a replica.
+/// Searches the nodes that have enough disk space for a replica.
 pub(crate) struct Targets(DomainTrees);
 
 impl Targets {
@@ -23,7 +23,7 @@ impl Targets {
         Self(DomainTrees::new(model, |node| u64::MAX - node.room.unwrap_or(0)))
     }
 
-    /// The best targets, if their crowding is at most `crowding_max`.
+    /// Returns the targets with the best spread, if their crowding is at most `crowding_max`.
     pub(crate) fn within(
         &mut self,
         model: &Model<'_>,
@@ -33,7 +33,8 @@ impl Targets {
         self.narrow(model, Tier { replica, crowding: crowding_max, includes_failed: false })
     }
 
-    /// The best targets, however badly spread. Nodes to which a move failed are the last resort.
+    /// Returns the targets with the best spread, with no limit on crowding. Nodes to which a move failed are
+    /// the last resort.
     pub(crate) fn anywhere(&mut self, model: &Model<'_>, replica: Replica) -> Option<Tier> {
         self.within(model, replica, Crowding::MAX)
             .or_else(|| self.narrow(model, Tier { replica, crowding: Crowding::MAX, includes_failed: true }))
@@ -66,10 +67,10 @@ impl Targets {
         found.map(|(_, crowding)| crowding)
     }
 
-    /// The emptiest node of the tier that has a free slot.
+    /// Returns the emptiest node of the tier that has a free move slot.
     ///
-    /// Returns `None` if that node is well above the tier's mean. Waiting for a slot on an emptier node is then
-    /// cheaper than having balancing move the replica a second time.
+    /// Returns `None` if that node is well above the tier's mean. Waiting for a slot on an emptier node is
+    /// then cheaper than having balancing move the replica a second time.
     pub(crate) fn choose(&mut self, model: &Model<'_>, tier: &Tier) -> Option<usize> {
         let replica = &tier.replica;
         let mut nodes = Vec::new();
@@ -90,7 +91,7 @@ impl Targets {
     }
 }
 
-/// Why the node accepts no replica at all.
+/// Returns the reason why the node accepts no replicas at all.
 pub(crate) fn node_obstacle(node: &NodeFacts) -> Option<Obstacle> {
     match (node.health, node.intent) {
         (NodeHealth::Dead, _) => Some(Obstacle::Dead),
@@ -101,7 +102,7 @@ pub(crate) fn node_obstacle(node: &NodeFacts) -> Option<Obstacle> {
     }
 }
 
-/// Why a node without a wanted member cannot take the replica, even for a repair.
+/// Returns the reason why a node without a desired member cannot take the replica, even for a repair.
 pub(crate) fn hard_obstacle(model: &Model<'_>, replica: &Replica, index: usize) -> Option<Obstacle> {
     let node = &model.nodes[index];
     if let Some(obstacle) = node_obstacle(&node.facts) {

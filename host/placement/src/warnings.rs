@@ -1,4 +1,4 @@
-//! Finds the preferences that the nodes cannot meet.
+//! Finds the placement preferences that the cluster's nodes cannot meet.
 
 use crate::{
     NodeFacts, NodeIntent, Problem,
@@ -7,7 +7,7 @@ use crate::{
 use quorate_types::{GroupPlacement, Member, MemberRole, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The preferences of a group with these members that the driver will not be able to meet.
+/// Returns the preferences of a group with these members that the driver will not be able to meet.
 ///
 /// A group without preferences gets no warning in a cluster without labels, or with a single zone.
 #[must_use]
@@ -79,7 +79,7 @@ fn spread_warnings(
         if !nodes.is_empty() && voters > 1 {
             problems.push(Problem::UnlabelledVoters { key: (*key).to_owned(), nodes });
         }
-        // Nobody asked for the default spread, so only its widest level is worth a warning.
+        // The operator did not request the default spread, so only its widest level is worth a warning.
         if !is_explicit {
             break;
         }
@@ -87,13 +87,14 @@ fn spread_warnings(
     problems
 }
 
-/// The node's values for the keys, if it has the last one. Racks of the same name in two zones are distinct.
+/// Returns the node's values for `keys`, or `None` if it lacks the last key. Racks of the same name in two
+/// zones are distinct.
 fn domain<'n>(node: &'n NodeFacts, keys: &[&str]) -> Option<Vec<Option<&'n str>>> {
     node.label(keys.last()?)?;
     Some(keys.iter().map(|key| node.label(key)).collect())
 }
 
-/// The domains that hold more than one of the voters.
+/// Returns a problem for each domain that holds more than one of the voters.
 pub(crate) fn shared_domains(voters: &[&NodeFacts], keys: &[&str]) -> Vec<Problem> {
     let mut problems = Vec::new();
     for (level, key) in keys.iter().enumerate() {
@@ -114,7 +115,7 @@ pub(crate) fn shared_domains(voters: &[&NodeFacts], keys: &[&str]) -> Vec<Proble
     problems
 }
 
-/// A warning for each member whose disk is fuller than `limit_percent`.
+/// Returns a warning for each member whose disk is fuller than `limit_percent`.
 #[must_use]
 pub fn disk_warnings<'a>(
     nodes: impl IntoIterator<Item = &'a NodeFacts>,

@@ -1,3 +1,5 @@
+//! Tests of the steps of membership changes.
+
 use super::*;
 
 fn member(number: u64, role: MemberRole) -> Member {
@@ -12,7 +14,7 @@ fn learner(number: u64) -> Member {
     member(number, MemberRole::Learner)
 }
 
-/// All of them live and have caught up.
+/// Returns facts in which every member is live and caught up.
 fn well(members: &[Member]) -> Vec<MemberFacts> {
     let facts = members.iter().map(|member| MemberFacts {
         member: *member,
@@ -29,7 +31,7 @@ fn step(now: &[MemberFacts], wanted: &[Member]) -> MembersStep {
     members_step(ReplicaId(1), now, false, wanted)
 }
 
-/// Takes step after step, as if each were done at once.
+/// Returns all steps of a change, assuming that each step completes immediately.
 fn walk(mut now: Vec<Member>, wanted: &[Member]) -> Vec<MembersStep> {
     let (mut steps, mut leader) = (Vec::new(), ReplicaId(1));
     loop {
@@ -91,7 +93,7 @@ fn nobody_votes_before_it_has_caught_up() {
     let waits = MembersStep::Wait(MembersWait::CatchUp(vec![NodeId(40), NodeId(50)]));
     assert_eq!(step(&now, &voters(&[1, 2, 3, 4, 5])), waits);
     assert_eq!(step(&now, &voters(&[1, 4, 5])), waits, "and nobody leaves before");
-    // A learner that is wanted as one is not waited for.
+    // The change does not wait for members that remain learners.
     let wanted = [voters(&[1, 2]), vec![learner(4), learner(5)]].concat();
     assert_eq!(step(&now, &wanted), MembersStep::Propose(wanted.clone()));
 }
@@ -130,7 +132,7 @@ fn voters_become_learners_in_one_change() {
 #[test]
 fn the_leadership_is_handed_to_one_that_may_have_it() {
     let mut now = well(&voters(&[1, 2, 3]));
-    // Replica 3 is furthest, and has priority 0.
+    // Replica 3 has the longest log, but priority 0.
     now[2].may_lead = false;
     assert_eq!(step(&now, &voters(&[2, 3])), MembersStep::HandOver(ReplicaId(2)));
     let priority = MembersStep::Wait(MembersWait::Priority(vec![NodeId(30)]));

@@ -26,7 +26,7 @@ pub(crate) struct Model<'a> {
     /// The number of moves that may still start.
     pub(crate) moves_left: u32,
     pub(crate) moves_per_node_max: u32,
-    /// The wanted members of all groups.
+    /// The desired members of all groups. Each group refers to its range of this list.
     seats: Vec<Seat>,
 }
 
@@ -34,16 +34,17 @@ pub(crate) struct Node<'a> {
     pub(crate) facts: Cow<'a, NodeFacts>,
     pub(crate) is_registered: bool,
     pub(crate) held: Amounts,
-    /// The number of active groups that it leads.
+    /// The number of active groups that the node leads.
     pub(crate) leaders: u64,
     pub(crate) query_load: u64,
-    /// The size of the largest state that fits. `None` if the disk is over the fill limit.
+    /// The size of the largest state that still fits on the disk, or `None` if the disk is over the fill
+    /// limit.
     pub(crate) room: Option<u64>,
     pub(crate) moves_in: u32,
     pub(crate) moves_out: u32,
-    /// The size of the states that are leaving.
+    /// The total size of the states that are moving off the node.
     pub(crate) bytes_out: u64,
-    /// The groups with a wanted member here before this plan.
+    /// The groups that had a desired member on the node before this plan.
     pub(crate) groups: Vec<usize>,
 }
 
@@ -53,21 +54,22 @@ pub(crate) struct Group<'a> {
     pub(crate) leader: Option<usize>,
     /// This plan already has a decision for the group.
     pub(crate) is_decided: bool,
-    /// The group is active, unpinned, led, healthy and not changing, so it can afford an optional move.
+    /// The group is active, unpinned and healthy, has a leader and has no change in flight, so it can afford
+    /// an optional move.
     pub(crate) is_movable: bool,
     is_changing: bool,
     weight: Amounts,
     seats: Range<usize>,
 }
 
-/// A wanted member.
+/// A desired member of a group: its node index and role.
 #[derive(Clone, Copy)]
 pub(crate) struct Seat {
     pub(crate) node: usize,
     pub(crate) role: MemberRole,
 }
 
-/// A member that might move, with what it requires of a target.
+/// A member that might move, with its requirements for a target node.
 #[derive(Clone, Copy)]
 pub(crate) struct Replica {
     pub(crate) group: usize,
@@ -82,7 +84,7 @@ impl Node<'_> {
         self.facts.accepts_replicas() && self.room.is_some()
     }
 
-    /// Whether repair or a drain removes the node's replicas.
+    /// Returns whether repair or a drain is removing the node's replicas.
     pub(crate) fn is_leaving(&self) -> bool {
         self.facts.is_dead() || self.facts.is_draining()
     }
@@ -122,7 +124,7 @@ impl Model<'_> {
         self.nodes.iter().filter(|node| matches(node)).map(|node| node.facts.id).collect()
     }
 
-    /// The group's wanted members before this plan.
+    /// Returns the group's desired members before this plan.
     pub(crate) fn seats(&self, group: usize) -> &[Seat] {
         &self.seats[self.groups[group].seats.clone()]
     }
@@ -131,7 +133,7 @@ impl Model<'_> {
         self.seats(group).iter().copied().find(|seat| seat.node == node)
     }
 
-    /// The members that stay when `seat` moves.
+    /// Returns the members that stay when `assignment` moves, except for members on dead or draining nodes.
     fn others(&self, group: usize, seat: Seat) -> impl Iterator<Item = &Seat> {
         self.seats(group)
             .iter()
@@ -157,7 +159,8 @@ impl Model<'_> {
         self.pools.passes(self.groups[group].pool.lead, node)
     }
 
-    /// Whether the group's leader preference depends on where this replica is.
+    /// Returns whether the group's leader preference depends on this replica's node, because no other voter
+    /// can meet it.
     pub(crate) fn decides_preference(&self, replica: &Replica) -> bool {
         let Replica { group, seat, .. } = *replica;
         let can_meet = |other: &Seat| {
@@ -184,12 +187,12 @@ impl Model<'_> {
         self.groups[group].facts.failed_targets.contains(&self.id(node))
     }
 
-    /// Whether the bounds allow one more move to the node.
+    /// Returns whether the limits on concurrent moves allow one more move to the node.
     pub(crate) fn has_slot(&self, node: usize) -> bool {
         self.moves_left > 0 && self.nodes[node].moves_in < self.moves_per_node_max
     }
 
-    /// The number of the group's current voters whose node and role match.
+    /// Counts the group's current voters whose node and role satisfy `matches`.
     pub(crate) fn voters_where(
         &self,
         group: usize,
@@ -206,8 +209,9 @@ impl Model<'_> {
             .count()
     }
 
-    /// Whether the group can commit a membership change. A leader may reach nodes that are silent towards the
-    /// driver, but a hibernating one does not notice that its followers have died.
+    /// Returns whether the group can commit a membership change. Silent nodes count as reachable if the group
+    /// has a leader, which may reach them although the driver cannot. Dead nodes never count, because a
+    /// hibernating leader does not notice that its followers have died.
     pub(crate) fn has_quorum(&self, group: usize) -> bool {
         let is_led = self.groups[group].leader.is_some();
         let reachable = self.voters_where(group, |node, _| node.is_live() || (is_led && !node.is_dead()));

@@ -1,10 +1,10 @@
-//! What a group lacks.
+//! The problems that a group's placement can have.
 
 use super::{Obstacle, count_text, nodes_text};
 use quorate_types::{GroupId, Label, NodeId};
 use std::fmt;
 
-/// What is missing in a group's placement, or what keeps a rule from changing it.
+/// A defect in a group's placement, or a condition that prevents a rule from changing the placement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Problem {
     NoQuorum,
@@ -21,7 +21,7 @@ pub enum Problem {
         node: NodeId,
         limit_percent: u32,
     },
-    /// The replica on `node` has nowhere to go. `obstacles` covers all nodes without a member.
+    /// The replica on `node` has no eligible target. `obstacles` covers all nodes without a member.
     NoTarget {
         node: NodeId,
         obstacles: Vec<(Obstacle, Vec<NodeId>)>,
@@ -65,12 +65,12 @@ pub enum Problem {
     Cooldown,
     HeldLeader,
     RecentTransfer,
-    /// The group does not have its wanted number of replicas yet.
+    /// The group does not have its desired number of replicas yet.
     ReplicaCount {
         wanted: u32,
         why: String,
     },
-    /// A range is due for a split.
+    /// A range is due for a split, but cannot be split.
     CannotSplit {
         why: String,
     },
@@ -78,12 +78,12 @@ pub enum Problem {
     ReshardingFailed {
         why: String,
     },
-    /// The rest of a sharded group's explanation is about its first range.
+    /// The group is sharded, and the rest of the explanation describes its first range.
     Sharded {
         ranges: usize,
         first: GroupId,
     },
-    /// A problem of another range than the explained one.
+    /// A problem in a range other than the one being explained.
     OfRange {
         range: GroupId,
         problem: Box<Problem>,
@@ -91,7 +91,7 @@ pub enum Problem {
 }
 
 impl Problem {
-    /// The stable name in the API.
+    /// Returns the stable name that the API uses.
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self {

@@ -1,4 +1,5 @@
-//! Chooses the catalog's voters. Every node already has a replica, so these changes move no data and take no slot.
+//! Chooses the catalog's voters. Every node already has a catalog replica, so these changes move no data and
+//! use no move slot.
 
 use crate::{
     NodeFacts, Obstacle, Problem, Wait,
@@ -11,7 +12,8 @@ use crate::{
 use quorate_types::{GroupId, MemberRole, PlacementAction, PlacementDecision, PlacementRule};
 use std::collections::BTreeSet;
 
-/// The numbers of voters, the largest first. A cluster has the largest one for which it has enough nodes.
+/// The possible numbers of catalog voters, in descending order. A cluster uses the largest number for which
+/// it has enough nodes.
 const VOTER_COUNTS: [usize; 2] = [5, 3];
 
 pub(crate) fn plan(planner: &mut Planner<'_>, is_stable: bool) {
@@ -52,7 +54,7 @@ struct Change {
     reason: String,
 }
 
-/// The catalog's wanted voters.
+/// The catalog's desired voters.
 pub(crate) struct Voters<'a> {
     model: &'a Model<'a>,
     topology: Topology<'a>,
@@ -85,12 +87,12 @@ impl<'a> Voters<'a> {
         self.model.facts.catalog.leader == Some(self.model.id(node))
     }
 
-    /// Whether the node is yet to get the vote that was requested for it.
+    /// Returns whether the node was requested as a voter but has not been promoted yet.
     fn is_newcomer(&self, node: usize) -> bool {
         !self.model.facts.catalog.voters.contains(&self.model.id(node))
     }
 
-    /// Why the node cannot become a voter.
+    /// Returns the reason why the node cannot become a voter.
     pub(crate) fn obstacle(&self, node: usize) -> Option<Obstacle> {
         let facts = self.facts(node);
         if self.model.facts.catalog.lost.contains(&facts.id) {
@@ -119,7 +121,7 @@ impl<'a> Voters<'a> {
         self.nodes.iter().copied().filter(|node| *node != voter).collect()
     }
 
-    /// The best node to add to `voters`.
+    /// Returns the best node to add to `voters`.
     fn newcomer(&self, voters: &[usize], accepts_cold: bool) -> Option<usize> {
         let others =
             (0..self.model.nodes.len()).filter(|node| !voters.contains(node) && !self.nodes.contains(node));
@@ -135,7 +137,8 @@ impl<'a> Voters<'a> {
         Some(nodes)
     }
 
-    /// A death never lowers the number of voters. A change that waits for a dead newcomer is amended or withdrawn.
+    /// Replaces a dead voter, and never reduces the number of voters. A change that waits for a dead node's
+    /// promotion is amended or withdrawn.
     fn repair(&self) -> Option<Change> {
         let catalog = &self.model.facts.catalog;
         let dead = *self.nodes.iter().find(|node| {
@@ -164,8 +167,8 @@ impl<'a> Voters<'a> {
         Some(Change { nodes, rule: PlacementRule::Drain, reason })
     }
 
-    /// The voters once `voter` is drained: as many if a node can replace it, or else as many as suit the smaller
-    /// cluster.
+    /// Returns the voters after `voter` is drained: the same number if a node can replace it, or else the
+    /// number that suits the smaller cluster.
     pub(crate) fn after_drain(&self, voter: usize) -> Option<Vec<usize>> {
         let replaced = self.replace(voter, true);
         if replaced.is_some() || self.model.facts.catalog.is_pinned {

@@ -9,12 +9,13 @@ use crate::{
 };
 use quorate_types::{GroupId, MemberRole, PlacementAction, PlacementRule};
 
-/// Whether the driver gives the node leaders.
+/// Returns whether the driver may transfer leaderships to the node.
 fn receives_leaders(node: &NodeFacts) -> bool {
     node.accepts_replicas() && node.can_lead && node.is_warm
 }
 
-/// The voters that may take over from `leader`. They are preferred ones, if the leader or any of them is.
+/// Returns the voters that may take over from `leader`. If the leader or any of them is on a preferred node,
+/// only voters on preferred nodes are returned.
 fn successors<'m>(
     model: &'m Model<'_>,
     group: usize,
@@ -36,7 +37,8 @@ fn successors<'m>(
     eligible.filter(move |node| !is_met || model.is_preferred(group, *node))
 }
 
-/// The group's leader, if the driver may replace it now. An outranked leader steps down by itself.
+/// Returns the group's leader, if the driver may replace it now. An outranked leader is excluded, because it
+/// steps down by itself.
 fn replaceable_leader(model: &Model<'_>, index: usize) -> Option<usize> {
     let group = &model.groups[index];
     let (facts, leader) = (group.facts, &model.nodes[group.leader?].facts);
@@ -53,7 +55,7 @@ fn replaceable_leader(model: &Model<'_>, index: usize) -> Option<usize> {
     })
 }
 
-/// Returns `false` if the plan has no transfer left.
+/// Adds a leadership transfer to the plan. Returns `false` if the plan has reached its transfer limit.
 fn transfer(
     planner: &mut Planner<'_>,
     group: usize,
@@ -77,7 +79,7 @@ fn transfer(
     true
 }
 
-/// The preferred voter with the fewest leaderships that can take over from `leader`.
+/// Returns the preferred voter with the fewest leaderships that can take over from `leader`.
 pub(crate) fn preferred_successor(model: &Model<'_>, group: usize, leader: usize) -> Option<usize> {
     let preferred =
         successors(model, group, leader, receives_leaders).filter(|node| model.is_preferred(group, *node));
@@ -159,8 +161,8 @@ fn count_reason(model: &Model<'_>, Transfer { origin, from, edge }: Transfer) ->
 
 /// Plans at most `transfers_max` transfers that even out the leader counts of the `selected` active groups.
 ///
-/// An operator asked for it, so it ignores the tolerance, query load, warm-up and cooldowns. It respects priorities
-/// and leader preferences. No prefix of the transfers makes the counts less even.
+/// An operator requests this rebalance, so it ignores the tolerance, query load, warm-up and cooldowns. It
+/// respects priorities and leader preferences. No prefix of the transfers makes the counts less even.
 #[must_use]
 pub fn rebalance_leaders(
     facts: &ClusterFacts,

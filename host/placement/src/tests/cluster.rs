@@ -1,4 +1,4 @@
-//! A cluster that executes plans, and checks every decision without the planner's own measures.
+//! A mock cluster that executes plans, and checks every decision independently of the planner's own measures.
 
 use super::*;
 use quorate_types::{Member, PlacementDecision, ReplicaId};
@@ -17,7 +17,7 @@ fn at(id: u64) -> usize {
 }
 
 impl Cluster {
-    /// One node per character, which is its zone, or `-` for none.
+    /// Creates one node per character of `zones`. The character is the node's zone, or `-` for no zone.
     pub(super) fn new(zones: &str) -> Self {
         let mut cluster = Self::default();
         cluster.join(zones);
@@ -42,7 +42,7 @@ impl Cluster {
         &mut self.facts.groups[at(id)]
     }
 
-    /// Adds a group that the first of its voters leads.
+    /// Adds a group whose first voter is its leader.
     pub(super) fn add(&mut self, voters: &[u64]) -> &mut GroupFacts {
         let members = voters.iter().map(|node| Member {
             replica: ReplicaId(*node),
@@ -86,7 +86,7 @@ impl Cluster {
         plan(&self.facts, PlanOptions::all(&self.facts.settings))
     }
 
-    /// The moves of the next plan, as group, source and target.
+    /// Returns the moves of the next plan, as (group, source, target).
     pub(super) fn next_moves(&self) -> Vec<(u64, u64, u64)> {
         let moves = self.plan().decisions.into_iter().filter_map(|decision| match decision.action {
             PlacementAction::Move { from, to } => Some((decision.group.0, from.0, to.0)),
@@ -99,7 +99,7 @@ impl Cluster {
         self.plan().nodes.iter().map(figure).collect()
     }
 
-    /// The pairs of voters that may share a zone. Voters that have to leave do not count.
+    /// Counts the pairs of voters that may share a zone. Voters on dead or draining nodes do not count.
     pub(super) fn zone_pairs(&self, members: &[Member]) -> usize {
         let voters = members
             .iter()
@@ -229,7 +229,8 @@ impl Cluster {
         is_moving
     }
 
-    /// Replaces lost leaders, and runs until the decisions cease. Moves finish out of order, and no cooldown helps.
+    /// Replaces lost leaders, and runs the planner until it makes no more decisions. Moves finish out of
+    /// order, and there are no cooldowns to aid convergence.
     #[track_caller]
     pub(super) fn settle(&mut self) {
         let is_live = |node: NodeId| self.facts.nodes[at(node.0)].is_live();

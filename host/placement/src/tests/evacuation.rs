@@ -1,3 +1,5 @@
+//! Tests of moving replicas off dead nodes, draining nodes and full disks.
+
 use super::*;
 
 #[test]

@@ -1,4 +1,4 @@
-//! Tests through the public functions, on a cluster that executes the plans.
+//! Tests of the planner's public functions, on a mock cluster that executes the plans.
 
 mod balance;
 mod catalog;
@@ -18,7 +18,7 @@ const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
 const DRAIN: NodeIntent = NodeIntent::Drain { at_once: 4 };
 
-/// SplitMix64.
+/// A SplitMix64 random number generator.
 struct Random(u64);
 
 impl Random {
@@ -33,7 +33,7 @@ impl Random {
         self.below(100) < chance
     }
 
-    /// `count` distinct numbers from 1 to `max`.
+    /// Returns `count` distinct numbers from 1 to `max`.
     fn distinct(&mut self, count: u64, max: u64) -> Vec<u64> {
         let mut numbers = Vec::new();
         while (numbers.len() as u64) < count {
@@ -50,7 +50,7 @@ fn ids(numbers: &[u64]) -> Vec<NodeId> {
     numbers.iter().copied().map(NodeId).collect()
 }
 
-/// A disk of 100 GiB.
+/// Returns a disk of 100 GiB with the given usage.
 fn disk(used_percent: u64) -> Option<DiskFacts> {
     Some(DiskFacts { capacity_bytes: 100 * GIB, used_bytes: used_percent * GIB })
 }

@@ -1,3 +1,5 @@
+//! Restarts the running process in place, with `exec`.
+
 use std::{env, ffi::OsStr, fs, io, os::unix::process::CommandExt, path::PathBuf, process::Command};
 
 /// The running executable, even after its file was replaced or deleted.
@@ -16,21 +18,23 @@ pub(super) fn begin_anew() -> io::Error {
     Command::new(executable()).arg0(name).args(arguments).env(RESTARTED_VARIABLE, "1").exec()
 }
 
-/// Whether [`begin_anew`] started this process, which must then not repeat destructive options.
+/// Returns whether this process was started by [`restart_process`]. If so, it must not repeat destructive
+/// options.
 pub(super) fn has_restarted() -> bool {
     env::var_os(RESTARTED_VARIABLE).is_some()
 }
 
-/// A path that starts the running executable.
+/// Returns a path that starts the running executable.
 pub(super) fn executable() -> PathBuf {
     // Linux appends " (deleted)" to the path of a replaced file.
     env::current_exe().ok().filter(|path| path.exists()).unwrap_or_else(|| RUNNING_EXECUTABLE.into())
 }
 
-/// A restart through [`RUNNING_EXECUTABLE`] names the process `exe`, which would hide it from `pgrep quorate`.
+/// Resets the process name to `quorate`. A restart through [`RUNNING_EXECUTABLE`] names the process `exe`,
+/// which would hide it from `pgrep quorate`.
 pub(super) fn restore_process_name() {
     if fs::read(PROCESS_NAME).is_ok_and(|name| name == b"exe\n") {
-        // The node works under either name.
+        // Ignore a failure: the node works under either name.
         let _ = fs::write(PROCESS_NAME, "quorate");
     }
 }

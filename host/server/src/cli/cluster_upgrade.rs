@@ -1,4 +1,4 @@
-//! `quorate cluster version` and `quorate cluster finalize`
+//! Implements `quorate cluster version` and `quorate cluster finalize`.
 
 use super::{
     exit::Exit,
@@ -16,7 +16,7 @@ use serde::Serialize;
 use std::{collections::BTreeMap, fmt::Write, time::Duration};
 use tokio::time::{Instant, sleep};
 
-/// How often the nodes are asked whether they have recorded the finalization.
+/// The interval for polling whether the nodes have recorded the finalization.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Subcommand)]
@@ -42,9 +42,9 @@ pub(super) async fn run(command: UpgradeCommand, output: Output) -> Result<Exit,
 struct NodeVersion {
     node: u64,
     address: String,
-    /// None if the node did not answer.
+    /// `None` if the node did not answer.
     release: Option<String>,
-    /// This field and the next two are unknown before release 0.3.0.
+    /// The node's Wasmtime version. Nodes before release 0.3.0 do not report this field and the next two.
     wasmtime: Option<String>,
     level: Option<u32>,
     data_format: Option<u32>,
@@ -75,10 +75,11 @@ async fn ask_all(client: &Client) -> Result<Vec<NodeVersion>, Failure> {
     Ok(join_all(nodes.into_iter().map(|node| ask(client, node))).await)
 }
 
-/// The address of a node with the newest release: only that one knows which nodes are behind.
+/// Returns the address of a node with the newest release, because only such a node knows which nodes are
+/// outdated.
 ///
 /// # Errors
-/// The error of the first node, if none has answered.
+/// Returns the first node's error if no node has answered.
 fn newest(nodes: &[NodeVersion]) -> Result<Option<&str>, Failure> {
     if nodes.iter().all(|node| node.release.is_none())
         && let Some(error) = nodes.iter().find_map(|node| node.error.clone())
@@ -111,7 +112,7 @@ async fn version(client: &Client) -> Result<VersionReport, Failure> {
     })
 }
 
-/// Finalizes, and waits until every data directory refuses the previous release.
+/// Finalizes the upgrade, and waits until every node's data directory refuses the previous release.
 async fn finalize(client: &Client, timeout: Duration) -> Result<(), Failure> {
     let nodes = ask_all(client).await?;
     let Some(address) = newest(&nodes)? else {
@@ -153,12 +154,12 @@ struct Blocker {
 #[derive(Debug, Serialize)]
 struct VersionReport {
     finalized: bool,
-    /// The protocol level that the cluster uses; unknown while all nodes run a release before 0.3.0.
+    /// The cluster's protocol level. `None` while all nodes run a release before 0.3.0.
     level: Option<u32>,
     blockers: Vec<Blocker>,
     groups_by_execution: BTreeMap<u32, u64>,
     nodes: Vec<NodeVersion>,
-    /// None until the cluster has a placement driver.
+    /// The status of the placement driver. `None` until the cluster has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     placement: Option<DriverStatus>,
 }

@@ -1,4 +1,4 @@
-//! `demo`: three nodes of this binary, put to the test.
+//! Implements `quorate demo`, which demonstrates failover on three local nodes of this binary.
 
 use super::{
     exit::Exit,
@@ -18,7 +18,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// `quorate demo`
+/// The arguments of `quorate demo`.
 #[derive(Args, Debug)]
 pub(crate) struct DemoArguments {
     /// Directory that contains counter.wasm and kv.wasm. [default: the built-in plugins]
@@ -35,7 +35,7 @@ pub(crate) struct DemoArguments {
     pub(crate) keep: bool,
 }
 
-/// Larger inputs are not even looked at.
+/// The maximum size of the `--input` file.
 const INPUT_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 pub(super) async fn run(arguments: &DemoArguments, output: Output) -> Result<Exit, Failure> {
@@ -49,7 +49,7 @@ pub(super) async fn run(arguments: &DemoArguments, output: Output) -> Result<Exi
         packages: arguments.input.as_deref().map_or_else(|| Ok(built_in_packages()), read_packages)?,
         increments: arguments.increments,
         keep: arguments.keep,
-        // Nothing is said beside JSON.
+        // Progress messages are suppressed with JSON output.
         tells: !output.is_json(),
     };
     let report = demo.run().await?;

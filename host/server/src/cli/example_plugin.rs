@@ -1,4 +1,5 @@
-//! `plugin example`: a plugin to try things out, without a compiler.
+//! Implements `quorate plugin example`, which writes out a built-in plugin so that users can try Quorate
+//! without a compiler.
 
 use super::{failure::Failure, output::Output, report::ExampleReport};
 use clap::{Args, ValueEnum};
@@ -6,7 +7,7 @@ use quorate_demo::Plugins;
 use quorate_proto::reason;
 use std::{fs, path::PathBuf};
 
-/// `quorate plugin example`
+/// The arguments of `quorate plugin example`.
 #[derive(Args, Debug)]
 pub(crate) struct PluginExampleArguments {
     /// The example plugin.
@@ -17,7 +18,7 @@ pub(crate) struct PluginExampleArguments {
     pub(crate) out: Option<PathBuf>,
 }
 
-/// A plugin that is part of this binary.
+/// An example plugin that is embedded in this binary.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum ExampleArgument {
     /// A shared counter. Commands: `add 3`, `subtract 1`. Query: `get`.

@@ -1,4 +1,4 @@
-//! `quorate group`
+//! Implements `quorate group`.
 
 pub(super) mod deletion;
 mod filters;
@@ -40,7 +40,7 @@ use quorate_proto::{reason, v1::CheckpointMode};
 use quorate_types::{GroupName, PluginReference};
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-/// `quorate group`. Commands about one matter share a file, which lists them.
+/// The subcommands of `quorate group`. Related subcommands are defined together in a submodule.
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupCommand {
     /// Create a group that runs a plugin.
@@ -105,7 +105,7 @@ pub(super) async fn run(command: GroupCommand, output: Output) -> Result<(), Fai
     }
 }
 
-/// `quorate group create`
+/// The arguments of `quorate group create`.
 #[derive(Args, Debug)]
 pub(crate) struct GroupCreateArguments {
     /// The group: tenant/name.
@@ -146,7 +146,7 @@ pub(crate) struct GroupCreateArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// `quorate group list`
+/// The arguments of `quorate group list`.
 #[derive(Args, Debug)]
 pub(crate) struct GroupListArguments {
     /// Filter by tenant.
@@ -161,7 +161,7 @@ pub(crate) struct GroupListArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// Commands about one group.
+/// Arguments of the commands that act on one group.
 #[derive(Args, Debug)]
 pub(crate) struct GroupNameArguments {
     /// The group: tenant/name.
@@ -207,7 +207,7 @@ async fn list(arguments: GroupListArguments, output: Output) -> Result<(), Failu
         return super::output::write(&[b"no group matches the filters\n"]);
     }
     let nodes = if groups.iter().any(|group| group.leader_node == 0 || group.members.len() == 1) {
-        // The groups are listed without them as well.
+        // The node list is optional: the groups are still listed if this request fails.
         client.list_nodes().await.map(|response| response.nodes).unwrap_or_default()
     } else {
         Vec::new()
@@ -218,7 +218,7 @@ async fn list(arguments: GroupListArguments, output: Output) -> Result<(), Failu
     output.print(&GroupList { groups: groups.into_iter().map(GroupRow::from).collect(), open_nodes })
 }
 
-/// Names the leaders that the node which listed the groups does not know: it holds no replica of theirs.
+/// Fills in the leaders that the listing node does not know because it holds no replica of those groups.
 async fn name_leaders(client: &Client, groups: &mut [Group], nodes: &[Node], tenant: Option<&str>) {
     let leaderless = groups.iter().filter(|group| group.leader_node == 0);
     let holders: HashSet<u64> =
@@ -247,16 +247,16 @@ async fn describe(arguments: &GroupNameArguments, output: Output) -> Result<(), 
     })
 }
 
-/// What is known of a group: what one node says, and of the other replicas what their own nodes say.
+/// A group's description from one node, combined with each replica's status from its own node.
 pub(super) struct Gathered {
     pub(super) group: Group,
     pub(super) upgrades: Vec<Upgrade>,
     pub(super) replicas: Vec<ReplicaStatus>,
-    /// Nodes that hold a replica, or are to hold one, and did not answer.
+    /// The nodes that hold or will hold a replica, and did not answer.
     pub(super) silent_nodes: Vec<u64>,
 }
 
-/// Asks every node that holds a replica.
+/// Describes a group, and fetches the status of its replicas from every node that holds one.
 pub(super) async fn gather(client: &Client, name: &str) -> Result<Gathered, Failure> {
     let described = client.describe_group(name).await?;
     let mut group = described

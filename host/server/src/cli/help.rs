@@ -1,15 +1,16 @@
-//! `quorate help errors`: what `docs/reference/errors.md` says, without a network.
+//! Implements `quorate help errors`, which prints `docs/reference/errors.md` from a copy embedded in the
+//! binary.
 
 use super::{exit::Exit, failure::Failure, output::write};
 use quorate_proto::reason;
 use std::ffi::OsString;
 
 const PAGE: &str = include_str!("../../../../docs/reference/errors.md");
-/// What begins the section of an error.
+/// The prefix of each error's section in the page.
 const HEADING: &str = "\n## ";
 
-/// Prints what is asked for, if these arguments of the process ask about errors. The parser of arguments
-/// answers `help` by itself, and knows of commands alone.
+/// Handles `quorate help errors [CODE]`, or returns `None` for any other command line. This runs before clap,
+/// whose built-in `help` knows only subcommands.
 pub(super) fn asked(arguments: impl Iterator<Item = OsString>) -> Option<Result<(), Failure>> {
     let arguments: Vec<_> = arguments.skip(1).take(3).collect();
     let [help, errors, code @ ..] = arguments.as_slice() else { return None };
@@ -20,10 +21,10 @@ pub(super) fn asked(arguments: impl Iterator<Item = OsString>) -> Option<Result<
     Some(self::errors(code.as_deref()).and_then(|text| write(&[text.trim_end().as_bytes(), b"\n"])))
 }
 
-/// The page, or what it says of one error.
+/// Returns the whole page, or the section for one error code.
 ///
 /// # Errors
-/// If there is no such error.
+/// Fails if the code is unknown.
 fn errors(code: Option<&str>) -> Result<&'static str, Failure> {
     let Some(code) = code else { return Ok(PAGE) };
     let wanted = code.to_ascii_uppercase();
@@ -59,7 +60,7 @@ mod tests {
         assert_eq!(errors(Some("NOTHING")).expect_err("no such error").exit, Exit::Usage);
     }
 
-    /// The rows of a command and of those below it.
+    /// Appends a table row for each leaf command under `command`.
     fn rows(name: &str, command: &clap::Command, rows: &mut String) {
         let own =
             command.get_subcommands().filter(|command| command.get_name() != "help").collect::<Vec<_>>();

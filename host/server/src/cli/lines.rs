@@ -1,4 +1,4 @@
-//! `submit --lines`: one command a line.
+//! Reads input files and standard input, either whole or with one command per line, as for `submit --lines`.
 
 use super::{exit::Exit, failure::Failure};
 use bytes::Bytes;
@@ -18,26 +18,26 @@ use tokio::sync::mpsc;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 
-/// A line may not be longer: no node takes a larger message.
+/// The maximum length of a line. No node accepts a larger message.
 pub(crate) const LINE_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// Lines that are read ahead of being sent.
+/// The maximum number of lines that are read ahead of the sender.
 const WAITING_LINES_MAX: usize = 256;
-/// The prefix of a file that is examined for its encoding.
+/// The length of the prefix that is examined to detect a file's encoding.
 const SAMPLE_BYTES: usize = 4_096;
 
 /// A line that holds a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Line {
-    /// Its number, from 1; lines passed over count.
+    /// The line number, starting at 1. Skipped lines are counted.
     pub(crate) number: u64,
-    /// Its bytes, without the newline; none: there were too many.
+    /// The line without its line ending, or `None` if it is too long.
     pub(crate) command: Option<Bytes>,
 }
 
 const MARK: &[u8] = BYTE_ORDER_MARK.as_bytes();
 
-/// The lines of a file that hold commands. Blank lines are skipped. A trailing carriage return and a leading
-/// byte-order mark, which concatenated files have on later lines too, are not part of a command.
+/// Reads the commands of a file, one per line. Blank lines are skipped. A trailing carriage return and a
+/// leading byte-order mark, which concatenated files have on later lines too, are not part of a command.
 struct Lines<R> {
     reader: R,
     number: u64,
@@ -128,13 +128,14 @@ fn has_only_carriage_returns(line: &[u8]) -> bool {
     !line.ends_with(b"\n") && str::from_utf8(line).is_ok_and(|text| text.trim_end().contains('\r'))
 }
 
-/// Lines as a thread of their own reads them, so that nobody waits for a slow file or a person who types.
+/// A stream of lines that a dedicated thread reads, so that a slow file or interactive input blocks no async
+/// task.
 pub(crate) struct LineSource {
-    /// The lines, and at last the error that ended them, if one did.
+    /// The lines, followed by an error if reading failed.
     pub(crate) lines: mpsc::Receiver<Result<Line, Failure>>,
-    /// How many bytes were read so far.
+    /// The number of bytes read so far.
     pub(crate) bytes_read: Arc<AtomicU64>,
-    /// How many bytes there are, when that is known.
+    /// The size of the input, if it is known.
     pub(crate) bytes_total: Option<u64>,
 }
 
@@ -151,10 +152,10 @@ impl<R: Read> Read for Counted<R> {
     }
 }
 
-/// Begins to read the lines of a file, or of standard input for `-`.
+/// Starts reading the lines of a file, or of standard input for `-`.
 ///
 /// # Errors
-/// If the file cannot be opened.
+/// Fails if the file cannot be opened.
 pub(crate) fn open(path: &Path) -> Result<LineSource, Failure> {
     let failed = {
         let path = path.to_owned();
@@ -198,7 +199,8 @@ pub(crate) fn is_stdin(path: &Path) -> bool {
     path == Path::new("-")
 }
 
-/// Standard input, for one argument only: a second reader would mistake it for an empty file.
+/// Claims standard input, and fails if another argument already has: a second reader would mistake it for an
+/// empty file.
 fn claim_stdin() -> Result<io::Stdin, Failure> {
     static CLAIMED: AtomicBool = AtomicBool::new(false);
     if CLAIMED.swap(true, Ordering::Relaxed) {
@@ -209,15 +211,15 @@ fn claim_stdin() -> Result<io::Stdin, Failure> {
     Ok(io::stdin())
 }
 
-/// What a file is called in messages.
+/// Returns the name of an input for use in messages.
 fn name(path: &Path) -> String {
     if is_stdin(path) { "standard input".to_owned() } else { path.display().to_string() }
 }
 
-/// All bytes of a file, or of standard input for `-`.
+/// Reads all bytes of a file, or of standard input for `-`.
 ///
 /// # Errors
-/// If it cannot be read, or has more bytes than `bytes_max`.
+/// Fails if the input cannot be read, or is larger than `bytes_max`.
 pub(crate) fn read_whole(path: &Path, bytes_max: usize) -> Result<Bytes, Failure> {
     let name = name(path);
     let mut bytes = Vec::new();
@@ -237,10 +239,10 @@ pub(crate) fn read_whole(path: &Path, bytes_max: usize) -> Result<Bytes, Failure
     Ok(bytes.into())
 }
 
-/// The text of a file, or of standard input for `-`, without the mark that some tools put before it.
+/// Reads the text of a file, or of standard input for `-`, and strips a leading byte-order mark.
 ///
 /// # Errors
-/// As [`read_whole`], and if it is not in UTF-8.
+/// Fails like [`read_whole`], and also if the input is not UTF-8.
 pub(crate) fn read_text(path: &Path, bytes_max: usize) -> Result<String, Failure> {
     let bytes = read_whole(path, bytes_max)?;
     let bytes = bytes.strip_prefix(MARK).unwrap_or(&bytes);
@@ -253,10 +255,10 @@ pub(crate) fn read_text(path: &Path, bytes_max: usize) -> Result<String, Failure
         .cure("save it as UTF-8"))
 }
 
-/// The commands of a file, or of standard input for `-`: one a line.
+/// Reads the commands of a file, or of standard input for `-`, one per line.
 ///
 /// # Errors
-/// If it cannot be read, or a line is too long.
+/// Fails if the input cannot be read or is too large.
 pub(crate) fn read_commands(path: &Path) -> Result<Vec<Bytes>, Failure> {
     let bytes = read_whole(path, LINE_BYTES_MAX)?;
     let mut lines = Lines::new(bytes.as_ref(), LINE_BYTES_MAX);
@@ -282,7 +284,7 @@ mod tests {
     use std::io::Write;
 
     fn lines(text: &[u8], bytes_max: usize) -> Vec<(u64, Option<String>)> {
-        // A buffer of two bytes: no line is whole in it.
+        // A two-byte buffer makes lines span several reads.
         let mut lines = Lines::new(BufReader::with_capacity(2, text), bytes_max);
         let mut all = Vec::new();
         while let Some(line) = lines.next().expect("memory can be read") {

@@ -1,5 +1,5 @@
-//! The log of a node on its way to standard error: a thread of its own writes it, so that nobody who logs
-//! waits for whoever reads, and nothing comes of a reader who is gone.
+//! Queues a node's log lines for a dedicated thread that writes them to standard error. A slow reader
+//! therefore never blocks the threads that log, and a closed output does not affect the node.
 
 use std::{
     io::{self, ErrorKind, Write},
@@ -9,12 +9,12 @@ use std::{
     time::Duration,
 };
 
-/// Bytes that wait for the thread; lines that do not fit are dropped.
+/// The maximum number of queued bytes. Lines that do not fit are dropped.
 const WAITING_BYTES_MAX: usize = 1 << 20;
-/// The pause before an output that takes nothing for the moment, and does not block, is tried again.
+/// The delay before retrying a write to a non-blocking output that is full.
 const FULL_PAUSE: Duration = Duration::from_millis(20);
 
-/// Lines that wait to be written.
+/// A bounded queue of log lines.
 pub(super) struct LogQueue {
     waiting: Mutex<Waiting>,
     changed: Condvar,
@@ -22,7 +22,7 @@ pub(super) struct LogQueue {
 
 struct Waiting {
     lines: Vec<u8>,
-    /// Lines that were dropped since that was last told.
+    /// The number of lines dropped since the last report.
     dropped: u64,
     is_writing: bool,
 }
@@ -37,7 +37,7 @@ impl LogQueue {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Hands over a line, or drops it when too many wait.
+    /// Queues a line, or drops it if the queue is full.
     pub(super) fn push(&self, line: &[u8]) {
         let mut waiting = self.lock();
         if waiting.lines.len() + line.len() <= WAITING_BYTES_MAX {
@@ -49,7 +49,8 @@ impl LogQueue {
         self.changed.notify_all();
     }
 
-    /// Writes what waits, once something does. `tell` is told how many lines were lost before.
+    /// Blocks until lines are queued, and writes them. After a successful write, calls `on_dropped` with the
+    /// number of lines lost since the last report, if any.
     pub(super) fn write_next(&self, output: &mut impl Write, tell: impl FnOnce(u64)) {
         let waiting = self.lock();
         let waiting = self.changed.wait_while(waiting, |waiting| waiting.lines.is_empty());
@@ -61,7 +62,7 @@ impl LogQueue {
         let mut waiting = self.lock();
         let dropped = match written {
             Ok(()) => mem::take(&mut waiting.dropped),
-            // A disk may have room again, or a reader come back.
+            // Count the lines as dropped and continue: disk space may be freed, or a reader may reconnect.
             Err(_) => {
                 let lost = lines.iter().filter(|byte| **byte == b'\n').count();
                 waiting.dropped = waiting.dropped.saturating_add(u64::try_from(lost).unwrap_or(u64::MAX));
@@ -76,7 +77,7 @@ impl LogQueue {
         self.changed.notify_all();
     }
 
-    /// Waits until all is written, but no longer than this.
+    /// Waits until all queued lines are written, or until `timeout` expires.
     pub(super) fn flush(&self, patience: Duration) {
         let is_busy = |waiting: &mut Waiting| waiting.is_writing || !waiting.lines.is_empty();
         drop(self.changed.wait_timeout_while(self.lock(), patience, is_busy));
@@ -96,7 +97,7 @@ fn write_all(output: &mut impl Write, mut bytes: &[u8]) -> io::Result<()> {
     Ok(())
 }
 
-/// One line, as a formatter of the log writes it.
+/// A writer for the log formatter, which queues each write as one line.
 pub(super) struct LogLine(pub(super) &'static LogQueue);
 
 impl Write for LogLine {
@@ -120,7 +121,7 @@ mod tests {
 
     const PATIENCE: Duration = Duration::from_secs(60);
 
-    /// Writes as long as the queue lives, and says what was told of lost lines.
+    /// Spawns the writer thread, and returns the counts of dropped lines that it reports.
     fn writer(queue: &Arc<LogQueue>, mut output: impl Write + Send + 'static) -> Arc<Mutex<Vec<u64>>> {
         let told = Arc::<Mutex<Vec<u64>>>::default();
         let (queue, tell) = (queue.clone(), told.clone());
@@ -139,7 +140,7 @@ mod tests {
         let queue = Arc::new(LogQueue::new());
         let told = writer(&queue, pipe);
         let line = [&[b'x'; 999][..], b"\n"].concat();
-        // More than the pipe and the queue hold: this ends although nobody reads.
+        // Push more than the pipe and the queue can hold. This must finish although the pipe is not read.
         (0..LINES).for_each(|_| queue.push(&line));
         queue.flush(Duration::ZERO);
         let read = thread::spawn(move || {
@@ -149,7 +150,8 @@ mod tests {
         queue.flush(PATIENCE);
         queue.push(b"end\n");
         let read = u64::try_from(read.join().expect("no panic")).expect("few");
-        // Told behind each write, of which there may be several before the pipe is full.
+        // Dropped lines are reported after each write, and there may be several writes before the pipe is
+        // full.
         let lost: u64 = told.lock().expect("no panic").iter().sum();
         assert!(lost > 0, "it had room for all");
         assert_eq!(read + lost, LINES);

@@ -1,4 +1,4 @@
-//! `quorate man-pages`: one man page for each command of both programs.
+//! Implements `quorate man-pages`, which writes one man page for each command of both programs.
 
 use super::{
     failure::Failure,
@@ -14,7 +14,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// `quorate man-pages`
+/// The arguments of `quorate man-pages`.
 #[derive(Args, Debug)]
 pub(crate) struct ManPagesArguments {
     /// The directory to write to, such as /usr/local/share/man/man1. It is created if it is missing.

@@ -1,4 +1,4 @@
-//! `dev --nacos`: the gateway for clients of Nacos, in a process of its own.
+//! Starts the Nacos gateway as a child process, for `quorate dev --nacos`.
 
 use super::failure::Failure;
 use quorate_proto::reason;
@@ -8,11 +8,11 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-/// Where the gateway serves unless it is told otherwise.
+/// The gateway's default listen address.
 pub(super) const ADDRESS: &str = "127.0.0.1:8848";
 const PROGRAM: &str = "quorate-nacos";
 
-/// The gateway's program, which is installed beside this one.
+/// Locates the gateway's executable, which is installed in the same directory as `quorate`.
 pub(super) fn find() -> Result<PathBuf, Failure> {
     let program = env::current_exe().ok().and_then(|own| Some(own.parent()?.join(PROGRAM)));
     program.filter(|program| program.exists()).ok_or_else(|| {
@@ -24,8 +24,8 @@ pub(super) fn find() -> Result<PathBuf, Failure> {
     })
 }
 
-/// Starts the gateway for the node at this address. It stops when its input ends, which is when the child is
-/// dropped or this process is gone.
+/// Starts the gateway for the node at address `node`. The gateway stops when its standard input is closed,
+/// which happens when the `Child` is dropped or this process exits.
 pub(super) fn start(program: &Path, node: &str) -> io::Result<Child> {
     Command::new(program)
         .args(["--server", node, "--listen", ADDRESS, "--log", "warn", "--stop-with-input"])

@@ -1,4 +1,4 @@
-//! `quorate node wait`
+//! Implements `quorate node wait`.
 
 use super::{
     arguments::ServerArguments,
@@ -17,12 +17,12 @@ use std::{
 use tokio::time::{Instant, sleep};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The longest wait for one answer, so that a node that is still down is asked again soon.
+/// The timeout of one poll, so that a node that is still down is polled again soon.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a new node may take to register, before its ID is reported as unknown.
 const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// `quorate node wait`
+/// The arguments of `quorate node wait`.
 #[derive(Args, Debug)]
 #[command(
     mut_arg("timeout", |timeout| timeout.default_value("5min").help("How long to wait for the node, such as 30s or 10min")),
@@ -103,7 +103,7 @@ fn is_permanent(error: &ClientError) -> bool {
         .contains(&error.reason.as_str())
 }
 
-/// The progress of a node; none if the cluster has no such node.
+/// Returns the progress of a node, or `None` if the cluster has no such node.
 async fn poll(client: &Client, id: u64) -> Result<Option<Progress>, ClientError> {
     let waiting = |why: String| Ok(Some(Progress::Waiting(why)));
     let nodes = client.list_nodes().await?.nodes;
@@ -129,7 +129,7 @@ async fn poll(client: &Client, id: u64) -> Result<Option<Progress>, ClientError>
         return waiting(format!("its replica of {} is not running: {}", name(stopped), stopped.state_reason));
     }
     if status.release.is_empty() {
-        // After a rollback: releases before 0.3.0 cannot check themselves.
+        // Fallback for a rolled-back node: releases before 0.3.0 cannot check their own progress.
         if let Some(behind) = status.replicas.iter().find(|replica| !seems_current(replica)) {
             return waiting(format!("its replica of {} is catching up", name(behind)));
         }
@@ -143,8 +143,8 @@ async fn poll(client: &Client, id: u64) -> Result<Option<Progress>, ClientError>
     Ok(Some(Progress::Ready { unreachable_nodes }))
 }
 
-/// Whether a replica follows a leader, and has applied nearly all that it knows to be committed. Under load it is never
-/// exactly current.
+/// Returns whether a replica has a leader or is hibernating, and has applied nearly all entries that it knows
+/// to be committed. Under load, a replica is never exactly current.
 fn seems_current(replica: &ReplicaStatus) -> bool {
     const LAG_ENTRIES_MAX: u64 = 64;
     let is_applied =

@@ -1,9 +1,11 @@
+//! Displays and serializes the opaque bytes that plugins exchange with clients.
+
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use std::fmt::{self, Write};
 
-/// Bytes of a plugin, shown as text where they are text.
+/// Opaque bytes from a plugin, shown as text where possible.
 ///
-/// As JSON it is a string when the bytes are UTF-8, and `{"hex": "…"}` when they are not.
+/// In JSON, a payload is a string if it is valid UTF-8, and `{"hex": "…"}` otherwise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Payload(pub(crate) bytes::Bytes);
 
@@ -18,7 +20,8 @@ impl Serialize for Payload {
     }
 }
 
-/// For a terminal: text as it is, anything that could move the cursor or is no text escaped.
+/// Formats the payload for a terminal. Invalid UTF-8 and control characters other than newline and tab are
+/// escaped.
 impl fmt::Display for Payload {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         for chunk in self.0.utf8_chunks() {
@@ -37,7 +40,7 @@ impl fmt::Display for Payload {
     }
 }
 
-/// Two digits a byte.
+/// Encodes bytes as lowercase hexadecimal.
 #[must_use]
 pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut text, byte| {

@@ -1,15 +1,15 @@
-//! What a plugin printed and logged while it was tried.
+//! Collects the lines that a plugin prints and logs during `plugin test` and `plugin check`.
 
 use quorate_replica::ports::LogLine;
 use serde::Serialize;
 
-/// The most lines that are shown of one step of a script, and of a whole check.
+/// The maximum number of lines shown for one step of a script, or for a whole check.
 const SHOWN_LINES_MAX: usize = 100;
 
-/// The first lines, and how many there were behind them.
+/// The first log lines of a plugin, and the number of omitted lines.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct PluginLines {
-    /// Each as level, space, message.
+    /// The lines, each formatted as `LEVEL MESSAGE`.
     lines: Vec<String>,
     left_out: usize,
 }
@@ -21,7 +21,7 @@ impl PluginLines {
         self.left_out += lines.len().saturating_sub(room);
     }
 
-    /// The text for people, below what the lines belong to; none when there are none.
+    /// Formats the lines indented under `heading`, or returns `None` if there are no lines.
     pub(crate) fn below(&self, heading: &str) -> Option<String> {
         let mut text = vec![format!("{heading}:")];
         text.extend(self.lines.iter().cloned());

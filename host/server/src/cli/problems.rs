@@ -1,4 +1,5 @@
-//! `quorate cluster problems`, and the helpers of all commands that call the `Monitor` service.
+//! Implements `quorate cluster problems`, and provides helpers for all commands that call the `Monitor`
+//! service.
 
 use super::{
     exit::Exit,

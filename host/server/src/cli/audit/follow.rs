@@ -1,4 +1,4 @@
-//! `quorate audit list --follow`
+//! Implements `quorate audit list --follow`.
 
 use super::{AuditListArguments, AuditRow, look};
 use crate::cli::{
@@ -14,17 +14,17 @@ use futures::{
 use quorate_client::{AuditRecord, AuditWatch, Audited, Client, ClientError, Node, reason};
 use std::{pin::pin, time::Duration};
 
-/// The pause before a node is asked again that tells nothing any more.
+/// The delay before reconnecting to a node whose watch has ended.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Prints what was changed and refused, and goes on with what is, until nobody reads it any more.
+/// Prints the existing audit records and then each new record, until standard output is closed.
 pub(super) async fn follow(
     client: &Client,
     arguments: &AuditListArguments,
     output: Output,
 ) -> Result<(), Failure> {
     let (nodes, tenant) = (client.list_nodes().await?.nodes, arguments.tenant.as_deref());
-    // Before anything is listed, so that nothing is between the list and what follows.
+    // Start the watches before listing, so that no record is lost between the list and the stream.
     let watches = nodes.iter().map(|node| async move {
         server::answer(node, client.watch_audit_at(&node.address, tenant, None)).await.ok()
     });
@@ -48,7 +48,7 @@ pub(super) async fn follow(
         let Some(told) = told else { return Ok(()) };
         let (node, audited) = told?;
         match audited {
-            // Each node tells of all changes.
+            // Every node reports every change, so skip duplicates.
             Audited::Changed(record) if Some(place(&record)) > seen => {
                 seen = Some(place(&record));
                 output.print(&AuditRow::from(record))?;
@@ -70,18 +70,18 @@ pub(super) async fn follow(
     }
 }
 
-/// Where a change stands in the log of the catalog.
+/// Returns the position of a change in the catalog's log.
 fn place(record: &AuditRecord) -> (u64, u32) {
     (record.index, record.ordinal)
 }
 
-/// A node that is asked again whenever it has ended the watch.
+/// An audit watch on one node, which reconnects whenever the node ends it.
 struct Followed {
     client: Client,
     node: Node,
     tenant: Option<String>,
     watch: Option<AuditWatch>,
-    /// The last change that it has told.
+    /// The last change received, after which a new watch resumes.
     known: Option<AuditRecord>,
 }
 
@@ -91,7 +91,7 @@ impl Followed {
         Some((told, self))
     }
 
-    /// What it tells next, with its number.
+    /// Returns the node's ID and its next audit event.
     async fn next(&mut self) -> Result<(u64, Audited), Failure> {
         loop {
             let told = match &mut self.watch {
@@ -122,7 +122,7 @@ impl Followed {
     }
 }
 
-/// Whether it is of no use to ask again.
+/// Returns whether the error is an authentication or authorization failure, which a retry cannot fix.
 fn is_refused(error: &ClientError) -> bool {
     [reason::TOKEN_INVALID, reason::TOKEN_MISSING, reason::PERMISSION_DENIED].contains(&error.reason.as_str())
 }

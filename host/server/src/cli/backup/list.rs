@@ -1,4 +1,4 @@
-//! `quorate backup list`
+//! Implements `quorate backup list`.
 
 use super::options::{ScopeArguments, SourceArguments};
 use crate::cli::{
@@ -22,7 +22,7 @@ Examples:
   quorate backup list backups --key backup.key
   quorate backup list backups acme/orders --key backup.key";
 
-/// `quorate backup list`
+/// The arguments of `quorate backup list`.
 #[derive(Args, Debug)]
 #[command(after_help = HELP)]
 pub(crate) struct ListArguments {

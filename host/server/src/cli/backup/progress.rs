@@ -1,4 +1,4 @@
-//! Progress bars on standard error.
+//! Shows the progress of backup commands as bars on standard error.
 
 use crate::cli::output::{Output, note};
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
@@ -7,7 +7,8 @@ use std::time::Duration;
 
 const TICK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Shows bars only on a terminal and without JSON output. Warnings are always shown.
+/// Returns a progress reporter. It shows bars only on a terminal and without JSON output, but always shows
+/// warnings.
 pub(crate) fn progress(output: Output) -> Progress {
     let target = if output.is_json() { ProgressDrawTarget::hidden() } else { ProgressDrawTarget::stderr() };
     Progress::new(Bars(MultiProgress::with_draw_target(target)))

@@ -1,4 +1,4 @@
-//! `quorate backup status` and `quorate backup forget`
+//! Implements `quorate backup status` and `quorate backup forget`.
 
 use super::options::ScopeArguments;
 use crate::cli::{
@@ -22,7 +22,7 @@ pub(crate) struct ForgetArguments {
     server: ServerArguments,
 }
 
-/// Removes a record, and shows the remaining ones.
+/// Removes the backup record of a scope, and prints the remaining records.
 pub(super) async fn forget(arguments: &ForgetArguments, output: Output) -> Result<(), Failure> {
     let scope = arguments
         .scope
@@ -59,7 +59,7 @@ struct Status {
 
 #[derive(Serialize)]
 struct Row {
-    /// Empty for the cluster.
+    /// The group or tenant, or an empty string for the whole cluster.
     scope: String,
     archived_until_ms: u64,
     continuous: bool,

@@ -31,7 +31,7 @@ const EXAMPLES: &str = "Examples:
   quorate dev ./seats --client web/seats.ts
   quorate dev ./seats --reset";
 
-/// `quorate dev`
+/// The arguments of `quorate dev`.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct DevArguments {
@@ -72,10 +72,10 @@ pub(crate) struct PluginArguments {
     reset: bool,
 }
 
-/// How long requests in flight may take to end when a `dev` node is told to stop.
+/// How long a `dev` node waits for requests in flight when it shuts down.
 const DEV_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// `quorate dev`
+/// Runs `quorate dev` until it is stopped.
 pub(super) async fn run(arguments: DevArguments, output: Output) -> Result<(), Failure> {
     let gateway = arguments.nacos.then(nacos::find).transpose()?;
     let mut serving = None;
@@ -91,7 +91,7 @@ pub(super) async fn run(arguments: DevArguments, output: Output) -> Result<(), F
     config.shutdown_timeout = DEV_SHUTDOWN_TIMEOUT;
     config.finalizes_upgrades = true;
     config.http_origins = arguments.origins;
-    // What `plugin test` has compiled need not be compiled again.
+    // Share the compilation cache with `plugin test`, to avoid compiling a plugin twice.
     config.compiled_folder = compiled_folder();
     let watching = arguments.plugin.directory.as_ref().map(|directory| directory.display().to_string());
     let session = Session::new(arguments.plugin, &config.address, output)?;
@@ -106,7 +106,7 @@ pub(super) async fn run(arguments: DevArguments, output: Output) -> Result<(), F
         }
         let nacos = matches!(serving, Some(Ok(_))).then_some(nacos::ADDRESS);
         let report = DevReport { address, folder: arguments.folder, nacos, watching };
-        // The node runs, whether somebody is told or not.
+        // The node keeps running even if the report cannot be printed.
         if let Err(failure) = output.print(&report) {
             tracing::warn!("{}", failure.message);
         }
@@ -119,20 +119,20 @@ pub(super) async fn run(arguments: DevArguments, output: Output) -> Result<(), F
     ended
 }
 
-/// Where clients on this machine reach a node that listens at this address, which may stand for all of the
-/// machine's.
+/// Returns the address at which local clients reach a node that listens on `listen`. A wildcard address
+/// becomes the loopback address.
 fn reached_at(listen: &str) -> String {
     let own = [("0.0.0.0:", "127.0.0.1:"), ("[::]:", "[::1]:")];
     let found = own.iter().find_map(|(all, own)| Some(format!("{own}{}", listen.strip_prefix(all)?)));
     found.unwrap_or_else(|| listen.to_owned())
 }
 
-/// What a person who started `dev` can do next.
+/// The startup message of `quorate dev`, with suggested next steps.
 #[derive(Debug, Serialize)]
 struct DevReport {
     address: String,
     folder: PathBuf,
-    /// Where clients of Nacos are served.
+    /// The address of the Nacos gateway.
     #[serde(skip_serializing_if = "Option::is_none")]
     nacos: Option<&'static str>,
     /// The plugin's source directory.

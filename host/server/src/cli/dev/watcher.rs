@@ -1,6 +1,7 @@
-//! Detects changes of a plugin's sources.
+//! Detects changes to a plugin's sources.
 //!
-//! Polling metadata works on every file system, including bind mounts and network shares, and however an editor saves.
+//! It polls file metadata, which works on every file system, including bind mounts and network shares, and
+//! with every way in which editors save files.
 
 use crate::cli::failure::Failure;
 use quorate_toolchain::{is_data_directory, source_paths};
@@ -13,16 +14,17 @@ use std::{
 };
 use tokio::{task::block_in_place, time::sleep};
 
-/// The shortest pause between scans. A burst of saves has ended when the sources are unchanged for one pause.
+/// The minimum interval between scans. A burst of saves has ended when the sources are unchanged for one
+/// interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// A pause is at least this many times as long as a scan, which bounds the CPU usage for large trees.
+/// The interval is at least this multiple of a scan's duration, which bounds the CPU usage for large trees.
 const PAUSE_PER_SCAN: u32 = 10;
 /// How long continuous changes may postpone a build.
 const DEBOUNCE_MAX: Duration = Duration::from_secs(2);
 
-/// Vim creates `4913` to test whether a directory is writable.
+/// File names that never trigger a build. Vim creates `4913` to test whether a directory is writable.
 const IGNORED_NAMES: [&str; 3] = ["node_modules", "__pycache__", "4913"];
-/// Build outputs, logs, and the temporary files of editors.
+/// The suffixes of build outputs, logs, and editors' temporary files, which never trigger a build.
 const IGNORED_SUFFIXES: [&str; 11] =
     [".wasm", ".pyc", ".part", ".log", "~", "#", ".swp", ".tmp", ".bak", "___jb_tmp___", "___jb_old___"];
 
@@ -57,7 +59,7 @@ impl Watcher {
         Ok(watcher)
     }
 
-    /// Waits for a change and the end of its burst. Returns when the change was detected.
+    /// Waits for a change and the end of its burst. Returns the time at which the change was detected.
     pub(super) async fn next_change(&mut self) -> Instant {
         while !self.has_changed() {
             sleep(self.pause).await;

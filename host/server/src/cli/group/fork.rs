@@ -1,4 +1,4 @@
-//! `quorate group fork`
+//! Implements `quorate group fork`.
 
 use crate::cli::{
     backup::restore::{RestoredGroupReport, TargetArguments},
@@ -18,7 +18,7 @@ Examples:
   quorate group fork acme/orders acme/trial --replicas 1
   quorate group fork acme/orders~17 acme/orders --replace    # undo `backup restore --replace`";
 
-/// `quorate group fork`
+/// The arguments of `quorate group fork`.
 #[derive(Args, Debug)]
 #[command(after_help = HELP)]
 pub(crate) struct ForkArguments {

@@ -1,4 +1,4 @@
-//! `quorate group members`
+//! Implements `quorate group members`.
 
 use super::{Gathered, gather};
 use crate::cli::{
@@ -18,7 +18,7 @@ use std::{
 };
 use tokio::time::{Instant, sleep};
 
-/// `quorate group members`
+/// The subcommands of `quorate group members`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum MembersCommand {
     /// List a group's members and their replication lag.
@@ -33,7 +33,7 @@ pub(crate) enum MembersCommand {
     Set(MembersSetArguments),
 }
 
-/// `quorate group members list`
+/// The arguments of `quorate group members list`.
 #[derive(Args, Debug)]
 pub(crate) struct MembersListArguments {
     /// The group: tenant/name.
@@ -46,7 +46,7 @@ pub(crate) struct MembersListArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// `quorate group members add`
+/// The arguments of `quorate group members add`.
 #[derive(Args, Debug)]
 pub(crate) struct MembersAddArguments {
     /// The group: tenant/name.
@@ -67,7 +67,7 @@ pub(crate) struct MembersAddArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// `quorate group members remove` and `promote`
+/// The arguments of `quorate group members remove` and `quorate group members promote`.
 #[derive(Args, Debug)]
 pub(crate) struct MembersNodesArguments {
     /// The group: tenant/name.
@@ -82,7 +82,7 @@ pub(crate) struct MembersNodesArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// `quorate group members set`
+/// The arguments of `quorate group members set`.
 #[derive(Args, Debug)]
 pub(crate) struct MembersSetArguments {
     /// The group: tenant/name.
@@ -103,7 +103,7 @@ pub(crate) struct MembersSetArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// The pause between looks at a change that is waited for.
+/// The interval for polling a membership change in progress.
 const LOOK_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) async fn run(command: MembersCommand, output: Output) -> Result<(), Failure> {
@@ -175,7 +175,8 @@ async fn change(
     output.print(&report)
 }
 
-/// Waits until the change is carried out, and tells what it waits for.
+/// Waits until the membership change in `accepted` completes. If `shows_progress` is set, prints what the
+/// change is waiting for.
 pub(in crate::cli) async fn done(
     client: &Client,
     name: &str,
@@ -188,7 +189,7 @@ pub(in crate::cli) async fn done(
     loop {
         let Gathered { group, replicas, .. } = gather(client, name).await?;
         let report = MembersReport::new(&group, &replicas);
-        // Another change may have been asked for meanwhile, and this one with it.
+        // A later change may have been requested in the meantime, which supersedes this change.
         if group.changes > taken.changes || (group.changes == taken.changes && group.change.is_none()) {
             return Ok(report);
         }

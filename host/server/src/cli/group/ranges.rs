@@ -1,4 +1,5 @@
-//! `quorate group ranges`, `shard`, `split`, `merge`, `stop-resharding` and `replace-range`
+//! Implements the commands for sharded groups: `quorate group ranges`, `shard`, `split`, `merge`,
+//! `stop-resharding` and `replace-range`.
 
 use super::{GroupNameArguments, sharding::PolicyArguments};
 use crate::cli::{
@@ -20,7 +21,7 @@ use quorate_types::{GroupName, decode_hex};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The pause between checks of a split or merge.
+/// The interval for polling a split or merge in progress.
 const POLL_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Subcommand)]
@@ -126,15 +127,16 @@ fn connect(server: &ServerArguments) -> Result<Client, Failure> {
     server::client(server, ClientConfig::default())
 }
 
-/// A failure with the cause and remedy of the error table.
+/// Creates a failure with the cause and remedy from the error table.
 pub(super) fn failure(kind: &ErrorKind, group: &str, message: String) -> Failure {
     Failure::new(kind.reason, message).cause(kind.cause).cure(kind.remedy.replace("GROUP", group))
 }
 
-/// The names of a sharded group's ranges. For any other group, its own name.
+/// Returns the names of a sharded group's ranges, or the group's own name if it is not sharded.
 pub(super) async fn expand(client: &Client, name: &GroupName) -> Result<Vec<String>, Failure> {
     let name = name.to_string();
-    // Any error is left to the caller's own request, which the audit log should show.
+    // Ignore errors here. The caller's own request will report them, and that is the request that the audit
+    // log should show.
     let group = client.describe_group(&name).await.ok().and_then(|described| described.group);
     if group.is_none_or(|group| group.sharding.is_none()) {
         return Ok(vec![name]);

@@ -1,4 +1,4 @@
-//! `quorate group keep-events`: a shorthand for the two limits that control event retention.
+//! Implements `quorate group keep-events`, a shorthand for the two limits that control event retention.
 
 use super::settings::reconfigure;
 use crate::cli::{
@@ -25,7 +25,7 @@ Examples:
 /// The retention time of a group that is limited only by size: the highest valid value, which is ten years.
 const RETENTION_MS_MAX: u64 = 10 * 365 * 24 * 60 * 60 * 1_000;
 
-/// `quorate group keep-events`
+/// The arguments of `quorate group keep-events`.
 #[derive(Args, Debug)]
 #[command(
     override_usage = "quorate group keep-events [OPTIONS] <GROUP> <--for <TIME>|--bytes <SIZE>|--off>",

@@ -1,4 +1,4 @@
-//! `quorate group snapshot` and `quorate group checkpoints`
+//! Implements `quorate group snapshot` and `quorate group checkpoints`.
 
 use super::{GroupNameArguments, ranges::expand};
 use crate::cli::{
@@ -29,14 +29,13 @@ pub(super) async fn run(command: SnapshotsCommand, output: Output) -> Result<(),
     }
 }
 
-/// `group snapshot`
+/// The output of `quorate group snapshot`.
 #[derive(Debug, Serialize)]
 pub(crate) struct SnapshotReport {
-    /// The group.
+    /// The group's name.
     pub(crate) name: String,
-    /// Everything up to this index is in it.
+    /// The last log index that the snapshot includes.
     pub(crate) index: u64,
-    /// Its size.
     pub(crate) size_bytes: u64,
 }
 
@@ -55,7 +54,7 @@ async fn snapshot(arguments: &GroupNameArguments, output: Output) -> Result<(), 
     Ok(())
 }
 
-/// `quorate group checkpoints`
+/// The arguments of `quorate group checkpoints`.
 #[derive(Args, Debug)]
 pub(crate) struct CheckpointsArguments {
     /// The group: tenant/name.
@@ -68,7 +67,7 @@ pub(crate) struct CheckpointsArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// How checkpoints are taken.
+/// The checkpoint mode of a memory machine.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum CheckpointModeArgument {
     /// Commands wait until the checkpoint completes.
@@ -92,7 +91,7 @@ async fn checkpoints(arguments: &CheckpointsArguments, output: Output) -> Result
     output.print(&CheckpointsReport { group: group.into(), mode: arguments.mode })
 }
 
-/// `group checkpoints`
+/// The output of `quorate group checkpoints`.
 #[derive(Debug, Serialize)]
 struct CheckpointsReport {
     #[serde(flatten)]

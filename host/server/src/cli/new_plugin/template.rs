@@ -1,4 +1,4 @@
-//! The files of a new plugin.
+//! Generates the files of a new plugin from the embedded templates.
 
 use super::{PluginKindArgument as Kind, PluginLanguageArgument as Language, PluginNewArguments};
 
@@ -14,11 +14,11 @@ pub(super) const EXAMPLE: &str = "EXAMPLE";
 /// The placeholder for the path of the Rust SDK, as a TOML string.
 const SDK: &str = "\"SDK\"";
 
-/// Paths in the plugin's directory, and their texts.
+/// A list of files, as (path in the plugin's directory, text).
 pub(super) type Files = Vec<(String, String)>;
 
 impl Language {
-    /// The file with the machine.
+    /// Returns the source file that defines the state machine.
     pub(super) fn source(self) -> &'static str {
         match self {
             Self::Rust => "src/lib.rs",
@@ -30,7 +30,7 @@ impl Language {
         }
     }
 
-    /// Its directory in `guest-sdk`.
+    /// Returns the language's directory in `guest-sdk`.
     fn directory(self) -> &'static str {
         match self {
             Self::Rust => "rust",
@@ -94,7 +94,7 @@ fn raw(language: Language, kind: Kind) -> Files {
     files
 }
 
-/// The quorate.toml of a raw plugin.
+/// Generates the quorate.toml of a raw plugin.
 fn description(language: Language, kind: &str) -> String {
     let name = if language == Language::Js { "javascript" } else { language.directory() };
     let mut text = format!("[plugin]\nname = \"{NAME}\"\nlanguage = \"{name}\"\n");
@@ -104,7 +104,7 @@ fn description(language: Language, kind: &str) -> String {
     text + "# Retry a timer that traps, instead of dropping it.\nretry_timers = true\n"
 }
 
-/// The embedded files in a directory and its subdirectories, with paths relative to it.
+/// Returns the embedded files in a directory and its subdirectories, with paths relative to that directory.
 pub(super) fn below(directory: &str) -> Files {
     let prefix = format!("{directory}/");
     EMBEDDED
@@ -113,7 +113,8 @@ pub(super) fn below(directory: &str) -> Files {
         .collect()
 }
 
-/// Templates avoid the paths that git and Cargo would act on in this repository.
+/// Maps a template's path to its path in the plugin. Templates avoid the file names that git and Cargo would
+/// act on in this repository.
 fn destination(path: &str) -> &str {
     match path {
         "gitignore" => ".gitignore",

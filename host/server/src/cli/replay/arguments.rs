@@ -28,7 +28,7 @@ Examples:
   quorate replay backups acme/orders --key backup.key --plugin next.wasm
   quorate replay backups acme/orders --key backup.key --from 120 --bisect 'get price'";
 
-/// `quorate replay`
+/// The arguments of `quorate replay`.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES, group = ArgGroup::new("mode").args(["step", "query", "plugin", "bisect"]))]
 pub(crate) struct ReplayArguments {
@@ -78,7 +78,8 @@ pub(crate) struct ScratchArguments {
 }
 
 impl ScratchArguments {
-    /// Shares compiled code with `quorate plugin check`.
+    /// Returns the replay options. Compiled code is cached in the same directory as for
+    /// `quorate plugin check`.
     pub(crate) fn options(&self) -> ReplayOptions {
         let cache = |folder| CodeCacheConfig { folder, owner: None, bytes_max: COMPILED_BYTES_MAX };
         ReplayOptions {
@@ -96,7 +97,7 @@ impl ReplayArguments {
         let selector = |target| Selector { target, ..self.point.selector(self.group.clone()) };
         let end = self.to.map_or_else(|| self.point.target(), Target::Index);
         if end == Target::Latest && self.from.or(self.since).is_none() {
-            // The log from before the group was sharded must not pass for its latest state.
+            // The log from before the group was sharded must not be mistaken for its latest state.
             let ranges = inventory
                 .range_histories(archive.selected_cluster(), &selector(end))
                 .map_err(BackupError::from)?;

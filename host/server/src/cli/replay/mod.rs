@@ -1,4 +1,4 @@
-//! `quorate replay`
+//! Implements `quorate replay`.
 
 mod arguments;
 mod call;

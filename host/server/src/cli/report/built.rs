@@ -1,22 +1,24 @@
+//! The output of the plugin commands that run locally: `new`, `test`, `build`, `example` and `check`.
+
 use crate::{cli::output::Report, cli::output::size, cli::plugin_lines::PluginLines};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 
-/// `plugin new`
+/// The output of `quorate plugin new`.
 #[derive(Debug, Serialize)]
 pub(crate) struct NewPluginReport {
-    /// The plugin.
+    /// The plugin's name.
     pub(crate) name: String,
-    /// The folder that was made.
+    /// The directory that was created.
     pub(crate) folder: PathBuf,
-    /// The file with the machine.
+    /// The source file that defines the state machine.
     pub(crate) source: PathBuf,
-    /// The SDK that it is built with.
+    /// The path of the SDK that the plugin is built with.
     pub(crate) sdk: PathBuf,
-    /// Whether its tests are a script, and not those of its language.
+    /// Whether the plugin is tested with a script instead of its language's test runner.
     #[serde(skip)]
     pub(crate) tested_by_script: bool,
-    /// Whether it is a typed plugin.
+    /// Whether the plugin is a typed plugin.
     pub(crate) typed: bool,
 }
 
@@ -44,29 +46,29 @@ impl Report for NewPluginReport {
     }
 }
 
-/// `plugin test`
+/// The output of `quorate plugin test`.
 #[derive(Debug, Serialize)]
 pub(crate) struct TestReport {
-    /// The component.
+    /// The path of the component.
     pub(crate) file: PathBuf,
-    /// How many cases it was put through.
+    /// The number of test cases that ran.
     pub(crate) cases: usize,
-    /// How many steps they have.
+    /// The total number of steps in those cases.
     pub(crate) steps: usize,
-    /// What all commands and timers burnt.
+    /// The total fuel that commands and timers consumed.
     pub(crate) fuel: u64,
     /// With `--resharding`: the number of slices that moved between ranges.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) slices: Option<usize>,
-    /// What the plugin printed and logged. People are told while it is tested.
+    /// The plugin's log lines. Used only for JSON output, because text output prints them during the test.
     pub(crate) logs: Vec<StepLines>,
 }
 
-/// What a plugin printed and logged in one step of a script.
+/// The lines that a plugin printed and logged in one step of a script.
 #[derive(Debug, Serialize)]
 pub(crate) struct StepLines {
     pub(crate) case: String,
-    /// The step, from 1; none of the restart that ends each case.
+    /// The step number, starting at 1. `None` for the restart that ends each case.
     pub(crate) step: Option<usize>,
     #[serde(flatten)]
     pub(crate) lines: PluginLines,
@@ -81,18 +83,17 @@ impl Report for TestReport {
     }
 }
 
-/// `plugin build`
+/// The output of `quorate plugin build`.
 #[derive(Debug, Serialize)]
 pub(crate) struct BuiltReport {
-    /// The name of the package it was built from.
+    /// The name of the source package.
     pub(crate) package: String,
-    /// Where the component is.
+    /// The path of the built component.
     pub(crate) file: PathBuf,
-    /// Its size.
     pub(crate) size_bytes: u64,
-    /// The SHA-256 of its bytes.
+    /// The SHA-256 hash of the component.
     pub(crate) digest: String,
-    /// The compiler that built it.
+    /// The compiler that built the component.
     pub(crate) compiler: String,
 }
 
@@ -116,14 +117,13 @@ impl Report for BuiltReport {
     }
 }
 
-/// `plugin example`
+/// The output of `quorate plugin example`.
 #[derive(Debug, Serialize)]
 pub(crate) struct ExampleReport {
-    /// The plugin.
+    /// The example plugin's name.
     pub(crate) name: &'static str,
-    /// Where the component is.
+    /// The path to which the component was written.
     pub(crate) file: PathBuf,
-    /// Its size.
     pub(crate) size_bytes: u64,
 }
 
@@ -137,47 +137,47 @@ impl Report for ExampleReport {
     }
 }
 
-/// `plugin check`
+/// The output of `quorate plugin check`.
 #[derive(Debug, Serialize)]
 pub(crate) struct CheckReport {
-    /// The component.
+    /// The path of the component.
     pub(crate) file: PathBuf,
-    /// Where the plugin keeps its state.
+    /// The kind of state machine: `memory` or `store`.
     pub(crate) kind: String,
-    /// Whether it is told of changes of leader.
+    /// Whether the plugin has lifecycle callbacks, such as for leader changes.
     pub(crate) has_lifecycle: bool,
-    /// Whether it is called when its timers fire.
+    /// Whether the plugin handles timers.
     pub(crate) has_timers: bool,
-    /// Its size.
     pub(crate) size_bytes: u64,
-    /// The SHA-256 of its bytes.
+    /// The SHA-256 hash of the component.
     pub(crate) digest: String,
-    /// What its trial came to.
+    /// The results of the determinism trial.
     pub(crate) trial: TrialSummary,
-    /// What the plugin printed and logged in it. People are told before.
+    /// The plugin's log lines from the trial. Text output prints them before the report.
     pub(crate) logs: PluginLines,
-    /// The engine it was checked and compiled by.
+    /// The fingerprint of the engine that checked and compiled the plugin.
     pub(crate) engine: String,
-    /// The newest execution version that can run it.
+    /// The newest execution version that can run the plugin.
     pub(crate) execution: u32,
 }
 
-/// The trial in `plugin check`: the same under different conditions, or it would have been refused.
+/// The determinism trial of `plugin check`. The results were the same under all conditions, or the plugin
+/// would have been refused.
 #[derive(Debug, Serialize)]
 pub(crate) struct TrialSummary {
-    /// How many commands were tried.
+    /// The number of commands that ran.
     pub(crate) commands: usize,
-    /// Whether nobody gave any.
+    /// Whether the commands were generated because the user supplied none.
     pub(crate) derived: bool,
-    /// How many replied.
+    /// The number of commands that returned a reply.
     pub(crate) replied: usize,
-    /// How many were rejected.
+    /// The number of commands that were rejected.
     pub(crate) rejected: usize,
-    /// How many trapped.
+    /// The number of commands that trapped.
     pub(crate) trapped: usize,
-    /// What the first of those traps said.
+    /// The message of the first trap.
     pub(crate) first_trap: Option<String>,
-    /// Of a plugin that migrates: what that came to, from a former version of the state.
+    /// The result of a trial migration from an earlier state version, if the plugin has a migration.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) migration: Option<String>,
 }

@@ -1,39 +1,40 @@
+//! The output of `quorate watch`.
+
 use crate::{cli::output::Report, cli::payload::Payload};
 use quorate_client::Event;
 use serde::Serialize;
 
-/// One line of `watch`. As JSON, the field `type` says which.
+/// One line of `quorate watch`. In JSON, the field `type` names the variant.
 #[derive(Debug, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub(crate) enum EventReport {
-    /// The plugin emitted something.
+    /// An event that the plugin emitted.
     Event {
         /// In a sharded group, the ID of the range whose log has the command.
         #[serde(skip_serializing_if = "Option::is_none")]
         range: Option<u64>,
-        /// The index of the command's entry.
+        /// The log index of the command that emitted the event.
         index: u64,
-        /// The command's place in the entry.
+        /// The command's position within its log entry.
         ordinal: u32,
-        /// The time that the leader stamped it with.
+        /// The log time that the leader assigned to the command.
         time_ms: u64,
-        /// The topic.
         topic: String,
-        /// The plugin's bytes.
         payload: Payload,
-        /// For `--after` and `consumer ack`. Nodes before release 0.3.0 send none.
+        /// The cursor for `--after` and `consumer ack`. Empty if the node runs a release before 0.3.0.
         #[serde(skip_serializing_if = "String::is_empty")]
         cursor: String,
-        /// The same in every delivery. Nodes before release 0.4.0 send none.
+        /// The event's ID, which is the same in every delivery. Empty if the node runs a release before
+        /// 0.4.0.
         #[serde(skip_serializing_if = "String::is_empty")]
         id: String,
         /// The routing key of the command, if it is known.
         #[serde(skip_serializing_if = "Option::is_none")]
         key: Option<Payload>,
     },
-    /// This watcher was too slow.
+    /// A gap in the stream: the watcher missed events.
     Missed {
-        /// How many events it missed; 0: nobody knows.
+        /// The number of missed events, or 0 if it is unknown.
         count: u64,
     },
 }
@@ -59,7 +60,7 @@ impl Report for EventReport {
     fn human(&self) -> String {
         match self {
             Self::Event { range, index, ordinal, topic, payload, .. } => {
-                // A topic is the plugin's text as well, and may not move the cursor.
+                // The topic also comes from the plugin, so escape its control characters.
                 let topic = Payload(topic.clone().into());
                 let range = range.map(|range| format!("{range}:")).unwrap_or_default();
                 format!("{range}{index}.{ordinal} {topic}: {payload}")

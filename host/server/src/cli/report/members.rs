@@ -1,32 +1,35 @@
+//! The output of the `quorate group members` commands.
+
 use super::or_dash;
 use crate::{cli::output::Report, cli::output::table, cli::output::table_text};
 use quorate_proto::v1;
 use serde::Serialize;
 use std::fmt::Write;
 
-/// The members of a group, and what they change to.
+/// The members of a group, and any membership change in progress.
 #[derive(Debug, Serialize)]
 pub(crate) struct MembersReport {
     name: String,
-    /// The node whose word this is, when it is a leader's.
+    /// The leader's node, if the member list comes from a leader.
     leader_node: Option<u64>,
     members: Vec<MemberRow>,
     change: Option<ChangeRow>,
 }
 
-/// A member, or a node that is to hold one.
+/// A current member, or a member that is about to join.
 #[derive(Debug, Serialize)]
 struct MemberRow {
     node: u64,
     replica: u64,
     role: &'static str,
-    /// What the leader knows; missing when there is none.
+    /// Whether the leader had contact with the member recently. This and the next four fields are `None` if
+    /// no leader answered.
     alive: Option<bool>,
     matched: Option<u64>,
     lag: Option<u64>,
     awaits_snapshot: Option<bool>,
     priority: Option<u32>,
-    /// What is to become of it; missing when it stays what it is.
+    /// The pending change to this member, such as `leaves`, or `None` if there is no change.
     change: Option<String>,
 }
 
@@ -39,7 +42,7 @@ struct ChangeRow {
     waits_for: String,
 }
 
-/// `voter`, `learner` or `witness`.
+/// Returns the display name of a role, such as `voter`, `learner` or `witness`.
 pub(crate) fn role_name(role: v1::MemberRole) -> &'static str {
     match role {
         v1::MemberRole::Unspecified => "unknown",
@@ -51,9 +54,10 @@ pub(crate) fn role_name(role: v1::MemberRole) -> &'static str {
 }
 
 impl MembersReport {
-    /// From what the catalog has, and what the replicas say: the leader's word counts.
+    /// Builds the report from the catalog's record and the replicas' statuses. The leader's member list takes
+    /// precedence.
     pub(crate) fn new(group: &v1::Group, replicas: &[v1::ReplicaStatus]) -> Self {
-        // Of two that both take themselves for the leader, the later one.
+        // If two replicas claim to be the leader, use the one with the higher term.
         let leader = replicas.iter().filter(|replica| !replica.members.is_empty()).max_by_key(|one| one.term);
         let known: Vec<(v1::Member, Option<&v1::MemberStatus>)> = match leader {
             Some(leader) => {
@@ -107,17 +111,17 @@ impl MembersReport {
         Self { name: group.name.clone(), leader_node, members, change }
     }
 
-    /// Leaves out those that the leader has not heard of lately.
+    /// Removes the members with which the leader had no recent contact.
     pub(crate) fn only_alive(&mut self) {
         self.members.retain(|member| member.alive == Some(true));
     }
 
-    /// What the change that is under way waits for.
+    /// Returns the condition that the membership change in progress is waiting for.
     pub(crate) fn waits_for(&self) -> Option<&str> {
         self.change.as_ref().map(|change| change.waits_for.as_str())
     }
 
-    /// As a table, with what the change that is under way waits for.
+    /// Formats the members as a table, followed by the status of any change in progress.
     pub(super) fn text(&self) -> String {
         let mut table = table(&["NODE", "REPLICA", "ROLE", "ALIVE", "MATCHED", "LAG", "PRIORITY", "CHANGE"]);
         for member in &self.members {
@@ -164,14 +168,14 @@ impl Report for MembersReport {
     }
 }
 
-/// A change that was recorded and is not waited for.
+/// The output of a membership change with `--no-wait`, which was recorded but may not be complete.
 #[derive(Debug, Serialize)]
 pub(crate) struct MembersTaken {
     name: String,
     voters: Vec<u64>,
     learners: Vec<u64>,
     witnesses: Vec<u64>,
-    /// Whether there is anything to do.
+    /// Whether a change is in progress.
     under_way: bool,
 }
 

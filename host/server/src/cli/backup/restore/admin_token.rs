@@ -1,4 +1,5 @@
-//! The new admin token of a restored cluster. The old one's secret may have been lost with the cluster.
+//! Creates a new admin token for a restored cluster, because the old token's secret may have been lost with
+//! the cluster.
 
 use crate::cli::{arguments::ServerArguments, failure::Failure, server, tokens::TokenFile};
 use quorate_client::{ClientConfig, CreateTokenRequest, TokenRole};
@@ -12,7 +13,7 @@ const TOKEN_NAME: &str = "restore-admin";
 
 pub(super) enum AdminToken {
     NotRequested,
-    /// An empty file, which is removed on drop.
+    /// The token file was created but is still empty. It is removed on drop.
     Reserved(PathBuf, TokenFile),
     /// An earlier run of the command wrote the token.
     Written(PathBuf),
@@ -22,7 +23,8 @@ impl AdminToken {
     /// Creates the file, so that an unusable path fails before the cluster is changed.
     pub(super) async fn reserve(path: Option<PathBuf>, cluster: &ServerArguments) -> Result<Self, Failure> {
         let Some(path) = path else { return Ok(Self::NotRequested) };
-        // A killed run leaves its empty file. Creating it anew guarantees its permissions, and reports a failed removal.
+        // A killed run leaves an empty file behind. Recreating the file guarantees its permissions, and
+        // reports an error if the removal failed.
         if fs::symlink_metadata(&path).is_ok_and(|file| file.is_file() && file.len() == 0) {
             let _ = fs::remove_file(&path);
         }
@@ -32,7 +34,7 @@ impl AdminToken {
         Ok(Self::Reserved(path.clone(), TokenFile::create(path)?))
     }
 
-    /// Creates the token if necessary, and returns its file.
+    /// Creates the token if necessary, and returns the path of its file.
     pub(super) async fn write(self, cluster: &ServerArguments) -> Result<Option<PathBuf>, Failure> {
         let (path, mut file) = match self {
             Self::NotRequested => return Ok(None),
