@@ -7,11 +7,12 @@ mod templates;
 
 use std::{env, error::Error, path::Path, process::Command};
 
-/// Names the commit for builds without a repository, such as a container build.
+/// The environment variable that names the commit for builds without a repository, such as a container build.
 const COMMIT_VARIABLE: &str = "QUORATE_COMMIT";
 /// `git archive` replaces this placeholder with the commit; see `.gitattributes`.
 const ARCHIVED_COMMIT: &str = "$Format:%H$";
-/// Fixed, because the length of git's own abbreviation depends on the clone.
+/// The length of the abbreviated commit hash. It is fixed, because the length of git's own abbreviation
+/// depends on the clone.
 const COMMIT_DIGITS: usize = 8;
 
 fn main() -> Result<(), Box<dyn Error>> {

@@ -8,10 +8,11 @@ use crate::{
 };
 use quorate_types::{GroupId, MemberRole, NodeId};
 
-/// Where each replica of `node` would go, without the bounds and whatever the node's intent.
+/// Returns the destination of each replica on `node`, ignoring the limits on concurrent moves and the node's
+/// intent.
 ///
-/// The groups are ordered by ID. The catalog comes last, if the node votes in it. The driver plans each move again
-/// when its turn comes, and may then choose another target.
+/// The groups are ordered by ID. The catalog comes last, if the node votes in it. The driver plans each move
+/// again just before it starts the move, and may then choose another target.
 #[must_use]
 pub fn plan_drain(facts: &ClusterFacts, node: NodeId) -> Vec<DrainMove> {
     let mut model = Model::new(facts);

@@ -1,8 +1,8 @@
 //! Decides where replicas and leaders belong.
 //!
-//! Every function is pure and deterministic: the same facts give the same result, in whatever order they come.
-//! [`plan()`] is the placement driver's planner, [`place`] chooses the nodes of a new group, and [`members_step`]
-//! carries out a membership change.
+//! Every function is pure and deterministic: the same facts give the same result, in any order. [`plan()`] is
+//! the placement driver's planner, [`place`] chooses the nodes of a new group, and [`members_step`] computes
+//! the next step of a membership change.
 
 mod creation;
 mod domain_tree;

@@ -20,7 +20,8 @@ impl<'a> Model<'a> {
         }
     }
 
-    /// The result is incomplete if this adds to `unregistered`.
+    /// Builds the model without its totals. The result is incomplete if the call adds a node to
+    /// `unregistered`.
     fn index_groups(facts: &'a ClusterFacts, unregistered: &mut BTreeSet<NodeId>) -> Self {
         let dead = unregistered
             .iter()
@@ -98,7 +99,7 @@ impl<'a> Model<'a> {
         self.groups.push(group);
     }
 
-    /// Accounts for the changes in flight, and derives the scale and each disk's room.
+    /// Accounts for the changes in flight, and derives the scale and each disk's headroom.
     fn with_totals(mut self) -> Self {
         let mut bytes_in = vec![0_u64; self.nodes.len()];
         for group in self.groups.iter().filter(|group| group.is_changing) {
@@ -122,7 +123,7 @@ impl<'a> Model<'a> {
             total += node.held;
             let Some(disk) = node.facts.disk else { continue };
             let on_disk = |bytes: u64| bytes.saturating_mul(DISK_BYTES_PER_STATE_BYTE);
-            // The report may predate the latest replicas, or their first snapshots.
+            // The node's disk report may predate its latest replicas, or their first snapshots.
             let reserved = on_disk(node.held[Measure::Bytes].saturating_add(node.bytes_out));
             let used_bytes = disk.used_bytes.saturating_add(on_disk(bytes_in)).max(reserved);
             node.room = DiskFacts { used_bytes, ..disk }.room(self.facts.settings.disk_fill_percent);
@@ -149,7 +150,7 @@ impl<'a> Node<'a> {
     }
 }
 
-/// The `members` whose nodes have none of the `others`.
+/// Returns the `members` whose nodes do not appear in `others`.
 pub(crate) fn only_in<'m>(members: &'m [Member], others: &'m [Member]) -> impl Iterator<Item = &'m Member> {
     members.iter().filter(|member| others.iter().all(|other| other.node != member.node))
 }

@@ -7,16 +7,16 @@ use crate::{
 use quorate_types::{Label, LabelKey};
 use std::collections::BTreeMap;
 
-/// A set of nodes in [`Pools`].
+/// The index of a set of nodes in [`Pools`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Filter(usize);
 
 impl Filter {
-    /// All nodes.
+    /// The filter that matches every node.
     pub(crate) const ANY: Self = Self(usize::MAX);
 }
 
-/// The nodes that suit a replica, and their domains.
+/// The nodes that are eligible for a replica, and their failure domains.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Pool {
     topology: usize,
@@ -35,7 +35,7 @@ pub(crate) struct Pools<'a> {
 }
 
 impl<'a> Pools<'a> {
-    /// The pool for the group's leader. `nodes` must be the same in every call.
+    /// Returns the pool for the group's leader. `nodes` must be the same in every call.
     pub(super) fn resolve(&mut self, nodes: &[&NodeFacts], group: &'a GroupFacts) -> Pool {
         let topology = *self.spreads.entry(group.placement.spread.as_deref()).or_insert_with(|| {
             self.topologies.push(Topology::new(nodes.iter().copied(), &spread_keys(&group.placement)));

@@ -1,4 +1,4 @@
-//! The planner's reasons, each with a stable name and a sentence. No sentence names a group.
+//! The planner's reasons, each with a stable name and a message. No message names a group.
 
 mod obstacle;
 mod problem;
@@ -10,7 +10,7 @@ pub use wait::Wait;
 
 use quorate_types::NodeId;
 
-/// A sentence names at most this many nodes.
+/// The maximum number of nodes that a message lists.
 const NAMED_NODES_MAX: usize = 8;
 
 fn nodes_text(nodes: &[NodeId]) -> String {
@@ -26,7 +26,7 @@ pub(crate) fn count_text(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
-/// A size as reasons state it.
+/// Formats a size for the planner's messages.
 #[must_use]
 pub fn bytes_text(bytes: u64) -> String {
     let units = [("TiB", 1_u64 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
@@ -36,7 +36,7 @@ pub fn bytes_text(bytes: u64) -> String {
     }
 }
 
-/// A load, given in microseconds per second, as reasons state it.
+/// Formats a load, given in microseconds per second, as a number of cores.
 #[must_use]
 pub fn load_text(load: u64) -> String {
     format!("{:.3} cores", load as f64 / 1e6)

@@ -1,10 +1,10 @@
-//! What a plan waits for.
+//! The conditions that a plan waits for.
 
 use super::{count_text, nodes_text};
 use quorate_types::{NodeId, PlacementRule};
 use std::fmt;
 
-/// What keeps the planner from doing more.
+/// A condition that prevents the planner from making further decisions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Wait {
     /// These nodes are silent but not dead, so no optional move starts.
@@ -13,21 +13,21 @@ pub enum Wait {
     UnsettledNodes(Vec<NodeId>),
     /// These nodes receive no leaders or catalog votes yet.
     ColdNodes(Vec<NodeId>),
-    /// These nodes receive no replicas.
+    /// These nodes have full disks, so they receive no replicas.
     FullDisks(Vec<NodeId>),
     /// These nodes lack a label that others have.
     UnlabelledNodes { key: String, nodes: Vec<NodeId> },
-    /// Further moves are due when one in flight ends.
+    /// Further moves must wait for a move in flight to finish.
     MoveSlots,
-    /// Further transfers are due when the rate limit allows.
+    /// Further leadership transfers must wait for the rate limit.
     TransferRate,
-    /// Further moves are due when a cooldown ends.
+    /// Further moves must wait for a cooldown to end.
     Cooldown,
-    /// Further moves are due when their groups report a leader.
+    /// Further moves must wait for their groups to report a leader.
     Election,
-    /// This many groups cannot change their members.
+    /// This many groups have no quorum, so they cannot change their members.
     NoQuorum { groups: u64 },
-    /// This many replicas have to move and have nowhere to go.
+    /// This many replicas must move but have no eligible target.
     NoTarget { rule: PlacementRule, replicas: u64 },
     /// The catalog's voters are changing.
     CatalogChange,
@@ -36,7 +36,7 @@ pub enum Wait {
 }
 
 impl Wait {
-    /// The stable name in the API.
+    /// Returns the stable name that the API uses.
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self {

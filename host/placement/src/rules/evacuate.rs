@@ -21,7 +21,7 @@ pub(crate) fn cancel(planner: &mut Planner<'_>) {
         let facts = model.groups[group].facts;
         let Some(change) = &facts.change else { continue };
         let Some(rule) = change.rule else { continue };
-        // A repair may have amended an operator's change, which has newcomers of its own.
+        // A repair may have amended an operator's change, which adds members of its own.
         let targets = only_in(&change.wanted, &facts.members).filter_map(|member| model.index(member.node));
         let is_dead = |node: &usize| model.nodes[*node].facts.is_dead();
         let reason = match targets.min_by_key(is_dead).filter(is_dead) {
@@ -44,7 +44,8 @@ pub(crate) fn repair(planner: &mut Planner<'_>) {
             continue;
         }
         let dead = || model.seats(index).iter().filter(|seat| model.nodes[seat.node].facts.is_dead());
-        // No change completes while it waits for a dead node to catch up, so those are replaced first.
+        // A change cannot complete while it waits for a dead node to catch up, so such new members are
+        // replaced first.
         let is_blocking = |seat: &Seat| {
             group.facts.change.is_some()
                 && seat.role.votes()
@@ -76,8 +77,8 @@ pub(crate) fn repair(planner: &mut Planner<'_>) {
     preempt(planner, waiting);
 }
 
-/// Cancels the optional moves that delay a repair, because copying a large state can take hours: those of damaged
-/// groups, and one contended move for each of the `waiting` repairs.
+/// Cancels the optional moves that delay a repair, because copying a large state can take hours. These are
+/// the moves of groups with a dead member, and one move to a busy node for each of the `waiting` repairs.
 fn preempt(planner: &mut Planner<'_>, mut waiting: usize) {
     for group in 0..planner.model.groups.len() {
         let model = &planner.model;
@@ -107,7 +108,7 @@ fn preempt(planner: &mut Planner<'_>, mut waiting: usize) {
     }
 }
 
-/// Lower is more urgent.
+/// Returns the sort key for repairs. A lower key is more urgent.
 pub(crate) fn urgency(model: &Model<'_>, group: usize, seat: Seat) -> impl Ord + Copy + use<> {
     let quorum = model.voters_where(group, |_, _| true) / 2 + 1;
     let spare_voters = model.voters_where(group, |node, _| node.is_live()).saturating_sub(quorum);
@@ -157,7 +158,8 @@ pub(crate) fn drain(planner: &mut Planner<'_>) {
     }
 }
 
-/// The disk's used percentage, if it is over the eviction limit even without the replicas that are leaving.
+/// Returns the disk's usage in percent, if it is over the eviction limit even without the replicas that are
+/// leaving.
 pub(crate) fn overfull_percent(model: &Model<'_>, node: usize) -> Option<u64> {
     let node = &model.nodes[node];
     let disk = node.facts.disk.filter(|_| node.facts.accepts_replicas())?;
@@ -183,7 +185,8 @@ pub(crate) fn relieve_disks(planner: &mut Planner<'_>) {
     }
 }
 
-/// Starts with the largest replicas that can leave without worsening their group's spread.
+/// Moves replicas off one node, starting with the largest that can leave without worsening their group's
+/// spread.
 fn relieve_disk(planner: &mut Planner<'_>, node: usize, percent: u64) {
     let model = &planner.model;
     let mut queue = Vec::new();
@@ -198,7 +201,7 @@ fn relieve_disk(planner: &mut Planner<'_>, node: usize, percent: u64) {
     }
     queue.sort_by_key(|(is_worse, tier)| (*is_worse, Reverse(tier.replica.weight[Measure::Bytes])));
     for (_, tier) in queue {
-        // Earlier moves may have used up the room.
+        // Earlier moves may have used up the targets' disk space.
         let Some(tier) = planner.targets.within(&planner.model, tier.replica, tier.crowding) else {
             continue;
         };
@@ -217,7 +220,8 @@ fn relieve_disk(planner: &mut Planner<'_>, node: usize, percent: u64) {
     }
 }
 
-/// Until a leader reports, the group's size may be unknown, and nothing would carry out its move.
+/// Returns whether the group has no known leader, and records the wait if so. Until a leader reports, the
+/// group's size may be unknown, and no node would execute the move.
 fn awaits_leader(planner: &mut Planner<'_>, group: usize) -> bool {
     let is_leaderless = planner.model.groups[group].leader.is_none();
     if is_leaderless {

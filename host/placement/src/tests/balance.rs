@@ -1,3 +1,5 @@
+//! Tests of balancing bytes, replica counts and load across nodes.
+
 use super::*;
 
 #[test]

@@ -1,4 +1,4 @@
-//! Properties of random clusters. [`Cluster`] checks each decision on the way.
+//! Property tests on random clusters. [`Cluster`] checks each decision as it is executed.
 
 use super::*;
 
@@ -58,7 +58,8 @@ fn random_cluster(seed: u64) -> Cluster {
     cluster
 }
 
-/// Tries every move of a voter to a node that certainly could take it.
+/// Asserts that no repair, drain or better spread remains, by trying every move of a member to a node that
+/// could certainly take it.
 fn assert_nothing_is_left(cluster: &Cluster, seed: u64) {
     let nodes = &cluster.facts.nodes;
     let node = |id: NodeId| nodes.iter().find(|node| node.id == id).unwrap();

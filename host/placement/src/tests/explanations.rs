@@ -1,3 +1,5 @@
+//! Tests of placement explanations.
+
 use super::*;
 
 fn verdicts(explanation: &Explanation) -> Vec<&'static str> {

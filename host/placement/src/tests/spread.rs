@@ -1,3 +1,5 @@
+//! Tests of spreading voters over failure domains, and of the leader preference.
+
 use super::*;
 
 #[test]

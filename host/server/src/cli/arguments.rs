@@ -1,4 +1,4 @@
-//! The command line, as it is parsed.
+//! Defines and parses the top-level command line, and the options that many commands share.
 
 use super::{
     audit::AuditCommand,
@@ -29,7 +29,7 @@ use clap::{
 };
 use std::{ffi::OsString, path::PathBuf, time::Duration};
 
-/// What the catalog is called where groups are named.
+/// The group name of the catalog.
 pub(crate) const CATALOG: &str = "quorate/catalog";
 
 /// Run replicated state machines, deployed as WebAssembly components.
@@ -55,11 +55,11 @@ pub(crate) struct Arguments {
 }
 
 impl Arguments {
-    /// Parses what stands on a command line, and says where an option of [`ServerArguments`] belongs that stands before
-    /// the command.
+    /// Parses a command line. If an option of [`ServerArguments`] precedes the command, the error includes a
+    /// tip on where it belongs.
     ///
     /// # Errors
-    /// If it is not right, or asks for help or the version.
+    /// Fails if the command line is invalid, or requests help or the version.
     pub(crate) fn of(line: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
         let matches = Self::command().try_get_matches_from(line).map_err(|mut error| {
             let told = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
@@ -80,7 +80,7 @@ impl Arguments {
     }
 }
 
-/// How results are printed.
+/// The format of results on standard output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum OutputFormat {
     /// Human-readable text.
@@ -90,7 +90,7 @@ pub(crate) enum OutputFormat {
     Json,
 }
 
-/// How the log is written.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum LogFormat {
     /// Human-readable text.
@@ -100,7 +100,7 @@ pub(crate) enum LogFormat {
     Json,
 }
 
-/// What to do.
+/// The top-level subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Run a cluster node.
@@ -116,7 +116,7 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Group(GroupCommand),
     /// Submit commands (writes) to a group.
-    // Made by clap, it would have the group last, behind what one of several arguments gives.
+    // The usage that clap generates would list the group last, after the alternative inputs.
     #[command(override_usage = "quorate submit [OPTIONS] <GROUP> <COMMAND|--file <FILE>|--lines <FILE>>")]
     Submit(SubmitArguments),
     /// Send a query (a read) to a group.
@@ -164,7 +164,7 @@ pub(crate) enum Command {
     ManPages(ManPagesArguments),
 }
 
-/// Which cluster to talk to, and how long to wait for it.
+/// Options for connecting to a cluster.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ServerArguments {
     /// Node addresses, as host:port. One reachable node is enough. [default: the environment variable
@@ -184,7 +184,7 @@ pub(crate) struct ServerArguments {
     pub(crate) authorities: Option<PathBuf>,
 }
 
-/// How long a change is waited for.
+/// Options that control waiting for a change to complete.
 #[derive(Args, Clone, Copy, Debug)]
 pub(crate) struct WaitArguments {
     /// Exit once the change is recorded, without waiting for the group's leader to complete it.

@@ -9,7 +9,7 @@ use clap::{Args, ValueEnum};
 use clap_complete::Shell;
 use serde::Serialize;
 
-/// `quorate completions`
+/// The arguments of `quorate completions`.
 #[derive(Args, Debug)]
 pub(crate) struct CompletionsArguments {
     /// The shell that will load the script.

@@ -1,7 +1,7 @@
-//! `quorate node drain` and `quorate node activate`
+//! Implements `quorate node drain` and `quorate node activate`.
 //!
-//! The placement driver executes a drain, and the command only follows it. In a cluster without a driver, the command
-//! requests each move itself.
+//! The placement driver executes a drain, and the command only tracks its progress. In a cluster without a
+//! driver, the command requests each move itself.
 
 mod progress;
 
@@ -27,15 +27,15 @@ use std::{
 };
 use tokio::time::{Instant, sleep};
 
-/// The shortest pause between two polls of a drain.
+/// The minimum interval between two polls of a drain.
 const POLL_PAUSE_MIN: Duration = Duration::from_millis(200);
-/// The pause per remaining move, because the driver plans all of them for each poll.
+/// The poll interval per remaining move, because the driver plans all remaining moves for each poll.
 const POLL_PAUSE_PER_MOVE: Duration = Duration::from_millis(1);
 const NO_TARGET_REMEDY: &str = "add, start or activate another node; if disks are too full, free space or raise the \
     limits with `quorate placement set --disk-fill-percent N --disk-evict-percent M`; a started drain then continues \
     automatically";
 
-/// `quorate node drain`
+/// The arguments of `quorate node drain`.
 #[derive(Args, Debug)]
 #[command(
     after_help = "The drain continues after this command exits or is interrupted, until `quorate node activate` \
@@ -59,7 +59,7 @@ pub(crate) struct NodeDrainArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// `quorate node activate`
+/// The arguments of `quorate node activate`.
 #[derive(Args, Debug)]
 pub(crate) struct NodeActivateArguments {
     /// The node ID.
@@ -69,7 +69,7 @@ pub(crate) struct NodeActivateArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// Closes a node to new replicas, and moves those that it has.
+/// Closes a node to new replicas, and moves its existing replicas to other nodes.
 pub(super) async fn drain(arguments: &NodeDrainArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let NodeDrainArguments { node, dry_run, .. } = *arguments;
@@ -93,7 +93,8 @@ pub(super) async fn drain(arguments: &NodeDrainArguments, output: Output) -> Res
     failure(&report, has_driver).map_or(Ok(()), Err)
 }
 
-/// Summarizes the replicas that stay on the node, with the cause and remedy for the first one.
+/// Returns an error that summarizes the replicas left on the node, with the cause and remedy for the first of
+/// them.
 fn failure(report: &DrainReport, has_driver: bool) -> Option<Failure> {
     let (group, first) = report.failure()?;
     let (node, left, all) = (report.node, report.left(), report.moves.len());

@@ -1,23 +1,25 @@
+//! Defines the exit codes of the CLI.
+
 use std::process::ExitCode;
 
-/// How the process ends, so that scripts need not read the output.
+/// The exit status of the process, so that scripts need not parse the output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Exit {
-    /// All was done.
+    /// The command succeeded.
     Done,
-    /// It failed; nothing was changed, or the message says what was.
+    /// The command failed. Nothing was changed, unless the error message says otherwise.
     Failed,
-    /// The command line or the configuration file is not right.
+    /// The command line or the configuration file is invalid.
     Usage,
-    /// The plugin rejected a command or query: an answer, with the state unchanged.
+    /// The plugin rejected a command or query. The state is unchanged.
     Rejected,
-    /// It is not known whether a command was applied.
+    /// The outcome is unknown: the command may or may not have been applied.
     Unknown,
     /// The plugin trapped; the state is as if the command had never run.
     Trapped,
 }
 
-/// What the exit codes mean, as the help shows it.
+/// The end of the top-level help: an example, the exit codes and the environment variables.
 pub(crate) const HELP: &str = "\
 Example, with `quorate dev` running in another terminal:
   quorate plugin example counter
@@ -43,13 +45,13 @@ Environment:
   QUORATE_AUTHORITIES  a file of trusted CAs, which enables TLS; overridden by --authorities";
 
 impl Exit {
-    /// The same, or a failure if all was done.
+    /// Replaces `Success` with `Failed`, and returns any other status unchanged.
     #[must_use]
     pub(crate) fn or_failed(self) -> Self {
         if self == Self::Done { Self::Failed } else { self }
     }
 
-    /// The number.
+    /// Returns the numeric exit code.
     #[must_use]
     pub(crate) fn code(self) -> u8 {
         match self {

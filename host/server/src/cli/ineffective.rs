@@ -1,4 +1,5 @@
-//! Options that parse but would be ignored. Harmless ones get a warning, so that existing scripts keep working.
+//! Detects options that parse but would be ignored. Harmless ones get only a warning, so that existing
+//! scripts keep working.
 
 use clap::{ArgMatches, error::ErrorKind};
 use std::collections::BTreeSet;
@@ -7,7 +8,7 @@ use tracing::level_filters::LevelFilter;
 /// Returns a warning for each ignored option.
 ///
 /// # Errors
-/// If ignoring an option would apply a change to other tenants.
+/// Fails if ignoring an option would apply a change to other tenants.
 pub(super) fn check(mut matches: &ArgMatches) -> Result<Vec<String>, clap::Error> {
     let mut path = Vec::new();
     while let Some((name, inner)) = matches.subcommand() {

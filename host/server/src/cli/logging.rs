@@ -1,3 +1,5 @@
+//! Sets up logging to standard error, for nodes and for other commands.
+
 use super::{
     arguments::LogFormat,
     dev::CompactFormat,
@@ -18,26 +20,26 @@ use std::{
 };
 use tracing_subscriber::{EnvFilter, fmt::writer::BoxMakeWriter};
 
-/// What a node has to say; nothing of other commands.
+/// The queue of a node's log lines. Other commands write directly to standard error.
 static QUEUE: LogQueue = LogQueue::new();
-/// How long the end of a node waits for whoever reads its log.
+/// How long a node that exits waits for its log to be read.
 const READER_PATIENCE: Duration = Duration::from_secs(2);
 
-/// Whose log it is.
+/// The kind of process that logs, which determines buffering and format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LogOf {
-    /// A node, which goes on whatever becomes of its log.
+    /// A node, which keeps running even if its log cannot be written.
     Node,
     /// The node of `quorate dev PLUGIN_DIR`, which uses a compact format.
     PluginDevelopment,
-    /// A command, which is as fast as whoever reads it.
+    /// Any other command, which blocks if its log is read slowly.
     Command,
 }
 
-/// Sends the log to standard error.
+/// Starts logging to standard error.
 ///
 /// # Errors
-/// If the filter cannot be read.
+/// Fails if the filter is invalid.
 pub(crate) fn start(
     of: LogOf,
     filter: Option<&str>,
@@ -63,10 +65,11 @@ pub(crate) fn start(
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(writer)
-        // They would be told on standard error, by a macro that panics when that cannot be written.
+        // The subscriber would print internal errors with `eprintln!`, which panics if standard error cannot
+        // be written.
         .log_internal_errors(false)
         .with_ansi(io::stderr().is_terminal());
-    // A second start, which only a test can cause, changes nothing.
+    // A second initialization, which only a test can cause, has no effect.
     let _ = match format {
         LogFormat::Human if of == LogOf::PluginDevelopment => builder.event_format(CompactFormat).try_init(),
         LogFormat::Human => builder.try_init(),
@@ -75,7 +78,7 @@ pub(crate) fn start(
     Ok(())
 }
 
-/// Says the last words of a node, behind its log.
+/// Appends a final message, if any, to a node's log, and flushes the log.
 pub(crate) fn end(last_words: Option<&str>) {
     if let Some(text) = last_words {
         QUEUE.push(format!("{text}\n").as_bytes());
@@ -83,9 +86,10 @@ pub(crate) fn end(last_words: Option<&str>) {
     QUEUE.flush(READER_PATIENCE);
 }
 
-/// Starts the thread that writes what waits.
+/// Starts the thread that writes the queued lines.
 fn write_queue() -> io::Result<()> {
-    // Of its own, since whoever holds the lock of the standard library's may wait for ever.
+    // Use a duplicate descriptor, because a thread that holds the standard library's lock on standard error
+    // may block forever.
     let mut errors = File::from(io::stderr().as_fd().try_clone_to_owned()?);
     let tell = |lines| tracing::warn!(lines, "log lines dropped: the log reader is too slow");
     let write = move || {
@@ -96,7 +100,7 @@ fn write_queue() -> io::Result<()> {
     thread::Builder::new().name("log".to_owned()).spawn(write).map(drop)
 }
 
-/// Logs a panic like everything else. The hook of the standard library waits for whoever reads.
+/// Logs a panic through the queue. The default hook would block on a slow reader.
 fn log_panic(panic: &PanicHookInfo<'_>) {
     let thread = thread::current();
     let backtrace = Backtrace::capture();

@@ -1,4 +1,4 @@
-//! Keeps misplaced tokens out of logs and usage errors.
+//! Masks authentication tokens in logs and usage errors, in case a user passes one in the wrong place.
 
 use quorate_types::mask_tokens;
 use std::io::{self, Write};

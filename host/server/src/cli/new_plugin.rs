@@ -1,4 +1,4 @@
-//! `plugin new`: the source of a small plugin, to begin with.
+//! Implements `quorate plugin new`, which creates a plugin project from a template.
 
 mod rust_sdk;
 mod template;
@@ -12,7 +12,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// `quorate plugin new`
+/// The arguments of `quorate plugin new`.
 #[derive(Args, Debug)]
 pub(crate) struct PluginNewArguments {
     /// Name of the plugin and of the subdirectory to create: lowercase letters, digits and `-`, starting
@@ -41,7 +41,7 @@ impl PluginNewArguments {
     }
 }
 
-/// What a plugin is written in.
+/// The programming language of a plugin.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum PluginLanguageArgument {
     /// Rust.
@@ -71,16 +71,16 @@ pub(crate) enum PluginKindArgument {
     Memory,
 }
 
-/// Where the SDK is in a clone.
+/// The path of the Rust SDK in a clone of Quorate.
 const SDK_IN_CLONE: &str = "guest-sdk/rust";
-/// The typed SDK, which is next to it.
+/// The directory of the typed SDK, which is a sibling of `SDK_IN_CLONE`.
 const TYPED_SDK: &str = "rust-typed";
 /// The directory of a plugin's own copy of the SDK.
 const SDK_COPY: &str = "quorate";
-/// The line that tells the SDK's Cargo.toml from others.
+/// The line that identifies the SDK's Cargo.toml.
 const SDK_PACKAGE: &str = "name = \"quorate-guest\"";
 
-/// Names that would be those of a crate the plugin is built with, or a word of the language.
+/// Names that a Rust plugin cannot have: keywords, and crates that it is built with.
 const NAMES_TAKEN: [&str; 54] = [
     "abstract",
     "alloc",
@@ -138,7 +138,7 @@ const NAMES_TAKEN: [&str; 54] = [
     "while",
 ];
 
-/// Why no plugin is begun.
+/// Why a plugin project cannot be created.
 #[derive(Debug, thiserror::Error)]
 enum NewPluginError {
     #[error("invalid plugin name {0:?}")]
@@ -199,14 +199,14 @@ impl From<NewPluginError> for Failure {
     }
 }
 
-/// `quorate plugin new`
+/// Runs `quorate plugin new`.
 pub(super) fn run(arguments: &PluginNewArguments, output: Output) -> Result<(), Failure> {
     let here = env::current_dir().map_err(|source| NewPluginError::Io { path: ".".into(), source })?;
     let report = begin(arguments, &here)?;
     output.print(&report)
 }
 
-/// Makes the plugin in the folder `here`.
+/// Creates the plugin project in a new subdirectory of `base_dir`.
 fn begin(arguments: &PluginNewArguments, here: &Path) -> Result<NewPluginReport, NewPluginError> {
     let name = &arguments.name;
     let is_rust = arguments.lang == PluginLanguageArgument::Rust;
@@ -255,22 +255,24 @@ fn check_options(arguments: &PluginNewArguments) -> Result<(), NewPluginError> {
     }
 }
 
-/// The files of a plugin that has its own copy of the SDK.
+/// Returns the files of a plugin that has its own copy of the SDK.
 fn files_with_copy(arguments: &PluginNewArguments) -> template::Files {
     let sdk = format!("{SDK_COPY}/{}", if arguments.typed { TYPED_SDK } else { "rust" });
     let mut files = template::files(arguments, &sdk);
     if let Some((_, manifest)) = files.iter_mut().find(|(path, _)| path == "Cargo.toml") {
-        // The manifest ends with its `[workspace]`. As a member, the SDK would be formatted and tested with the plugin.
+        // The manifest ends with its `[workspace]` section. Exclude the SDK, or it would be formatted and
+        // tested with the plugin.
         manifest.extend(["exclude = [\"", SDK_COPY, "\"]\n"]);
         files.extend(rust_sdk::files(arguments.typed));
     }
     files
 }
 
-/// The directory of the crate in a clone that a Rust plugin depends on; none if there is no clone.
+/// Returns the directory of the SDK crate that a Rust plugin depends on, or `None` if there is no clone of
+/// Quorate.
 fn sdk_in_clone(arguments: &PluginNewArguments, here: &Path) -> Result<Option<PathBuf>, NewPluginError> {
     let raw = match &arguments.sdk {
-        // Joining leaves an absolute path as it is.
+        // `join` leaves an absolute path unchanged.
         Some(sdk) => Some(given_sdk(&here.join(sdk))?),
         None => here.ancestors().map(|folder| folder.join(SDK_IN_CLONE)).find(|folder| is_sdk(folder)),
     };
@@ -284,8 +286,8 @@ fn failed(path: &Path) -> impl FnOnce(io::Error) -> NewPluginError {
     move |source| NewPluginError::Io { path, source }
 }
 
-/// Writes the files of a plugin into its new folder. If one cannot be written, as on a full disk, the folder is
-/// removed: the next try would refuse it.
+/// Writes a plugin's files into its new directory. If a write fails, for example on a full disk, the
+/// directory is removed, because a retry would refuse an existing directory.
 fn fill(folder: &Path, files: template::Files) -> Result<(), NewPluginError> {
     let written = files.into_iter().try_for_each(|(file, text)| {
         let path = folder.join(file);
@@ -295,12 +297,13 @@ fn fill(folder: &Path, files: template::Files) -> Result<(), NewPluginError> {
         fs::write(&path, text).map_err(failed(&path))
     });
     written.inspect_err(|_| {
-        // The first error says more than one of this.
+        // Ignore a failure to clean up: the original error is more useful.
         let _ = fs::remove_dir_all(folder);
     })
 }
 
-/// A name that a cluster takes for a plugin and, where it matters, cargo for a package.
+/// Checks that a cluster accepts the name for a plugin and, if `is_package` is set, that Cargo accepts it for
+/// a package.
 fn check_name(name: &str, of_package: bool) -> Result<(), NewPluginError> {
     let formed = name.len() <= NAME_PART_BYTES_MAX
         && name.starts_with(|first: char| first.is_ascii_lowercase())
@@ -313,13 +316,14 @@ fn check_name(name: &str, of_package: bool) -> Result<(), NewPluginError> {
     }
 }
 
-/// Whether a folder is the SDK, by its Cargo.toml.
+/// Returns whether a directory contains the SDK, based on its Cargo.toml.
 fn is_sdk(folder: &Path) -> bool {
     fs::read_to_string(folder.join("Cargo.toml"))
         .is_ok_and(|manifest| manifest.lines().any(|line| line.trim() == SDK_PACKAGE))
 }
 
-/// The SDK that somebody named, as a whole path: the plugin is built in a folder of its own.
+/// Validates the SDK directory given with `--sdk`, and returns its absolute path, because the plugin is built
+/// in another directory.
 fn given_sdk(folder: &Path) -> Result<PathBuf, NewPluginError> {
     let resolved = folder.canonicalize().map_err(|_| NewPluginError::NotSdk(folder.to_owned()))?;
     if is_sdk(&resolved) { Ok(resolved) } else { Err(NewPluginError::NotSdk(folder.to_owned())) }

@@ -1,4 +1,4 @@
-//! `quorate node`
+//! Implements `quorate node`.
 
 use super::{
     arguments::ServerArguments,
@@ -17,7 +17,7 @@ use futures::future::join_all;
 use quorate_client::{ClientConfig, ListNodesResponse};
 use quorate_proto::reason;
 
-/// `quorate node`
+/// The subcommands of `quorate node`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeCommand {
     /// List the cluster's nodes.
@@ -38,7 +38,7 @@ pub(crate) enum NodeCommand {
     Remove(NodeRemoveArguments),
 }
 
-/// `quorate node remove`
+/// The arguments of `quorate node remove`.
 #[derive(Args, Debug)]
 #[command(after_help = "A removed node's ID cannot be reused. To add the machine again, start it with an \
          empty data directory and a new ID.")]
@@ -50,14 +50,14 @@ pub(crate) struct NodeRemoveArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// `quorate node list`
+/// The arguments of `quorate node list`.
 #[derive(Args, Debug)]
 pub(crate) struct NodeListArguments {
     #[command(flatten)]
     pub(crate) server: ServerArguments,
 }
 
-/// `quorate node status`
+/// The arguments of `quorate node status`.
 #[derive(Args, Debug)]
 pub(crate) struct NodeStatusArguments {
     /// The node ID. [default: all nodes]
@@ -95,7 +95,8 @@ async fn remove(arguments: &NodeRemoveArguments, output: Output) -> Result<(), F
     output.print(&NodeRemoved { node: arguments.node })
 }
 
-/// Asks each node itself: a node that does not answer is told as such and keeps nobody from the others.
+/// Fetches the status from each node directly and concurrently. A node that does not answer is reported as
+/// silent, and does not hide the others.
 async fn status(arguments: &NodeStatusArguments, output: Output) -> Result<Exit, Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let ListNodesResponse { mut nodes, placement, .. } = client.list_nodes().await?;

@@ -1,4 +1,4 @@
-//! `quorate placement`
+//! Implements `quorate placement`.
 
 pub(super) mod fallback;
 
@@ -24,7 +24,7 @@ Examples:
 
 See also `quorate node label` and `quorate group placement`.";
 
-/// `quorate placement`
+/// The subcommands of `quorate placement`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum PlacementCommand {
     /// Show the nodes' health and load, the moves in flight, and the next decisions. Changes nothing.
@@ -41,7 +41,7 @@ pub(crate) enum PlacementCommand {
     Set(SetArguments),
 }
 
-/// `quorate placement history`
+/// The arguments of `quorate placement history`.
 #[derive(Args, Debug)]
 pub(crate) struct HistoryArguments {
     /// The group: tenant/name. [default: all groups]
@@ -54,7 +54,7 @@ pub(crate) struct HistoryArguments {
     server: ServerArguments,
 }
 
-/// `quorate placement pause`
+/// The arguments of `quorate placement pause`.
 #[derive(Args, Debug)]
 #[command(after_help = "Moves in flight continue. A new pause replaces the current one.")]
 pub(crate) struct PauseArguments {
@@ -73,7 +73,7 @@ enum ModeArgument {
     Advise,
 }
 
-/// `quorate placement set`
+/// The arguments of `quorate placement set`.
 #[derive(Args, Debug)]
 pub(crate) struct SetArguments {
     /// Whether the driver executes its plan.

@@ -1,4 +1,4 @@
-//! `plugin test`: a component through a script.
+//! Implements `quorate plugin test`, which runs a test script against a component.
 
 use super::{
     failure::Failure,
@@ -18,7 +18,7 @@ use quorate_script::{Script, ScriptError, StepLog, Subject, Summary, run_and_log
 use quorate_types::Partitioning;
 use std::path::PathBuf;
 
-/// `quorate plugin test`
+/// The arguments of `quorate plugin test`.
 #[derive(Args, Debug)]
 pub(crate) struct PluginTestArguments {
     /// The WebAssembly component file.
@@ -35,10 +35,10 @@ pub(crate) struct PluginTestArguments {
     pub(crate) ordered_only: bool,
 }
 
-/// Longer scripts are not even looked at.
+/// The maximum size of a test script.
 const SCRIPT_BYTES_MAX: usize = 16 << 20;
 
-/// `quorate plugin test`
+/// Runs `quorate plugin test`.
 pub(super) fn run(arguments: &PluginTestArguments, output: Output) -> Result<(), Failure> {
     let bytes = lines::read_whole(&arguments.file, COMPONENT_BYTES_MAX)?;
     let script = lines::read_text(&arguments.script, SCRIPT_BYTES_MAX)?;

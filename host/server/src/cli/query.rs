@@ -1,4 +1,4 @@
-//! `quorate query`
+//! Implements `quorate query`.
 
 use super::{
     arguments::ServerArguments,
@@ -17,7 +17,7 @@ use quorate_proto::reason;
 use quorate_types::GroupName;
 use std::{path::PathBuf, time::Duration};
 
-/// `quorate query`
+/// The arguments of `quorate query`.
 #[derive(Args, Debug)]
 pub(crate) struct QueryArguments {
     /// The group: tenant/name.
@@ -45,7 +45,7 @@ pub(crate) struct QueryArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// Where a query comes from.
+/// The source of the query's request: an argument or a file.
 #[derive(Args, Debug)]
 #[group(required = true, multiple = false)]
 pub(crate) struct QueryInput {
@@ -57,7 +57,7 @@ pub(crate) struct QueryInput {
     pub(crate) file: Option<PathBuf>,
 }
 
-/// How fresh the state must be that a query sees.
+/// The read consistency level of a query.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ConsistencyArgument {
     /// See every previously acknowledged command. Requires a quorum.

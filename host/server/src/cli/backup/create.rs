@@ -1,4 +1,4 @@
-//! `quorate backup create`
+//! Implements `quorate backup create`.
 
 use super::{
     options::{ArchiveArguments, ScopeArguments},
@@ -80,9 +80,9 @@ struct CreateReport {
     cluster: String,
     groups: Vec<GroupRow>,
     failed: Vec<FailedRow>,
-    /// Null if the scope is one group, or if the catalog is in `failed`.
+    /// The archived catalog. Null if the scope is one group, or if the catalog is in `failed`.
     catalog: Option<CatalogRow>,
-    /// Without plugins and the catalog.
+    /// The bytes uploaded for groups, excluding plugins and the catalog.
     uploaded_bytes: u64,
 }
 

@@ -1,4 +1,4 @@
-//! `quorate backup`
+//! Implements `quorate backup`.
 
 mod create;
 mod key;
@@ -31,7 +31,7 @@ Credentials file for s3:// (TOML):
 The AWS command line's credentials file also works, and so does a file with lines such as AWS_ACCESS_KEY_ID=...
 For az://, the file has `account` and `access_key`. For gs://, it is a service account's JSON key."#;
 
-/// `quorate backup`
+/// The subcommands of `quorate backup`.
 #[derive(Debug, Subcommand)]
 #[command(after_help = HELP)]
 pub(crate) enum BackupCommand {

@@ -1,4 +1,4 @@
-//! `quorate backup prune`
+//! Implements `quorate backup prune`.
 
 use super::{
     options::{ArchiveArguments, ScopeArguments},

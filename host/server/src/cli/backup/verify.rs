@@ -1,4 +1,4 @@
-//! `quorate backup verify`
+//! Implements `quorate backup verify`.
 
 use super::{
     options::{ScopeArguments, SourceArguments},
@@ -25,7 +25,7 @@ Examples:
   quorate backup verify backups --key backup.key
   quorate backup verify backups acme/orders --key backup.key --replay";
 
-/// `quorate backup verify`
+/// The arguments of `quorate backup verify`.
 #[derive(Args, Debug)]
 #[command(after_help = HELP, mut_arg("scratch", |scratch| scratch.requires("replay")))]
 pub(crate) struct VerifyArguments {

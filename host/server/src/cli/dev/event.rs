@@ -1,4 +1,4 @@
-//! What the development loop prints. In JSON, each event is one line.
+//! The events that the development loop prints. In JSON, each event is one line.
 
 use crate::cli::{
     failure::Failure,
@@ -20,20 +20,20 @@ pub(super) enum Event {
         message: String,
     },
     Deployed(Deployed),
-    /// `running` is the version that the group still runs, if it is known.
+    /// A build or deployment failed. `running` is the version that the group still runs, if it is known.
     Failed {
         error: Failure,
         running: Option<String>,
     },
 }
 
-/// The group runs the saved code.
+/// A successful deployment: the group now runs the saved code.
 #[derive(Serialize)]
 pub(super) struct Deployed {
     pub(super) action: Action,
     pub(super) group: String,
     pub(super) plugin: String,
-    /// The clients whose contents changed.
+    /// The generated client files whose contents changed.
     pub(super) clients: Vec<PathBuf>,
     pub(super) warnings: Vec<String>,
     pub(super) elapsed_ms: Elapsed,
@@ -61,7 +61,7 @@ impl Event {
     /// Prints the event. The node keeps running if that fails.
     pub(super) fn print(mut self, output: Output) {
         if let Self::Failed { error, .. } = &mut self {
-            // Compilers quote source lines.
+            // Compiler errors quote source lines, which may contain authentication tokens.
             for text in error.cause.iter_mut().chain([&mut error.message]) {
                 *text = mask_tokens(text).into_owned();
             }
@@ -69,7 +69,7 @@ impl Event {
         match self {
             Self::Building if !output.is_json() => {
                 if io::stderr().is_terminal() {
-                    // The next line overwrites it.
+                    // No newline is written, so that the next line overwrites this one.
                     let _ = write!(io::stderr(), "{}\r", self.human());
                 }
             }

@@ -22,23 +22,25 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Allows for compiling a large plugin on a slow machine.
+/// The request deadline, which allows for compiling a large plugin on a slow machine.
 const REQUEST_DEADLINE: Duration = Duration::from_secs(600);
 
 pub(super) struct Session {
     directory: PathBuf,
     group: Option<GroupName>,
     client_files: Vec<(PathBuf, ClientFile)>,
-    /// Set until a version is ready to replace the group, so that a failed build deletes nothing.
+    /// Whether `--reset` is still pending. It stays set until a version is ready to replace the group, so
+    /// that a failed build deletes nothing.
     must_reset: bool,
     client: Client,
     output: Output,
     watcher: Watcher,
-    /// Fixed by the first successful build, which provides the plugin's name.
+    /// The group to deploy to. It is set by the first successful build, which provides the plugin's name.
     target: Option<Target>,
     /// The latest valid description, with which the next version is compared.
     description: Option<Description>,
-    /// The description before a change that stored data does not fit, so that undoing the change causes no warning.
+    /// The description from before a change that is incompatible with stored data. It is kept so that undoing
+    /// the change causes no warning.
     before_mismatch: Option<Description>,
 }
 
@@ -97,8 +99,8 @@ impl Session {
         Some(self.target.as_ref()?.find().await.ok()??.plugin)
     }
 
-    /// A build that overlaps a save is outdated, and is repeated. The second result is used in any case, so that a
-    /// constantly changing file cannot prevent all deployments.
+    /// Builds the plugin. A build that overlaps a save is outdated, and is repeated once. The second result
+    /// is always used, so that a constantly changing file cannot prevent all deployments.
     async fn build(&mut self) -> Result<Built, Failure> {
         let output = self.output;
         let progress = |step: &str| Event::Progress { message: step.to_owned() }.print(output);

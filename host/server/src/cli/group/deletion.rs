@@ -1,4 +1,4 @@
-//! `quorate group delete`, `quorate group undelete` and `quorate cluster delete-retention`.
+//! Implements `quorate group delete`, `quorate group undelete` and `quorate cluster delete-retention`.
 
 use super::GroupNameArguments;
 use crate::cli::{
@@ -23,7 +23,7 @@ pub(crate) enum DeletionCommand {
     Undelete(GroupNameArguments),
 }
 
-/// `quorate group delete`
+/// The arguments of `quorate group delete`.
 #[derive(Args, Debug)]
 pub(crate) struct DeleteArguments {
     /// The group: tenant/name. A name of the form tenant/name~ID is always purged.
@@ -36,7 +36,7 @@ pub(crate) struct DeleteArguments {
     server: ServerArguments,
 }
 
-/// `quorate cluster delete-retention`
+/// The arguments of `quorate cluster delete-retention`.
 #[derive(Args, Debug)]
 pub(crate) struct RetentionArguments {
     /// The period for future deletions, such as 1d, up to 30d; or `off`.

@@ -1,4 +1,4 @@
-//! Who leads a group: `quorate group transfer` and `quorate group priority`
+//! Implements `quorate group transfer` and `quorate group priority`, which control a group's leadership.
 
 use crate::cli::{
     arguments::ServerArguments,
@@ -26,7 +26,7 @@ pub(super) async fn run(command: LeadershipCommand, output: Output) -> Result<()
     }
 }
 
-/// `quorate group transfer`
+/// The arguments of `quorate group transfer`.
 #[derive(Args, Debug)]
 pub(crate) struct TransferArguments {
     /// The group: tenant/name.
@@ -39,16 +39,16 @@ pub(crate) struct TransferArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// `group transfer`
+/// The output of `quorate group transfer`.
 #[derive(Debug, Serialize)]
 pub(crate) struct TransferReport {
-    /// The group.
+    /// The group's name.
     pub(crate) name: String,
-    /// The node that led it.
+    /// The node of the previous leader.
     pub(crate) from_node: u64,
-    /// The node that leads it.
+    /// The node of the current leader.
     pub(crate) leader_node: u64,
-    /// The raft term that it leads in.
+    /// The Raft term of the current leader.
     pub(crate) term: u64,
 }
 
@@ -74,7 +74,7 @@ async fn transfer(arguments: &TransferArguments, output: Output) -> Result<(), F
     })
 }
 
-/// `quorate group priority`
+/// The arguments of `quorate group priority`.
 #[derive(Args, Debug)]
 pub(crate) struct PriorityArguments {
     /// The group: tenant/name. For a sharded group, every range that has a replica on the node.
@@ -91,14 +91,14 @@ pub(crate) struct PriorityArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// `group priority`
+/// The output of `quorate group priority`.
 #[derive(Debug, Serialize)]
 pub(crate) struct PriorityReport {
-    /// The group.
+    /// The group's name.
     pub(crate) name: String,
     /// The node that holds the replica.
     pub(crate) node: u64,
-    /// What it is now.
+    /// The replica's new election priority.
     pub(crate) priority: u32,
 }
 

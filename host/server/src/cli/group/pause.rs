@@ -1,4 +1,4 @@
-//! Groups that stand still for a while: `quorate group pause` and `quorate group resume`
+//! Implements `quorate group pause` and `quorate group resume`.
 
 use super::GroupNameArguments;
 use crate::cli::{
@@ -29,12 +29,12 @@ pub(super) async fn run(command: PauseCommand, output: Output) -> Result<(), Fai
     output.print(&PauseReport { name, paused })
 }
 
-/// `group pause` and `group resume`
+/// The output of `quorate group pause` and `quorate group resume`.
 #[derive(Debug, Serialize)]
 pub(crate) struct PauseReport {
-    /// The group.
+    /// The group's name.
     pub(crate) name: String,
-    /// Whether it takes no commands and no queries.
+    /// Whether the group now refuses commands and queries.
     pub(crate) paused: bool,
 }
 

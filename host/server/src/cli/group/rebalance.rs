@@ -1,4 +1,4 @@
-//! `quorate group rebalance`
+//! Implements `quorate group rebalance`.
 
 use crate::cli::{
     arguments::ServerArguments,
@@ -16,7 +16,7 @@ use std::{
     io::{self, IsTerminal},
 };
 
-/// `quorate group rebalance`
+/// The arguments of `quorate group rebalance`.
 #[derive(Args, Debug)]
 pub(crate) struct RebalanceArguments {
     /// Rebalance only this tenant's groups.
@@ -32,7 +32,8 @@ pub(crate) struct RebalanceArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// One hand-over after the other: each costs its group a moment, and what goes wrong goes wrong with one.
+/// Transfers leaderships one at a time, so that the brief unavailability, and any failure, affects only one
+/// group at a time.
 pub(super) async fn run(arguments: &RebalanceArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let scope =
@@ -67,7 +68,8 @@ async fn plan(client: &Client, scope: RebalanceScope) -> Result<RebalancePlan, F
     let listed = client.list_nodes().await?;
     if listed.placement.is_some() {
         match client.plan_rebalance(scope.clone()).await {
-            // Transfers need no catalog quorum, and a tenant may preview the rebalancing of its own groups.
+            // Fall back to planning locally: transfers need no catalog quorum, and a tenant may preview the
+            // rebalancing of its own groups.
             Err(error) if error.is_transient() || error.reason == reason::PERMISSION_DENIED => {}
             planned => return Ok(planned?),
         }
@@ -75,16 +77,16 @@ async fn plan(client: &Client, scope: RebalanceScope) -> Result<RebalancePlan, F
     Ok(fallback::plan_rebalance(client, &listed.nodes, &scope).await)
 }
 
-/// `group rebalance`
+/// The output of `quorate group rebalance`.
 #[derive(Debug, Serialize)]
 pub(crate) struct RebalanceReport {
-    /// In the order in which they were done.
+    /// The leadership transfers, in order of execution.
     pub(crate) hand_overs: Vec<HandOverReport>,
-    /// How many groups each node led before, and leads after.
+    /// The number of groups that each node leads before and after the transfers.
     nodes: Vec<LedByNode>,
-    /// Nodes that did not answer; what they lead is not counted.
+    /// The nodes that did not answer. The groups that they lead are not counted.
     silent_nodes: Vec<u64>,
-    /// Nothing was done.
+    /// Whether the transfers were only planned.
     dry_run: bool,
 }
 
@@ -95,16 +97,16 @@ struct LedByNode {
     after: u64,
 }
 
-/// A leadership that was handed over, or was not.
+/// The result of one leadership transfer.
 #[derive(Debug, Serialize)]
 pub(crate) struct HandOverReport {
-    /// The group.
+    /// The group's name.
     pub(crate) name: String,
-    /// The node that led it.
+    /// The node of the previous leader.
     pub(crate) from_node: u64,
-    /// The node that leads it, or was to.
+    /// The target node of the transfer.
     pub(crate) to_node: u64,
-    /// Why it does not.
+    /// The error, if the transfer failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) error: Option<Failure>,
 }
@@ -126,7 +128,7 @@ impl RebalanceReport {
         self.hand_overs.push(hand_over);
     }
 
-    /// How many hand-overs failed.
+    /// Returns the number of failed transfers.
     pub(crate) fn failed(&self) -> usize {
         self.hand_overs.iter().filter(|hand_over| hand_over.error.is_some()).count()
     }

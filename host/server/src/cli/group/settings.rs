@@ -1,4 +1,4 @@
-//! `quorate group set`: the execution version and the limits of existing groups.
+//! Implements `quorate group set`, which changes the execution version and the limits of existing groups.
 
 use crate::cli::{
     arguments::{ServerArguments, WaitArguments},
@@ -17,11 +17,12 @@ use serde::Serialize;
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::{Instant, sleep};
 
-/// How many groups `--all` changes at a time: each compiles its plugin and writes a snapshot.
+/// The number of groups that `--all` changes concurrently. Each change compiles the group's plugin and writes
+/// a snapshot.
 const GROUPS_IN_FLIGHT_MAX: usize = 4;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// `quorate group set`
+/// The arguments of `quorate group set`.
 #[derive(Args, Debug)]
 #[command(
     override_usage = "quorate group set [OPTIONS] <GROUP|--all> <--execution <VERSION>|--limit <NAME=NUMBER>>",
@@ -62,7 +63,7 @@ fn parse_execution(text: &str) -> Result<ExecutionVersion, String> {
 #[derive(Debug, Serialize)]
 struct GroupResult {
     name: String,
-    /// None if the group already had the settings, or on an error.
+    /// `None` if the group already had the settings, or on an error.
     reconfiguration: Option<UpgradeRow>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<Failure>,
@@ -136,7 +137,7 @@ pub(super) async fn run(arguments: &GroupSetArguments, output: Output) -> Result
     }
 }
 
-/// Requests the change and waits for its outcome. Returns none if the group already has the settings.
+/// Requests the change and waits for its outcome. Returns `None` if the group already has the settings.
 pub(super) async fn reconfigure(
     client: &Client,
     request: &ReconfigureGroupRequest,
@@ -149,7 +150,7 @@ pub(super) async fn reconfigure(
     }
     let end = Instant::now() + client.config().deadline;
     loop {
-        // Absent while the node that answers has not applied the request.
+        // The reconfiguration is not listed until the responding node has applied the request.
         let described = client.describe_group(name).await?;
         let found = described.upgrades.into_iter().find(|upgrade| upgrade.number == number);
         let outcome = found.as_ref().and_then(|found| found.outcome.as_ref());

@@ -1,4 +1,5 @@
-//! What is done about commands that trap: `quorate group poison` and `quorate group unfreeze`
+//! Implements `quorate group poison` and `quorate group unfreeze`, which control how a group handles repeated
+//! traps.
 
 use super::{GroupNameArguments, ranges::expand};
 use crate::cli::{
@@ -27,10 +28,10 @@ pub(super) async fn run(command: TrapsCommand, output: Output) -> Result<(), Fai
     }
 }
 
-/// `group unfreeze`
+/// The output of `quorate group unfreeze`.
 #[derive(Debug, Serialize)]
 pub(crate) struct UnfrozenReport {
-    /// The group.
+    /// The group's name.
     pub(crate) name: String,
 }
 
@@ -49,7 +50,7 @@ async fn unfreeze(arguments: &GroupNameArguments, output: Output) -> Result<(), 
     output.print(&UnfrozenReport { name })
 }
 
-/// `quorate group poison`
+/// The arguments of `quorate group poison`.
 #[derive(Args, Debug)]
 pub(crate) struct PoisonArguments {
     /// The group: tenant/name.
@@ -63,12 +64,12 @@ pub(crate) struct PoisonArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// `group poison`
+/// The output of `quorate group poison`.
 #[derive(Debug, Serialize)]
 pub(crate) struct PoisonReport {
-    /// The group.
+    /// The group's name.
     pub(crate) name: String,
-    /// It takes no more commands once so many have trapped in a row; 0: never.
+    /// The number of consecutive traps after which the group refuses commands. 0 disables freezing.
     pub(crate) freeze_after_traps: u32,
 }
 

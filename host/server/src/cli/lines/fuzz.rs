@@ -4,7 +4,7 @@ use super::{Line, Lines, MARK};
 use bytes::Bytes;
 use std::io::{BufReader, ErrorKind};
 
-/// Valid inputs: one byte for the line limit, one for the buffer size, and the file.
+/// Returns valid inputs. Each has one byte for the line limit, one for the buffer size, and then the file.
 pub fn seeds() -> Vec<Vec<u8>> {
     let seeds = [
         "\x07\x01put a 1\n\nput b 22\r\n \t\nget a",
@@ -34,7 +34,7 @@ pub fn run(input: &[u8]) -> bool {
     true
 }
 
-/// The same rules, with the whole file in memory.
+/// A reference implementation of the same rules, with the whole file in memory.
 fn reference(file: &[u8], bytes_max: usize) -> Vec<Line> {
     let mut lines = Vec::new();
     for (number, line) in (1_u64..).zip(file.split(|byte| *byte == b'\n')) {

@@ -1,8 +1,11 @@
+//! Tests of `quorate plugin new`.
+
 use super::template::{EXAMPLE, NAME};
 use super::*;
 use tempfile::TempDir;
 
-/// A folder with something like a clone in it. Its path has a word that stands for the plugin's name in templates.
+/// Creates a directory that looks like a clone of Quorate. Its path contains the `NAME` placeholder, which
+/// must not be replaced there.
 fn clone() -> TempDir {
     let folder = tempfile::Builder::new().prefix(NAME).tempdir().expect("a temporary folder");
     let sdk = folder.path().join(SDK_IN_CLONE);
@@ -36,7 +39,7 @@ fn a_plugin_is_begun_in_a_folder_of_its_name() {
     let manifest: toml::Table = read(&folder, "Cargo.toml").parse().expect("TOML");
     assert_eq!(manifest["package"]["metadata"]["quorate"]["retry_timers"].as_bool(), Some(true));
     assert_eq!(manifest["package"]["name"].as_str(), Some("ballot-box"));
-    // A sum that is too large ends a command in the component as it does in a test.
+    // An integer overflow must trap in the component, as it does in a test.
     assert_eq!(manifest["profile"]["release"]["overflow-checks"].as_bool(), Some(true));
     let lock = read(&folder, "Cargo.lock");
     assert!(lock.contains("name = \"ballot-box\"") && !lock.contains("greeter"), "{lock}");
@@ -119,7 +122,7 @@ fn other_languages_need_no_clone_and_get_a_copy_of_their_sdk() {
     ] {
         for (kind, example) in [(PluginKindArgument::Store, "tea"), (PluginKindArgument::Memory, "5")] {
             let here = tempfile::tempdir().expect("a temporary folder");
-            // A word of Rust, which is nothing to others.
+            // `loop` is a Rust keyword, but a valid name in the other languages.
             let asked = PluginNewArguments { lang, kind, ..arguments("loop") };
             let report = begin(&asked, here.path()).expect("it is made");
             assert_eq!(report.source, Path::new("loop").join(source));

@@ -1,4 +1,4 @@
-//! The printed form of a command or timer, and of its results.
+//! Formats replayed commands and timers, and their results.
 
 use crate::cli::payload::Payload;
 use quorate_backup::plan::time_text;
@@ -17,7 +17,7 @@ pub(super) fn one_line(text: impl Display) -> String {
     Payload(text.to_string().into()).to_string().replace('\n', "\\n")
 }
 
-/// A position in the log, and what happened there.
+/// A position in the log, and the command, timer or operation at that position.
 #[derive(Serialize)]
 pub(super) struct Heading {
     pub(super) index: u64,
@@ -142,7 +142,7 @@ pub(super) enum OutcomeReport {
     },
     /// A consumer was created, advanced or deleted.
     Applied,
-    /// The host answered, and the plugin's state is unchanged.
+    /// The host answered the request itself, and the plugin's state is unchanged.
     Skipped {
         message: String,
     },
@@ -194,7 +194,7 @@ impl Display for OutcomeReport {
     }
 }
 
-/// Everything that one call produced.
+/// The outcome and side effects of one plugin call.
 #[derive(Serialize)]
 pub(super) struct Effects {
     #[serde(flatten)]
@@ -216,7 +216,7 @@ struct EventReport {
 #[derive(Serialize)]
 struct TimerReport {
     id: u64,
-    /// Absent if the timer was cancelled.
+    /// The timer's new deadline, or `None` if it was canceled.
     at_ms: Option<u64>,
 }
 

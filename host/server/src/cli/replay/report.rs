@@ -45,10 +45,11 @@ pub(super) enum Line {
         before: OutcomeReport,
         after: OutcomeReport,
         restore_index: u64,
-        /// For a range, which is restored with its group and therefore by time.
+        /// The time to restore to, if the group is a range. A range is restored with its sharded group, and
+        /// therefore by time.
         #[serde(skip_serializing_if = "Option::is_none")]
         restore_time_ms: Option<u64>,
-        /// The entry's other commands, which a restore to `restore_index` also omits.
+        /// The number of other commands in the entry, which a restore to `restore_index` also omits.
         other_commands: u64,
     },
     Summary {

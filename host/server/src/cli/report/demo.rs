@@ -1,15 +1,15 @@
-//! `demo`: what [`quorate_demo`] found, for people.
+//! Formats the results of [`quorate_demo`] as text, for `quorate demo`.
 
 use crate::cli::output::{Report, size, table, table_text};
 use quorate_demo::{COUNTER, Check, DemoReport, GroupRow};
 
-/// Before a check that held.
+/// The mark of a check that passed.
 const HELD: &str = "✓";
 
-/// Before one that did not.
+/// The mark of a check that failed.
 const BROKEN: &str = "✗";
 
-/// What the column of unknown commands means.
+/// The footnote that explains the UNKNOWN column.
 const UNKNOWN: &str = "Unknown: commands in flight when the leader was killed. They may or may not have \
      been applied, and are not retried.";
 
@@ -82,7 +82,7 @@ fn verdict(checks: &[Check]) -> String {
     }
 }
 
-/// A time for people, in a fitting unit.
+/// Formats a duration in microseconds, milliseconds or seconds, depending on its size.
 fn time_text(microseconds: u64) -> String {
     match microseconds {
         0..1000 => format!("{microseconds} us"),

@@ -1,3 +1,5 @@
+//! The output of `quorate group create`, `list` and `describe`.
+
 use super::{
     MembersReport, ReplicaReport, UpgradeRow, kind_name,
     lifecycle::{Detached, Source},
@@ -18,7 +20,7 @@ use std::{
     fmt::Write,
 };
 
-/// A group as the catalog has it.
+/// A group's record in the catalog.
 #[derive(Debug, Serialize)]
 pub(crate) struct GroupRow {
     name: String,
@@ -30,7 +32,7 @@ pub(crate) struct GroupRow {
     #[serde(skip_serializing_if = "Option::is_none")]
     checkpoints: Option<&'static str>,
     leader_node: Option<u64>,
-    /// Whether it takes no commands and no queries for now.
+    /// Whether the group is paused, and so refuses commands and queries.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     paused: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -48,13 +50,13 @@ pub(crate) struct GroupRow {
     limits: BTreeMap<&'static str, u64>,
 }
 
-/// The kind of an alarm of a replica of which no snapshot can be taken.
+/// The alarm kind of a replica that cannot take a snapshot.
 const NO_SNAPSHOT: &str = "no_snapshot";
 
-/// Something that is wrong with a replica.
+/// An alarm about a replica.
 #[derive(Debug, Serialize)]
 struct AlarmRow {
-    /// Said of all but replicas that are broken.
+    /// The kind of alarm, or `None` for a broken replica.
     #[serde(skip_serializing_if = "Option::is_none")]
     kind: Option<&'static str>,
     node: u64,
@@ -64,7 +66,7 @@ struct AlarmRow {
     ended_ms: Option<u64>,
 }
 
-/// Something that an operator should look at on a node that holds a member.
+/// An alarm about a node that holds a member of the group.
 #[derive(Debug, Serialize)]
 struct NodeAlarmRow {
     node: u64,
@@ -102,7 +104,7 @@ impl From<v1::Group> for GroupRow {
             .collect();
         Self {
             kind: kind_name(group.kind()),
-            // Nodes from before execution versions send 0.
+            // Nodes that predate execution versions send 0.
             execution: group.execution.max(1),
             checkpoints: checkpoints(&group),
             detached: Detached::of(&group),
@@ -127,7 +129,7 @@ impl From<v1::Group> for GroupRow {
     }
 }
 
-/// How they are taken, where that makes a difference.
+/// Returns the checkpoint mode of a memory machine, or `None` for other kinds.
 fn checkpoints(group: &v1::Group) -> Option<&'static str> {
     match (group.kind(), group.checkpoints()) {
         (v1::MachineKind::Memory, v1::CheckpointMode::Background) => Some("background"),
@@ -141,8 +143,8 @@ impl GroupRow {
         &self.name
     }
 
-    /// The nodes that an operator should look at: their replicas are broken, or something else is wrong
-    /// there. And whether the group is paused, so that nobody looks for another cause of its silence.
+    /// Returns the ALARM column: the nodes with an open replica alarm or a node alarm. It also shows whether
+    /// the group is paused, so that operators do not look for another reason why it refuses requests.
     fn alarm(&self) -> String {
         let open = self.alarms.iter().filter(|alarm| alarm.ended_ms.is_none()).map(|alarm| alarm.node);
         let nodes: BTreeSet<u64> = open.chain(self.node_alarms.iter().map(|alarm| alarm.node)).collect();
@@ -179,7 +181,7 @@ impl Report for GroupRow {
     }
 }
 
-/// `group create`
+/// The output of `quorate group create`.
 #[derive(Debug, Serialize)]
 pub(crate) struct GroupCreated {
     #[serde(flatten)]
@@ -193,18 +195,19 @@ impl Report for GroupCreated {
     }
 }
 
-/// `group list`
+/// The output of `quorate group list`.
 #[derive(Debug, Serialize)]
 pub(crate) struct GroupList {
-    /// In the order of their names.
+    /// The groups, sorted by name.
     pub(crate) groups: Vec<GroupRow>,
-    /// The nodes that could take replicas.
+    /// The nodes that could accept new replicas.
     #[serde(skip)]
     pub(crate) open_nodes: Vec<u64>,
 }
 
 impl GroupList {
-    /// That a group is lost with its node, and how to have more replicas of it.
+    /// Returns a warning about groups with a single replica, with the command to add more. Returns `None` if
+    /// there is no such group or no other open node.
     fn alone(&self) -> Option<String> {
         let alone: Vec<&GroupRow> = self.groups.iter().filter(|group| group.members.len() == 1).collect();
         let first = *alone.first()?;
@@ -255,17 +258,17 @@ impl Report for GroupList {
     }
 }
 
-/// `group describe`
+/// The output of `quorate group describe`.
 #[derive(Debug, Serialize)]
 pub(crate) struct GroupReport {
-    /// The group.
+    /// The group's record in the catalog.
     #[serde(flatten)]
     pub(crate) group: GroupRow,
-    /// The last changes of the version that it runs, the newest last.
+    /// The most recent upgrades, oldest first.
     pub(crate) upgrades: Vec<UpgradeRow>,
-    /// Its members, as its leader sees them.
+    /// The members according to the leader.
     pub(crate) membership: MembersReport,
-    /// Its replicas, as the nodes that hold them see them.
+    /// The status of each replica according to its own node.
     pub(crate) replicas: Vec<ReplicaReport>,
     /// Nodes that hold a replica and did not answer.
     pub(crate) silent_nodes: Vec<u64>,

@@ -1,4 +1,4 @@
-//! What commands print: one type each, with its JSON fields and its text for people.
+//! The output types of the commands. Each defines its JSON fields and its human-readable text.
 
 mod answer;
 mod built;
@@ -39,7 +39,7 @@ mod tests;
 
 use quorate_proto::v1;
 
-/// `memory` or `store`.
+/// Returns the display name of a machine kind: `memory` or `store`.
 fn kind_name(kind: v1::MachineKind) -> &'static str {
     match kind {
         v1::MachineKind::Unspecified => "unknown",
@@ -48,7 +48,7 @@ fn kind_name(kind: v1::MachineKind) -> &'static str {
     }
 }
 
-/// 0 stands for "none" on the wire.
+/// Converts a node ID from the wire, where 0 means no node.
 fn some_node(node: u64) -> Option<u64> {
     (node != 0).then_some(node)
 }

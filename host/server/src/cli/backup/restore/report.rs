@@ -19,7 +19,8 @@ pub(crate) struct RestoredGroupReport {
     id: u64,
     plugin: String,
     replicas: u64,
-    /// Only for a sharded group. `source` then has the name, ID and index of the first range.
+    /// The number of ranges, if the group is sharded. `source` then has the name, ID and index of the first
+    /// range.
     #[serde(skip_serializing_if = "Option::is_none")]
     ranges: Option<u32>,
     start_index: u64,
