@@ -92,7 +92,7 @@ fn nobody_votes_before_it_has_caught_up() {
     now[4].is_live = false;
     let waits = MembersStep::Wait(MembersWait::CatchUp(vec![NodeId(40), NodeId(50)]));
     assert_eq!(step(&now, &voters(&[1, 2, 3, 4, 5])), waits);
-    assert_eq!(step(&now, &voters(&[1, 4, 5])), waits, "and nobody leaves before");
+    assert_eq!(step(&now, &voters(&[1, 4, 5])), waits, "no member is removed before the learners catch up");
     // The change does not wait for members that remain learners.
     let wanted = [voters(&[1, 2]), vec![learner(4), learner(5)]].concat();
     assert_eq!(step(&now, &wanted), MembersStep::Propose(wanted.clone()));
@@ -104,7 +104,7 @@ fn a_change_that_would_leave_no_majority_waits() {
     now[2].is_live = false;
     let waits = MembersStep::Wait(MembersWait::Majority(vec![NodeId(30)]));
     assert_eq!(step(&now, &voters(&[1, 3])), waits);
-    assert_eq!(step(&now, &voters(&[1, 2])), MembersStep::Propose(voters(&[1, 2])), "the dead one may go");
+    assert_eq!(step(&now, &voters(&[1, 2])), MembersStep::Propose(voters(&[1, 2])), "the dead voter can be removed");
     let MembersStep::Wait(waits) = waits else { unreachable!() };
     assert!(waits.to_string().contains("node 30"), "{waits}");
 }
@@ -114,7 +114,7 @@ fn a_joint_configuration_is_left_before_anything_else() {
     let now = well(&voters(&[1, 2]));
     let wait = MembersStep::Wait(MembersWait::Joint);
     assert_eq!(members_step(ReplicaId(1), &now, true, &voters(&[1])), wait);
-    assert_eq!(members_step(ReplicaId(1), &now, true, &voters(&[1, 2])), wait, "it is not done either");
+    assert_eq!(members_step(ReplicaId(1), &now, true, &voters(&[1, 2])), wait, "a joint configuration never counts as done");
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn the_leadership_is_handed_to_one_that_may_have_it() {
     now[2].may_lead = false;
     assert_eq!(step(&now, &voters(&[2, 3])), MembersStep::HandOver(ReplicaId(2)));
     let priority = MembersStep::Wait(MembersWait::Priority(vec![NodeId(30)]));
-    assert_eq!(step(&now, &voters(&[3])), priority, "nobody would ever lead");
+    assert_eq!(step(&now, &voters(&[3])), priority, "no remaining voter could lead");
     now[2].may_lead = true;
     assert_eq!(step(&now, &voters(&[3])), MembersStep::HandOver(ReplicaId(3)));
 }

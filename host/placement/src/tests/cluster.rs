@@ -245,6 +245,6 @@ impl Cluster {
                 return;
             }
         }
-        panic!("the decisions do not cease: {:#?}", self.plan().decisions);
+        panic!("the planner does not converge: {:#?}", self.plan().decisions);
     }
 }

@@ -259,11 +259,11 @@ mod tests {
 
     #[test]
     fn nodes_start_with_what_is_made_for_them_and_nothing_is_made_twice() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a temporary directory");
         let config = folder.path().join("quorate.toml");
         let nodes = "nodes = [{ id = 1, address = \"127.0.0.1:1\" }, { id = 2, address = \"[::1]:1\" }]";
         let text = format!("cluster = \"blue\"\nnode = 1\nfolder = \"data\"\n{nodes}");
-        fs::write(&config, text).expect("room");
+        fs::write(&config, text).expect("the configuration is written");
         let mut arguments = CertificatesCreateArguments {
             config,
             folder: folder.path().join("certificates"),
@@ -271,7 +271,7 @@ mod tests {
             valid: Duration::from_secs(3600),
             renew: false,
         };
-        assert_eq!(create(&arguments).expect("made").files.len(), 6);
+        assert_eq!(create(&arguments).expect("the certificates are created").files.len(), 6);
         let made = arguments.folder.clone();
         let load = |node: u64| {
             let settings = TlsSettings {
@@ -282,27 +282,27 @@ mod tests {
                 plain: Plain::default(),
                 public: None,
             };
-            Certificates::load(settings, NodeId(node)).expect("it is believed")
+            Certificates::load(settings, NodeId(node)).expect("the certificate is trusted")
         };
         let (one, _) = (load(1), load(2));
         assert_eq!(one.reload(), Ok(false));
         assert!(create(&arguments).expect("nothing to do").files.is_empty());
         arguments.renew = true;
         arguments.names.clear();
-        assert_eq!(create(&arguments).expect("anew").files.len(), 4);
+        assert_eq!(create(&arguments).expect("the certificates are renewed").files.len(), 4);
         for (node, address) in [(1, "127.0.0.1"), (2, "::1")] {
             let names = certified_names(&read(&made.join(format!("node-{node}.pem"))).expect("it exists"));
             let [own, at, other] = &names[..] else { panic!("{names:?}") };
             assert_eq!((own, other.as_str()), (&node_name("blue", NodeId(node)), "quorate.example"));
             assert_eq!(at.parse::<IpAddr>().ok(), address.parse().ok());
         }
-        let mode = fs::metadata(made.join("node-1.key")).expect("it is there").permissions().mode();
+        let mode = fs::metadata(made.join("node-1.key")).expect("the key exists").permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
-        assert_eq!(one.reload(), Ok(true), "it is another one, of the same authority");
+        assert_eq!(one.reload(), Ok(true), "the renewed certificate from the same CA is loaded");
         // Removing the CA certificate recreates it from the same key, and the node certificates stay valid.
-        fs::remove_file(made.join(AUTHORITIES)).expect("it is there");
+        fs::remove_file(made.join(AUTHORITIES)).expect("the CA certificate exists");
         arguments.renew = false;
-        assert_eq!(create(&arguments).expect("anew").files, [made.join(AUTHORITIES)]);
+        assert_eq!(create(&arguments).expect("the CA certificate is recreated").files, [made.join(AUTHORITIES)]);
         assert_eq!(one.reload(), Ok(true));
     }
 }

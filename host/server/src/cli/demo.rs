@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn a_file_that_is_none_ends_with_the_exit_code_of_wrong_use() {
         let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml");
-        let failure = read_packages(&manifest).expect_err("a manifest");
+        let failure = read_packages(&manifest).expect_err("a manifest is not a lock file");
         assert_eq!((failure.reason.as_str(), failure.exit), (reason::FILE_FAILED, Exit::Usage));
     }
 }

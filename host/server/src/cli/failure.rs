@@ -85,7 +85,7 @@ mod tests {
     #[test]
     fn a_failure_in_json_has_stable_fields() {
         let failure = Failure::new("NO_QUORUM", "nothing came").cure("start them").exit(Exit::Unknown);
-        let json = serde_json::to_string(&failure).expect("it is plain");
+        let json = serde_json::to_string(&failure).expect("a failure is serializable");
         assert_eq!(json, r#"{"reason":"NO_QUORUM","message":"nothing came","cure":"start them"}"#);
     }
 }

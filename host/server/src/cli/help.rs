@@ -54,7 +54,7 @@ mod tests {
     #[test]
     fn every_error_is_explained() {
         for reason in reason::ALL {
-            let section = errors(Some(&reason.to_lowercase())).expect("it stands on the page");
+            let section = errors(Some(&reason.to_lowercase())).expect("the error is documented");
             assert!(section.starts_with(reason) && section.contains("**Remedy:**"), "{section}");
         }
         assert_eq!(errors(Some("NOTHING")).expect_err("no such error").exit, Exit::Usage);
@@ -76,7 +76,7 @@ mod tests {
     #[test]
     fn the_page_lists_every_command() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/commands.md");
-        let page = fs::read_to_string(&path).expect("the page is there");
+        let page = fs::read_to_string(&path).expect("the page exists");
         let (before, _) = page.split_once(TABLE_HEAD).expect("the page has the table");
         let mut expected = format!("{before}{TABLE_HEAD}");
         rows("quorate", &Arguments::command(), &mut expected);
@@ -85,7 +85,8 @@ mod tests {
         } else {
             assert_eq!(
                 page, expected,
-                "QUORATE_WRITE_DOCS=1 cargo test -p quorate-server the_page writes it"
+                "the page is outdated; regenerate it with QUORATE_WRITE_DOCS=1 cargo test -p \
+                     quorate-server the_page"
             );
         }
     }

@@ -287,7 +287,7 @@ mod tests {
         // A two-byte buffer makes lines span several reads.
         let mut lines = Lines::new(BufReader::with_capacity(2, text), bytes_max);
         let mut all = Vec::new();
-        while let Some(line) = lines.next().expect("memory can be read") {
+        while let Some(line) = lines.next().expect("reading from memory succeeds") {
             let text = line.command.map(|bytes| String::from_utf8(bytes.to_vec()).expect("text"));
             all.push((line.number, text));
         }
@@ -321,10 +321,10 @@ mod tests {
         assert_eq!(lines("\u{feff}\r\na".as_bytes(), 100), [some(2, "a")]);
         assert_eq!(lines("\u{feff}1234\r\n12345".as_bytes(), 4), [some(1, "1234"), (2, None)]);
         let wide: Vec<u8> = "\u{feff}put a 1\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
-        let error = Lines::new(wide.as_slice(), 100).next().expect_err("no commands");
+        let error = Lines::new(wide.as_slice(), 100).next().expect_err("UTF-16 is refused");
         assert!(error.to_string().contains("save it as UTF-8"), "{error}");
         let mut bytes = Lines::new(&b"\xff\xfe1\n"[..], 100);
-        let line = bytes.next().expect("no text, and no error").expect("a line");
+        let line = bytes.next().expect("binary data is accepted").expect("a line");
         assert_eq!(line.command.as_deref(), Some(&b"\xff\xfe1"[..]));
     }
 
@@ -356,12 +356,12 @@ mod tests {
     #[tokio::test]
     async fn a_file_is_read_to_its_end_and_its_bytes_are_counted() {
         let mut file = tempfile::NamedTempFile::new().expect("a temporary file");
-        file.write_all(b"a\n\nb\n").expect("room");
-        let mut source = open(file.path()).expect("it is there");
+        file.write_all(b"a\n\nb\n").expect("the file is written");
+        let mut source = open(file.path()).expect("the file exists");
         assert_eq!(source.bytes_total, Some(5));
         let mut numbers = Vec::new();
         while let Some(line) = source.lines.recv().await {
-            numbers.push(line.expect("it can be read").number);
+            numbers.push(line.expect("the line is read").number);
         }
         assert_eq!(numbers, [1, 3]);
         assert_eq!(source.bytes_read.load(Ordering::Relaxed), 5);
@@ -369,16 +369,16 @@ mod tests {
 
     #[test]
     fn a_file_that_cannot_be_read_is_named() {
-        let folder = tempfile::tempdir().expect("a temporary folder");
+        let folder = tempfile::tempdir().expect("a temporary directory");
         for path in [folder.path().join("missing"), folder.path().to_owned()] {
-            let failure = open(&path).err().expect("no file");
+            let failure = open(&path).err().expect("the path is not a readable file");
             assert_eq!(failure.reason, reason::FILE_FAILED);
             assert!(failure.message.contains(&*path.to_string_lossy()), "{}", failure.message);
-            assert_eq!(read_whole(&path, 10).expect_err("no file").reason, reason::FILE_FAILED);
+            assert_eq!(read_whole(&path, 10).expect_err("the path is not a readable file").reason, reason::FILE_FAILED);
         }
         let file = folder.path().join("file");
-        std::fs::write(&file, b"12345").expect("room");
-        assert_eq!(read_whole(&file, 5).expect("it fits"), "12345");
+        std::fs::write(&file, b"12345").expect("the file is written");
+        assert_eq!(read_whole(&file, 5).expect("the file is within the limit"), "12345");
         assert!(read_whole(&file, 4).is_err());
     }
 }

@@ -232,12 +232,12 @@ mod tests {
 
     #[test]
     fn the_file_is_named_after_the_whole_name_of_the_folder() {
-        let parent = tempfile::tempdir().expect("a temporary folder");
+        let parent = tempfile::tempdir().expect("a temporary directory");
         for (name, file) in [("kv", "kv.wasm"), ("my.plugin", "my.plugin.wasm")] {
             let folder = parent.path().join(name);
-            std::fs::create_dir(&folder).expect("room");
+            std::fs::create_dir(&folder).expect("the directory is created");
             let arguments = PluginBuildArguments { folder, out: None };
-            assert_eq!(default_out(&arguments).expect("it is there"), PathBuf::from(file));
+            assert_eq!(default_out(&arguments).expect("the directory exists"), PathBuf::from(file));
         }
     }
 }

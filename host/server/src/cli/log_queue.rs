@@ -149,11 +149,11 @@ mod tests {
         });
         queue.flush(PATIENCE);
         queue.push(b"end\n");
-        let read = u64::try_from(read.join().expect("no panic")).expect("few");
+        let read = u64::try_from(read.join().expect("no panic")).expect("the count fits in u64");
         // Dropped lines are reported after each write, and there may be several writes before the pipe is
         // full.
         let lost: u64 = told.lock().expect("no panic").iter().sum();
-        assert!(lost > 0, "it had room for all");
+        assert!(lost > 0, "no line was dropped");
         assert_eq!(read + lost, LINES);
     }
 

@@ -129,7 +129,7 @@ pub(crate) async fn reader_gone() {
 }
 
 fn json(value: &impl Serialize) -> String {
-    serde_json::to_string(value).expect("reports are plain values with text as keys")
+    serde_json::to_string(value).expect("reports are plain values with string keys")
 }
 
 /// Prints a line to standard error, and ignores write errors.

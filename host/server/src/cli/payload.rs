@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn json_has_a_string_for_text_and_hex_for_the_rest() {
-        assert_eq!(serde_json::to_string(&payload(b"a\"b")).expect("plain"), r#""a\"b""#);
-        assert_eq!(serde_json::to_string(&payload(b"\xff\x01")).expect("plain"), r#"{"hex":"ff01"}"#);
+        assert_eq!(serde_json::to_string(&payload(b"a\"b")).expect("a payload is serializable"), r#""a\"b""#);
+        assert_eq!(serde_json::to_string(&payload(b"\xff\x01")).expect("a payload is serializable"), r#"{"hex":"ff01"}"#);
     }
 }

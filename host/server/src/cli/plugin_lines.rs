@@ -51,9 +51,9 @@ mod tests {
         let many: Vec<LogLine> = (3..=SHOWN_LINES_MAX + 5).map(line).collect();
         lines.add(&many);
         lines.add(&[line(0), line(0)]);
-        let text = lines.below("it said").expect("there are some");
+        let text = lines.below("it said").expect("lines were added");
         let end = format!("\n    info line {SHOWN_LINES_MAX}\n    (7 more lines omitted)");
         assert!(text.ends_with(&end), "{text}");
-        assert_eq!(serde_json::to_value(&lines).expect("a plain value")["left_out"], 7);
+        assert_eq!(serde_json::to_value(&lines).expect("the lines are serializable")["left_out"], 7);
     }
 }

@@ -178,7 +178,7 @@ mod tests {
             report.add(HandOverReport { name: "acme/a".to_owned(), from_node: 1, to_node: 2, error });
         }
         assert_eq!(report.failed(), 1);
-        let json = serde_json::to_value(&report).expect("it is plain");
+        let json = serde_json::to_value(&report).expect("the report is serializable");
         assert_eq!(
             json["nodes"],
             json!([{"node": 1, "before": 3, "after": 2}, {"node": 2, "before": 0, "after": 1}])

@@ -343,7 +343,7 @@ mod tests {
         assert_eq!(RecoveriesReport::new(vec![recovered()]).failure(), None);
         assert_eq!(RecoveriesReport::new(Vec::new()).failure(), None);
         let report = RecoveriesReport::new(vec![recovered(), (lost("acme/b", &[]), Err(Vec::new()))]);
-        let failure = report.failure().expect("one of them failed");
+        let failure = report.failure().expect("one recovery failed");
         assert_eq!(
             (failure.exit, failure.message.as_str()),
             (Exit::Failed, "1 of 2 groups were not recovered")

@@ -287,7 +287,7 @@ mod tests {
         let group = Group { name: "acme/a".to_owned(), plugin: "acme/kv@1".to_owned(), ..Group::default() };
         let failed = UpgradeOutcome { failure: "it traps".to_owned(), ..UpgradeOutcome::default() };
         let last = Upgrade { to: "acme/kv@2".to_owned(), outcome: Some(failed), ..Upgrade::default() };
-        let outcome = |asked| outcome(&group, &group, Some(last.clone()), asked).expect("it was heard of");
+        let outcome = |asked| outcome(&group, &group, Some(last.clone()), asked).expect("the node has applied the request");
         let back = outcome(Some("acme/kv@1"));
         assert_eq!((back.failure(), back.human().as_str()), (None, "acme/a already runs acme/kv@1"));
         for asked in [Some("acme/kv@2"), None] {
@@ -295,7 +295,7 @@ mod tests {
         }
         let sharded = Group { plugin: last.to.clone(), sharding: Some(Default::default()), ..group.clone() };
         let rollout = super::outcome(&sharded, &sharded, Some(last.clone()), Some(&last.to));
-        assert_eq!(rollout.expect("it was heard of").failure(), Some("it traps"));
+        assert_eq!(rollout.expect("the node has applied the request").failure(), Some("it traps"));
     }
 
     #[test]

@@ -7,10 +7,10 @@ use tempfile::TempDir;
 /// Creates a directory that looks like a clone of Quorate. Its path contains the `NAME` placeholder, which
 /// must not be replaced there.
 fn clone() -> TempDir {
-    let folder = tempfile::Builder::new().prefix(NAME).tempdir().expect("a temporary folder");
+    let folder = tempfile::Builder::new().prefix(NAME).tempdir().expect("a temporary directory");
     let sdk = folder.path().join(SDK_IN_CLONE);
-    fs::create_dir_all(&sdk).expect("room");
-    fs::write(sdk.join("Cargo.toml"), format!("[package]\n{SDK_PACKAGE}\n")).expect("room");
+    fs::create_dir_all(&sdk).expect("the directory is created");
+    fs::write(sdk.join("Cargo.toml"), format!("[package]\n{SDK_PACKAGE}\n")).expect("the manifest is written");
     folder
 }
 
@@ -32,8 +32,8 @@ fn read(folder: &Path, file: &str) -> String {
 fn a_plugin_is_begun_in_a_folder_of_its_name() {
     let clone = clone();
     let here = clone.path().join("deep/down");
-    fs::create_dir_all(&here).expect("room");
-    let report = begin(&arguments("ballot-box"), &here).expect("it is made");
+    fs::create_dir_all(&here).expect("the directory is created");
+    let report = begin(&arguments("ballot-box"), &here).expect("the plugin is created");
     assert_eq!((report.name.as_str(), report.folder.as_path()), ("ballot-box", Path::new("ballot-box")));
     let folder = here.join("ballot-box");
     let manifest: toml::Table = read(&folder, "Cargo.toml").parse().expect("TOML");
@@ -55,21 +55,21 @@ fn a_plugin_is_begun_in_a_folder_of_its_name() {
 
 #[test]
 fn nothing_is_left_of_a_plugin_that_cannot_be_written() {
-    let here = TempDir::new().expect("a temporary folder");
+    let here = TempDir::new().expect("a temporary directory");
     let folder = here.path().join("ballot-box");
-    fs::create_dir(&folder).expect("room");
+    fs::create_dir(&folder).expect("the directory is created");
     let files = ["src", "src/lib.rs"].map(|file| (file.to_owned(), String::new()));
-    let error = fill(&folder, files.into()).expect_err("a file is no folder");
+    let error = fill(&folder, files.into()).expect_err("`src` is a file, not a directory");
     assert!(matches!(error, NewPluginError::Io { .. }), "{error}");
-    assert!(!folder.exists(), "the next try makes it again");
+    assert!(!folder.exists(), "the directory must be removed so that a retry can create it");
 }
 
 #[test]
 fn a_memory_machine_is_begun_when_it_is_asked_for_and_an_sdk_is_taken_that_is_named() {
-    let (clone, here) = (clone(), tempfile::tempdir().expect("a temporary folder"));
+    let (clone, here) = (clone(), tempfile::tempdir().expect("a temporary directory"));
     let sdk = Some(clone.path().join(SDK_IN_CLONE));
     let asked = PluginNewArguments { kind: PluginKindArgument::Memory, sdk, ..arguments("sum") };
-    begin(&asked, here.path()).expect("it is made");
+    begin(&asked, here.path()).expect("the plugin is created");
     assert!(read(here.path(), "sum/src/lib.rs").contains("export_memory_machine!"));
     assert!(read(here.path(), "sum/README.md").contains("submit me/first 5"));
 }
@@ -78,9 +78,9 @@ fn a_memory_machine_is_begun_when_it_is_asked_for_and_an_sdk_is_taken_that_is_na
 fn what_is_there_is_left_alone() {
     let clone = clone();
     let folder = clone.path().join("mine");
-    fs::create_dir(&folder).expect("room");
-    fs::write(folder.join("Cargo.toml"), "precious").expect("room");
-    let error = begin(&arguments("mine"), clone.path()).expect_err("it is there");
+    fs::create_dir(&folder).expect("the directory is created");
+    fs::write(folder.join("Cargo.toml"), "precious").expect("the file is written");
+    let error = begin(&arguments("mine"), clone.path()).expect_err("the directory already exists");
     assert!(matches!(error, NewPluginError::Exists(_)), "{error}");
     assert_eq!(read(&folder, "Cargo.toml"), "precious");
     assert_eq!(Failure::from(error).reason, reason::FILE_FAILED);
@@ -104,9 +104,9 @@ fn names_that_cargo_or_a_cluster_would_refuse_are_refused() {
 
 #[test]
 fn with_a_wrong_sdk_nothing_is_made() {
-    let here = tempfile::tempdir().expect("a temporary folder");
+    let here = tempfile::tempdir().expect("a temporary directory");
     let wrong = PluginNewArguments { sdk: Some("here".into()), ..arguments("mine") };
-    let error = begin(&wrong, here.path()).expect_err("that is no SDK");
+    let error = begin(&wrong, here.path()).expect_err("the path is not an SDK");
     assert!(matches!(error, NewPluginError::NotSdk(_)), "{error}");
     assert!(!here.path().join("mine").exists());
 }
@@ -121,10 +121,10 @@ fn other_languages_need_no_clone_and_get_a_copy_of_their_sdk() {
         (PluginLanguageArgument::Go, "machine.go", "go/quorate/quorate.go"),
     ] {
         for (kind, example) in [(PluginKindArgument::Store, "tea"), (PluginKindArgument::Memory, "5")] {
-            let here = tempfile::tempdir().expect("a temporary folder");
+            let here = tempfile::tempdir().expect("a temporary directory");
             // `loop` is a Rust keyword, but a valid name in the other languages.
             let asked = PluginNewArguments { lang, kind, ..arguments("loop") };
-            let report = begin(&asked, here.path()).expect("it is made");
+            let report = begin(&asked, here.path()).expect("the plugin is created");
             assert_eq!(report.source, Path::new("loop").join(source));
             let folder = here.path().join("loop");
             let description: toml::Table = read(&folder, "quorate.toml").parse().expect("TOML");
@@ -132,7 +132,7 @@ fn other_languages_need_no_clone_and_get_a_copy_of_their_sdk() {
             assert_eq!(description["plugin"]["name"].as_str(), Some("loop"));
             assert!(folder.join(source).is_file());
             let (_, copy) = sdk.split_once('/').expect("a language and a path");
-            assert!(read(&folder, copy) == read(&sdks, sdk), "{copy} is not what the SDK has");
+            assert!(read(&folder, copy) == read(&sdks, sdk), "{copy} differs from the SDK's file");
             let readme = read(&folder, "README.md");
             assert!(readme.contains(&format!("submit me/first {example}")), "{readme}");
             assert!(!readme.contains(NAME) && !readme.contains("SOURCE"), "{readme}");
@@ -146,10 +146,10 @@ fn other_languages_need_no_clone_and_get_a_copy_of_their_sdk() {
 
 #[test]
 fn a_plugin_in_go_may_have_the_name_of_a_package_of_go() {
-    let here = tempfile::tempdir().expect("a temporary folder");
+    let here = tempfile::tempdir().expect("a temporary directory");
     for name in ["time", "quorate"] {
         let asked = PluginNewArguments { lang: PluginLanguageArgument::Go, ..arguments(name) };
-        begin(&asked, here.path()).expect("it is made");
+        begin(&asked, here.path()).expect("the plugin is created");
         let module = read(&here.path().join(name), "go.mod");
         assert!(module.lines().any(|line| line == format!("module example/{name}")), "{module}");
     }
@@ -165,10 +165,10 @@ fn typed_templates_are_complete_and_include_only_their_own_tests() {
         (Python, "quorate.toml", "kind = \"typed\""),
         (Go, "go.mod", "example/seats"),
     ] {
-        let here = tempfile::tempdir().expect("a temporary folder");
+        let here = tempfile::tempdir().expect("a temporary directory");
         let sdk = (lang == Rust).then(|| rust.clone());
         let asked = PluginNewArguments { lang, typed: lang != Ts, sdk, ..arguments("seats") };
-        let report = begin(&asked, here.path()).expect("it is made");
+        let report = begin(&asked, here.path()).expect("the plugin is created");
         assert!(report.typed && here.path().join(&report.source).is_file(), "{report:?}");
         let folder = here.path().join("seats");
         assert!(read(&folder, manifest).contains(marker), "{lang:?}");
