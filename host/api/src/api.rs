@@ -1,4 +1,4 @@
-//! What all services of the API are made of, and how each of them answers a call.
+//! The state that all API services share, and the steps that every call passes through.
 
 use super::{
     ApiError,
@@ -17,7 +17,7 @@ use std::{future::Future, sync::Arc, time::Instant};
 use tokio::sync::Mutex;
 use tonic::{Request, Response, Status};
 
-/// Every service of `quorate.v1`: each has a file with the calls that it takes.
+/// Implements every service of `quorate.v1`. The handlers of each service are in their own module.
 #[derive(Clone)]
 pub(super) struct Api {
     pub(super) node: NodeHandle,
@@ -41,11 +41,11 @@ impl Api {
         }
     }
 
-    /// Answers a call: lets it in, finds out who calls and whether that one may, gives it its deadline, and
-    /// tells errors one way.
+    /// Runs a call's handler with the common steps: passes the shutdown gate, authenticates and authorizes
+    /// the caller, derives the deadline, and converts errors to a gRPC status.
     ///
-    /// Boxed, so that the compiler finds out once that this may go from thread to thread, and not for each of a
-    /// hundred methods, which takes minutes.
+    /// The future is boxed so that the compiler proves it `Send` only once. Proving that for each of a
+    /// hundred methods takes minutes.
     pub(super) fn answer<'a, Asked, Answer, Work>(
         &'a self,
         request: Request<Asked>,
@@ -59,7 +59,7 @@ impl Api {
         self.answer_to(request, |asked, deadline, _| work(asked, deadline))
     }
 
-    /// The same, where the answer depends on who asks.
+    /// Like `handle`, but also passes the caller's `AuthContext` to the handler.
     pub(super) fn answer_to<'a, Asked, Answer, Work>(
         &'a self,
         request: Request<Asked>,
@@ -99,13 +99,14 @@ impl Api {
         asked.check(&asker)?;
         let _permit = self.pace(Asked::ACT, asked.subject(), &asker, deadline).await?;
         let note = asked.note(&asker);
-        // Operators make no other calls.
+        // Errors are redacted only for operators, who cannot make any other calls.
         let is_of_operators = matches!(Asked::ACT.needs(), Needs::Operator | Needs::RoleOrOperator(_));
         let may_redact = is_of_operators.then(|| asker.clone());
         let caller = asker.caller();
         let answered = on_behalf_of(caller, work(asked, deadline, asker)).await;
         if Asked::IS_LIST {
-            // The list may come from a newer catalog state, in which another tenant has the name of the caller's.
+            // The list may come from a newer catalog state, in which the caller's tenant was deleted and its
+            // name reused.
             self.node.rights.allow(&caller, Asked::ACT, Anything).map_err(ApiError::from)?;
         }
         if let Some(note) = note {
@@ -118,7 +119,7 @@ impl Api {
         Ok(Response::new(answered?))
     }
 
-    /// Waits until the node admits a tenant's management call. Other calls pass at once.
+    /// Waits until the node admits a tenant's management call. Other calls pass immediately.
     pub(super) async fn pace(
         &self,
         act: Act,
@@ -138,7 +139,7 @@ impl Api {
         Ok(Some(permit))
     }
 
-    /// How many uploads and watches there are.
+    /// Returns the numbers of active uploads and watches.
     pub(super) fn in_use(&self) -> (usize, usize) {
         self.node.quotas.in_use()
     }

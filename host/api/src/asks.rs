@@ -1,19 +1,21 @@
-//! What each message asks for, as the file of its service says. A message that is not named there is answered
-//! by no call: rights are decided by it before anything is done.
+//! Maps each request message to the action that it needs, the objects to authorize, and its audit record.
+//!
+//! Each service declares its messages with the macros of this module. `Api::handle` accepts only declared
+//! messages, so a handler cannot run without authorization.
 
 use super::{ApiError, asker::Asker};
 use quorate_runtime::ActNote;
 
 pub(super) use quorate_catalog::Act;
 
-/// A message that asks for something.
+/// A request message with its authorization and audit rules.
 pub(super) trait Asks {
-    /// What it asks for.
+    /// The action that the caller's role must permit.
     const ACT: Act;
-    /// Whether the answer lists objects by the name of their tenant.
+    /// Whether the response lists objects that are selected by the name of their tenant.
     const IS_LIST: bool = false;
 
-    /// Whether whoever asks may do it to what the message names.
+    /// Checks that the caller may perform the action on the objects that the message names.
     fn check(&mut self, asker: &Asker) -> Result<(), ApiError>;
 
     /// The group, plugin or tenant that the message changes or lists. Empty if there is none.
@@ -21,15 +23,20 @@ pub(super) trait Asks {
         ""
     }
 
-    /// Has it written down that this is done, unless an entry of the catalog tells that; none: it changes nothing.
+    /// Starts the call's audit record. Returns `None` if the call is not audited, typically because it
+    /// changes nothing.
     fn note(&self, _asker: &Asker) -> Option<ActNote> {
         None
     }
 }
 
-/// Takes rows of the form `message => act told of group, field by check`: fields of the message, and the methods
-/// of `Asker` that say whether it may name them. An act that changes something is told of by an entry of the
-/// catalog if it succeeds (`told of` a group, `told for` a tenant, `told as` a plugin, `told in cluster`), or by none (`untold of`).
+/// Implements `ApiRequest` for each row. A row has these parts, in order:
+///
+/// - The message type and its action.
+/// - An optional audit clause, which names the audited object: a field with a group, a tenant or a plugin, or
+///   else the cluster. Usually a catalog entry records a successful call, and the node audits only failures.
+///   For a call on a group that does not change the catalog, the node audits both.
+/// - Any number of `field by method` pairs. Each method of `AuthContext` authorizes the value of its field.
 macro_rules! asks {
     ($(
         $message:ty => $act:ident
@@ -74,7 +81,8 @@ macro_rules! asks {
     };
 }
 
-/// Takes rows of the form `message => act, field`: the tenant of which it asks for a list, or for all.
+/// Implements `ApiRequest` for list requests, from rows of the form `message => action, field`. The field is
+/// the tenant filter, which is restricted to the caller's tenant.
 macro_rules! lists {
     ($($message:ty => $act:ident, $field:ident;)+) => {
         $(impl $crate::asks::Asks for $message {

@@ -1,4 +1,4 @@
-//! `quorate.v1.Commands`.
+//! Implements the `quorate.v1.Commands` service: commands, sessions, queries and watches.
 
 use super::{api::Api, asks::asks, batch, convert, idempotency, submit_stream, validate, watch};
 use quorate_consensus::Command;
@@ -7,7 +7,8 @@ use quorate_tls::ConnectionInfo;
 use tonic::{Request, Response, Status, Streaming};
 
 asks! {
-    // These find their group by a name that was allowed: see `Asker::may_group`.
+    // The handlers authorize these requests: routing accepts only a name returned by
+    // `AuthContext::authorize_group`.
     v1::SubmitRequest => Submit;
     Streaming<v1::SubmitStreamRequest> => SubmitStream;
     Streaming<v1::BatchRequest> => Batch;

@@ -1,4 +1,4 @@
-//! The host's own words, as the wire has them.
+//! Converts the runtime's types to `quorate.v1` messages.
 
 use super::{ApiError, placement::messages};
 use bytes::Bytes;
@@ -19,10 +19,10 @@ use quorate_types::{
 };
 use std::time::UNIX_EPOCH;
 
-/// What is shown of a command, and of what came of it, where versions differ.
+/// The maximum number of bytes shown of a command and its outcomes, where two plugin versions differ.
 const SHOWN_BYTES_MAX: usize = 256;
 
-/// 0 stands for "none" where a node may be missing.
+/// Converts an optional node ID. On the wire, 0 means no node.
 pub(super) fn node_or_zero(node: Option<NodeId>) -> u64 {
     node.map_or(0, |node| node.0)
 }
@@ -51,7 +51,7 @@ fn trap_kind(kind: TrapKind) -> v1::TrapKind {
     }
 }
 
-/// What a shadow run came to.
+/// Converts the report of a shadow run, which compares a new plugin version with the current one.
 pub(super) fn shadow_report(report: ShadowReport) -> v1::VerifyUpgradeResponse {
     v1::VerifyUpgradeResponse {
         from_index: report.from,
@@ -88,7 +88,7 @@ fn shadow_difference(difference: ShadowDifference) -> v1::UpgradeDifference {
 fn outcome(outcome: Outcome, fuel: u64) -> v1::Outcome {
     use v1::outcome::Result;
     let result = match outcome {
-        // Of a command that is answered now it is told as an error before it comes here.
+        // For a client's command, these outcomes have already been converted to errors.
         Outcome::Frozen | Outcome::Full | Outcome::Session(_) | Outcome::Retention(_) | Outcome::Range(_) => {
             return v1::Outcome { result: None, fuel };
         }
@@ -274,7 +274,7 @@ fn source(source: &Source) -> v1::GroupSource {
     }
 }
 
-/// A change of the version that a group runs.
+/// Converts the record of a group's plugin upgrade, rollback or reconfiguration.
 pub(super) fn upgrade(upgrade: &Upgrade) -> v1::Upgrade {
     v1::Upgrade {
         number: upgrade.number,
@@ -321,7 +321,7 @@ fn trapped_timer(TrappedTimer { id, traps, retry_ms, message }: TrappedTimer) ->
     v1::TrappedTimer { id, traps, retry_ms, message }
 }
 
-/// Why a node takes no part.
+/// Converts the error that explains why a node is unavailable.
 pub(super) fn failure(error: Option<RequestError>) -> Option<v1::Failure> {
     error.map(|error| ApiError::from(error).to_failure())
 }
@@ -348,7 +348,7 @@ pub(super) fn node(node: NodeView) -> v1::Node {
     }
 }
 
-/// `group_name` is empty for the catalog.
+/// Converts the status of a replica. `group_name` is empty for the catalog.
 pub(super) fn replica(replica: ReplicaView, group_name: String) -> v1::ReplicaStatus {
     let role = match replica.role {
         ReplicaRole::Leader => v1::ReplicaRole::Leader,

@@ -1,4 +1,4 @@
-//! The one place where errors become what clients see: a status with an ErrorInfo, or a failure within a
+//! Converts errors to the form that clients see: a gRPC status with an `ErrorInfo`, or a `Failure` within a
 //! stream.
 
 use quorate_backup::BackupError;
@@ -12,71 +12,73 @@ use std::{collections::HashMap, time::Duration};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
-/// A status omits bounds whose text is longer, because gRPC clients commonly limit headers to 8 KiB.
+/// A status omits a range's bounds if their text is longer than this, because gRPC clients commonly limit
+/// headers to 8 KiB.
 const STATUS_BOUNDS_BYTES_MAX: usize = 3 * 1024;
 
-/// Why a request was not answered: found by the API itself, or by the node.
+/// The error of a request, detected by the API layer or returned by the runtime.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ApiError {
-    /// The node's.
+    /// An error from the runtime.
     #[error(transparent)]
     Request(#[from] RequestError),
-    /// A reload that changed nothing.
+    /// A configuration reload failed, and changed nothing.
     #[error(transparent)]
     Reload(#[from] ReloadError),
-    /// A fork that a node ran for the client.
+    /// A fork that a node ran for the client failed.
     #[error(transparent)]
     Fork(#[from] BackupError),
-    /// A name that is none.
+    /// A request field contains an invalid name.
     #[error("{field} is not valid: {error}")]
     Name {
-        /// Which field of the request.
+        /// The request field that contains the name.
         field: &'static str,
-        /// What is wrong with it.
+        /// The reason why the name is invalid.
         error: NameError,
     },
-    /// A message larger than any call takes.
+    /// A message exceeds the size limit that applies to all calls.
     #[error("the message exceeds this node's limit of {bytes_max} bytes")]
     MessageTooLarge {
-        /// It was a query.
+        /// Whether the message was a query, which selects the error reason.
         query: bool,
-        /// The most there may be.
+        /// The size limit.
         bytes_max: usize,
     },
-    /// A command of a stream behind one that failed.
+    /// A command was not submitted, because an earlier command in its stream failed.
     #[error("the command was not submitted, because an earlier command in the stream failed")]
     BehindFailure,
-    /// The connection to the node that was to answer broke.
+    /// The connection failed after the request was forwarded to another node, so the outcome is unknown.
     #[error("the outcome of the request is unknown: {why}")]
     AnswerLost {
-        /// How.
+        /// The message of the transport error.
         why: String,
     },
-    /// No node led the group in all the time that the request had.
+    /// The group had no leader until the request's deadline.
     #[error("no leader was found for the group within {waited:.1?}")]
     NoLeader {
-        /// How long.
+        /// How long the request waited.
         waited: Duration,
     },
-    /// A call from a web page of elsewhere, or by a name that the node does not know as its own.
+    /// The request came from a web page of an untrusted origin, or used a host name that the node does not
+    /// recognize.
     #[error("{what} is not allowed")]
     OriginRefused {
-        /// The page or the name.
+        /// The refused origin or host, such as `host example.com`.
         what: String,
     },
-    /// Others could read along.
+    /// The request arrived without TLS on a node that requires it.
     #[error("this node requires TLS")]
     TlsRequired,
-    /// An upload that is not what its header announced.
+    /// An upload does not match its header.
     #[error("invalid upload: {why}")]
     UploadBroken {
-        /// What is wrong with it.
+        /// A description of the mismatch.
         why: String,
     },
 }
 
 impl ApiError {
-    /// The row of the table of errors.
+    /// The error's entry in the error table.
     #[must_use]
     pub fn kind(&self) -> &'static ErrorKind {
         match self {
@@ -100,7 +102,7 @@ impl ApiError {
         }
     }
 
-    /// The code that programs tell errors apart by.
+    /// The stable, machine-readable reason code.
     #[must_use]
     pub fn reason(&self) -> &'static str {
         self.kind().reason
@@ -112,7 +114,7 @@ impl ApiError {
         self.kind().code.map_or(Code::Unknown, |code| Code::from(code.number))
     }
 
-    /// Why such a thing happens.
+    /// A general explanation of why this kind of error occurs.
     #[must_use]
     pub fn cause(&self) -> &'static str {
         match self {
@@ -122,7 +124,7 @@ impl ApiError {
         }
     }
 
-    /// What to do about it.
+    /// The suggested remedy.
     #[must_use]
     pub fn remedy(&self) -> String {
         match self {
@@ -132,13 +134,14 @@ impl ApiError {
         }
     }
 
-    /// Whether it lies in what was sent, so that the same would fail the same way every time.
+    /// Whether the request itself is invalid, so that a retry would fail in the same way.
     #[must_use]
     pub fn is_the_requests_own(&self) -> bool {
         self.code() == Code::InvalidArgument
     }
 
-    /// The text for clients, logs and spans. It may quote the request, and therefore a misplaced token.
+    /// The text for clients, logs and spans. Tokens are masked, because the text may quote a request that
+    /// contains one by mistake.
     fn message(&self) -> String {
         mask_tokens(&self.to_string()).into_owned()
     }
@@ -183,11 +186,11 @@ impl ApiError {
         metadata
     }
 
-    /// As one command of a stream is told.
+    /// Converts the error to a `Failure`, which reports it for a single request within a stream.
     #[must_use]
     pub fn to_failure(&self) -> v1::Failure {
         v1::Failure {
-            // The codes of gRPC are 0 to 16.
+            // gRPC status codes range from 0 to 16.
             code: u32::try_from(i32::from(self.code())).unwrap_or_default(),
             message: self.message(),
             reason: self.reason().to_owned(),

@@ -1,5 +1,5 @@
-//! `quorate.v1.Forks`. The node runs the same client code as `quorate group fork`, with the caller's token, so the
-//! export and the import are authorized, limited and audited as usual.
+//! Implements the `quorate.v1.Forks` service. The node runs the same client code as `quorate group fork`,
+//! with the caller's token, so the export and the import are authorized, limited and audited as usual.
 
 use crate::{ApiError, api::Api, asks::asks, monitor::Call, validate};
 use quorate_backup::{
@@ -30,7 +30,7 @@ asks! {
     v1::ForkGroupRequest => ForkGroup, source by may_group, name by may_group;
 }
 
-/// Holds `None` while the fork runs.
+/// Receives the result of a fork. Holds `None` while the fork runs.
 type Outcome = watch::Receiver<Option<Result<RestoredGroup, BackupError>>>;
 
 struct Operation {
@@ -150,7 +150,7 @@ async fn copy(
         result = &mut fork => return result,
         _ = api.gate.closed() => cancel.cancel(),
     }
-    // A cancelled fork deletes its unfinished import.
+    // A canceled fork deletes its unfinished import.
     fork.await
 }
 
@@ -158,7 +158,7 @@ fn failed(error: impl Display) -> BackupError {
     BackupError::new(errors::FORK_FAILED, error.to_string())
 }
 
-/// The error of the node that runs the fork.
+/// Converts the error that was returned by the node that runs the fork.
 fn relayed(status: &Status) -> ApiError {
     let message = status.message().to_owned();
     let Some(mut info) = status.get_details_error_info() else {

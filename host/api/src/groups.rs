@@ -1,4 +1,4 @@
-//! `quorate.v1.Groups`.
+//! Implements the `quorate.v1.Groups` service: the lifecycle, members, leadership and upgrades of groups.
 
 use super::{
     api::Api,

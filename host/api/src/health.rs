@@ -1,4 +1,4 @@
-//! Whether the node can serve, told alike over gRPC and HTTP.
+//! Holds the node's readiness, which both the gRPC health service and `/readyz` report.
 
 use std::sync::{
     Arc,
@@ -6,7 +6,7 @@ use std::sync::{
 };
 use tonic_health::{ServingStatus, server::HealthReporter};
 
-/// What is asked for by name; the empty name stands for the whole server.
+/// The service names that a health check accepts. The empty name means the whole server.
 const SERVICES: [&str; 12] = [
     "",
     "quorate.v1.Plugins",
@@ -22,7 +22,7 @@ const SERVICES: [&str; 12] = [
     "quorate.v1.Placement",
 ];
 
-/// Whether the node can serve.
+/// Whether the node is ready to serve requests. Clones share the state.
 #[derive(Clone)]
 pub(super) struct Health {
     reporter: HealthReporter,

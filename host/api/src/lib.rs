@@ -1,4 +1,5 @@
-//! The API over gRPC (`quorate.v1`) and HTTP: checks what comes in, asks the node, and tells errors one way.
+//! The gRPC (`quorate.v1`) and HTTP API of a node. It authorizes and validates requests, calls the runtime,
+//! and reports errors in a uniform format.
 
 mod access;
 mod api;
@@ -50,15 +51,15 @@ pub use local_socket::{LOCAL_RELOAD, LOCAL_SOCKET};
 pub use placement::{drain_move, rebalance_plan};
 pub use serve::{ApiServer, ServeError, bind};
 
-/// A chunk of an upload may not be larger.
+/// The maximum size of one chunk of an upload.
 pub const UPLOAD_CHUNK_BYTES_MAX: usize = 1024 * 1024;
-/// No message may be larger: the largest command any group may allow, and room for what stands around it.
+/// The maximum size of a gRPC message: the largest command that any group may allow, plus the other fields.
 pub const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024 + 64 * 1024;
-/// Items on a page when the caller does not say.
+/// The number of items on a page if the request specifies none.
 pub const PAGE_SIZE_DEFAULT: usize = 100;
-/// Items on a page at most.
+/// The maximum number of items on a page.
 pub const PAGE_SIZE_MAX: usize = 1000;
-/// Topics a watcher may name.
+/// The maximum number of topics in a watch request.
 pub const WATCH_TOPICS_MAX: usize = 64;
 /// The maximum number of metric names in a request.
 const METRIC_NAMES_MAX: usize = 100;

@@ -28,7 +28,8 @@ pub(super) fn client_address(extensions: &Extensions) -> Option<SocketAddr> {
     extensions.get::<Client>().map(|client| client.0).or_else(|| extensions.get::<ConnectionInfo>()?.from)
 }
 
-/// Each proxy appends its peer, so entries are read from the right, and only while their author is trusted.
+/// Returns the client's address from `X-Forwarded-For`. Each proxy appends its peer, so entries are read from
+/// the right, and only while their author is trusted.
 fn last_untrusted(peer: SocketAddr, headers: &HeaderMap, is_trusted: impl Fn(IpAddr) -> bool) -> SocketAddr {
     let lines = headers.get_all(FORWARDED_FOR).into_iter().rev();
     let mut entries = lines.flat_map(|line| line.as_bytes().rsplit(|byte| *byte == b','));

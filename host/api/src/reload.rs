@@ -1,4 +1,4 @@
-//! `Nodes.Reload`, for callers over the network and on the local socket.
+//! Implements `Nodes.Reload`, for callers over the network and on the local socket.
 
 use super::{
     ApiError,

@@ -1,4 +1,5 @@
-//! Many commands on one stream: handed on in the order in which they come, answered in that order.
+//! Serves `SubmitStream`, a pipeline of commands for one group. Commands are submitted and answered in the
+//! order in which they arrive.
 
 use super::{
     ApiError,
@@ -26,39 +27,41 @@ use tokio::{
 };
 use tonic::Status;
 
-/// Answers that wait for the client's connection, which takes all of them at once.
+/// The maximum number of responses that are queued for the client's connection, which takes them all in one
+/// batch.
 const WAITING_ANSWERS_MAX: usize = 256;
 
-/// What became of the command at a place of the stream, counted from 0.
+/// The zero-based offset of a command in its stream, and the command's result.
 pub(super) type Outcome = (u64, Result<Submitted, ApiError>);
 type Answer = Result<v1::SubmitStreamResponse, Status>;
 type Answers = mpsc::Sender<Answer>;
 pub(super) type Responses = BoxStream<'static, Answer>;
 
-/// A command on its way to the group.
+/// A validated command that is about to be submitted.
 pub(super) struct Placed {
-    /// Its place in the stream.
+    /// The command's zero-based offset in the stream.
     pub(super) place: u64,
     pub(super) command: Command,
-    /// Its answer is waited for so long; 0: as long as the node does by default.
+    /// The command's timeout, or 0 for the node's default.
     pub(super) timeout_ms: u32,
 }
 
-/// The group of a stream.
+/// Submits the commands of a stream to its group.
 pub(super) trait Submit: Send {
-    /// Hands commands on in this order, and does not wait. Returns those that are refused at once: those that are wrong
-    /// in themselves, and all from the first on that is refused for another reason.
+    /// Submits commands in order, without waiting. Returns those that are refused immediately: each invalid
+    /// command, and all commands from the first that is refused for another reason.
     fn hand_on(&mut self, commands: Vec<Placed>) -> Vec<Outcome>;
 
-    /// What became of others, as soon as that is known of some. Given up, it loses nothing.
+    /// Waits until at least one accepted command has a result, and returns the available results.
+    /// Cancel-safe.
     fn outcomes(&mut self) -> BoxFuture<'_, Vec<Outcome>>;
 }
 
-/// Finds a group.
+/// Resolves a group's name to the `Submitter` for that group.
 pub(super) type Find =
     Box<dyn FnOnce(GroupName) -> BoxFuture<'static, Result<Box<dyn Submit>, ApiError>> + Send>;
 
-/// Finds groups at a node, for whoever opened the stream.
+/// Returns a resolver that finds groups on this node, with the permissions of the stream's caller.
 pub(super) fn at_node(node: NodeHandle, asker: Asker) -> Find {
     let batches = Batches::new(node.requests.clone()).in_trace(current_trace());
     Box::new(|name| {
@@ -96,7 +99,7 @@ impl AtNode {
 
 impl Submit for AtNode {
     fn hand_on(&mut self, commands: Vec<Placed>) -> Vec<Outcome> {
-        // Commands are let through by what whoever opened the stream may do now.
+        // Authorize each batch, because the caller's permissions can change while the stream is open.
         let (destination, caller) =
             match self.check_group().and_then(|known| Ok((known, self.asker.identity()?))) {
                 Ok(allowed) => allowed,
@@ -131,7 +134,8 @@ impl Submit for AtNode {
     }
 }
 
-/// Serves a stream until the client has ended it and all is answered, the client goes, or the node stops.
+/// Serves a stream until the client has closed it and every command is answered, the client disconnects, or
+/// the node stops.
 pub(super) fn start(
     find: Find,
     in_flight_max: usize,
@@ -146,11 +150,11 @@ pub(super) fn start(
         tokio::select! {
             result = serve(find, in_flight_max, &gate, requests, &answers) => {
                 if let Err(status) = result {
-                    // The client has gone when nobody takes it.
+                    // If this fails, the client has disconnected or stopped reading.
                     send(&answers, vec![Err(status)], &gate).await;
                 }
             }
-            // What is in flight goes on; nobody is there to be told.
+            // The client disconnected. Commands in flight still run, but their results are dropped.
             () = closed.closed() => {}
         }
     });
@@ -162,7 +166,8 @@ pub(super) fn start(
     Ok(waiting.flatten().boxed())
 }
 
-/// Sends answers, and tells whether there was somebody to take them. Whoever reads nothing holds up no end.
+/// Queues responses, and returns whether that succeeded. A client that does not read cannot prevent the
+/// stream from ending.
 async fn send(answers: &Answers, told: Vec<Answer>, gate: &Gate) -> bool {
     let unread = async {
         gate.closed().await;
@@ -192,12 +197,13 @@ async fn serve(
     let Some(first) = first else { return Ok(()) };
     let name: GroupName = validate::name("group", &first.group)?;
     let mut pipeline = Pipeline::new(find(name.clone()).await?, name.to_string());
-    // How the stream ends, once all that was handed on is answered; none while more may come.
+    // The result with which the stream ends after all submitted commands are answered. `None` while more may
+    // arrive.
     let mut end: Option<Result<(), Status>> = None;
     let mut came = Some(Some(Ok(first)));
     let mut closed = pin!(gate.closed());
     loop {
-        // What else is there goes into the log together with it.
+        // Take all requests that are ready, so that they enter the log together.
         while let Some(request) = came.take() {
             match request {
                 Some(Ok(request)) => pipeline.take(request),
@@ -229,17 +235,18 @@ async fn serve(
     }
 }
 
-/// The commands of a stream whose answers have not been sent.
+/// Tracks the commands of a stream whose responses have not been sent yet, in stream order.
 struct Pipeline {
     submit: Box<dyn Submit>,
     group: String,
-    /// What the client calls each, and what became of it.
+    /// The client's sequence number of each command, in stream order, and its result once that is known.
     untold: VecDeque<(u64, Option<Result<Submitted, ApiError>>)>,
-    /// The place of the first of them.
+    /// The stream offset of the first command in `unanswered`.
     first: u64,
-    /// The last of them, which are to be handed on together.
+    /// The newest commands, which have not been submitted yet and will form one batch.
     waiting: Vec<Placed>,
-    /// A command failed: what comes behind it is not handed on, so that order is kept.
+    /// Whether a command has failed. Later commands are then not submitted, so that none is applied out of
+    /// order.
     broken: bool,
 }
 
@@ -260,8 +267,8 @@ impl Pipeline {
             );
             Err(validate::invalid("group", why))
         };
-        // A frozen group or an unfinalized cluster refuses only some kinds of command. Whether one is behind a failure
-        // is known once those before it are handed on.
+        // A frozen group or an unfinalized cluster refuses only some kinds of command, so each batch holds
+        // one kind. Whether a command follows a failure is known only after the earlier ones are submitted.
         let kind = |command: &Command| (command.has_session(), command.level());
         if command.as_ref().ok().map(kind) != self.waiting.last().map(|last| kind(&last.command)) {
             self.hand_on();
@@ -300,7 +307,8 @@ impl Pipeline {
         }
     }
 
-    /// The answers whose turn it is, if any are there.
+    /// Removes the leading commands whose results are known, and returns their responses. Returns `None` if
+    /// there are none.
     fn next_answers(&mut self) -> Option<Vec<Answer>> {
         let known =
             self.untold.iter().take(WAITING_ANSWERS_MAX).take_while(|(_, outcome)| outcome.is_some()).count();
@@ -315,7 +323,7 @@ impl Pipeline {
     }
 }
 
-/// Whether commands behind one that came to this would be applied out of order.
+/// Whether this result stops the pipeline, because later commands would otherwise be applied out of order.
 fn breaks(outcome: &Result<Submitted, ApiError>) -> bool {
     outcome.as_ref().is_err_and(|error| !error.is_the_requests_own())
 }

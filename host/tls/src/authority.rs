@@ -1,4 +1,4 @@
-//! An authority for those who have none.
+//! A minimal certificate authority (CA), for clusters that have no PKI of their own.
 
 use crate::{TlsError, files, identity::KEY_TYPES};
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -9,24 +9,24 @@ use rcgen::{
 use std::time::Duration;
 use time::OffsetDateTime;
 
-/// How long an authority lasts: ten years.
+/// The validity of a CA certificate: ten years.
 const AUTHORITY_VALID: Duration = Duration::from_secs(3_650 * 24 * 3_600);
 /// Certificates are backdated by a tenth of their validity, within these bounds, to allow for clock skew. A fixed
 /// period would make a short-lived certificate overdue for renewal from the start.
 const BACKDATING_MIN: Duration = Duration::from_secs(60);
 const BACKDATING_MAX: Duration = Duration::from_secs(24 * 3_600);
 
-/// The letters of a line in PEM.
+/// The number of base64 characters in a line of PEM.
 const LINE_LETTERS: usize = 64;
 
-/// A certificate and its key, in PEM.
+/// A certificate and its private key, both in PEM format.
 #[derive(Clone)]
 pub struct Certified {
     pub certificate: String,
     pub key: String,
 }
 
-/// Makes certificates that lead to itself.
+/// A self-signed CA that issues certificates for the nodes of one cluster.
 pub struct Authority(Issuer<'static, KeyPair>);
 
 fn failed(error: rcgen::Error) -> TlsError {
@@ -43,7 +43,7 @@ fn pem(what: &str, bytes: &[u8]) -> String {
     pem + &format!("-----END {what}-----\n")
 }
 
-/// What was made, as it is written into files.
+/// Encodes a certificate and its key as PEM.
 fn certified(certificate: &Certificate, key: &KeyPair) -> Certified {
     let certificate = pem("CERTIFICATE", certificate.der());
     Certified { certificate, key: pem("PRIVATE KEY", key.serialized_der()) }
@@ -55,8 +55,8 @@ fn lasting(params: &mut CertificateParams, valid: Duration) {
     (params.not_before, params.not_after) = (now - backdating, now + valid);
 }
 
-/// What the authority of a cluster says of itself. It follows from the cluster's name, so that its key is all
-/// that has to be kept.
+/// Returns the parameters of a cluster's CA certificate. They depend only on the cluster's name, so the
+/// private key is all that must be stored to restore the CA.
 fn of_cluster(cluster: &str) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
@@ -67,19 +67,19 @@ fn of_cluster(cluster: &str) -> CertificateParams {
 }
 
 impl Authority {
-    /// A new authority, with its certificate and key.
+    /// Generates a CA with a new key, and returns it with its self-signed certificate.
     ///
     /// # Errors
-    /// When the system gives no random numbers.
+    /// If the system's random number generator fails.
     pub fn create(cluster: &str) -> Result<(Self, Certified), TlsError> {
         Self::of(cluster, KeyPair::generate().map_err(failed)?)
     }
 
-    /// The authority of a cluster that has this key, with a certificate that is made anew: what the authority
-    /// has certified leads to this one as well.
+    /// Restores a cluster's CA from its PEM key, and returns it with a newly signed CA certificate.
+    /// Certificates that were issued earlier also chain to the new one.
     ///
     /// # Errors
-    /// When the text is no key.
+    /// If `key` is not a supported private key.
     pub fn with_key(cluster: &str, key: &str) -> Result<(Self, Certified), TlsError> {
         let unusable = |why: String| TlsError::new("the CA key", why);
         let key = files::private_key(key.as_bytes()).map_err(unusable)?;
@@ -95,10 +95,10 @@ impl Authority {
         Ok((Self(Issuer::new(params, key)), certified))
     }
 
-    /// A certificate for whoever has these names and addresses.
+    /// Issues a server and client certificate for these DNS names and IP addresses.
     ///
     /// # Errors
-    /// When one of them cannot be a name.
+    /// If one of the names is invalid.
     pub fn certify(&self, names: Vec<String>, valid: Duration) -> Result<Certified, TlsError> {
         let common = names.first().cloned().unwrap_or_default();
         let mut params = CertificateParams::new(names).map_err(failed)?;

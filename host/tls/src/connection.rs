@@ -1,3 +1,5 @@
+//! Tracks the TLS identity, quota guard and throttling of an accepted connection.
+
 use crate::{names::covers, node_name};
 use quorate_types::NodeId;
 use std::{
@@ -11,20 +13,21 @@ use std::{
 };
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 
-/// What is known of a connection that a node has taken. It comes along with each request.
+/// Information about an accepted connection, attached to each of its requests. Clones share their state.
 #[derive(Clone, Debug)]
 pub struct ConnectionInfo {
-    /// The other end.
+    /// The socket address of the other end, if the operating system reported it.
     pub from: Option<SocketAddr>,
     learned: Arc<Learned>,
 }
 
 #[derive(Debug, Default)]
 struct Learned {
-    /// Over TLS: the certificates that were shown, which lead to an authority of the nodes. Clients show none.
+    /// The verified client certificate chain, set by the TLS handshake. Empty for clients, because only peers
+    /// present one.
     shown: OnceLock<Vec<CertificateDer<'static>>>,
     is_of_node: AtomicBool,
-    /// What goes with the connection.
+    /// A value that is dropped together with the connection, such as its slot in a tenant's quota.
     held: Mutex<Option<Box<dyn Any + Send>>>,
     gives_way: OnceLock<Condition>,
 }
@@ -38,29 +41,29 @@ impl fmt::Debug for Condition {
 }
 
 impl ConnectionInfo {
-    /// A connection over which nothing has come yet.
+    /// Creates the state of a new connection, before any handshake.
     #[must_use]
     pub fn new(from: Option<SocketAddr>) -> Self {
         Self { from, learned: Arc::default() }
     }
 
     pub(crate) fn secure(&self, shown: Vec<CertificateDer<'static>>) {
-        // There is one handshake.
+        // A connection has only one handshake, so this cannot fail.
         let _ = self.learned.shown.set(shown);
     }
 
-    /// The certificate of a node, and those that lead from it to its authority.
+    /// The peer's leaf certificate and its intermediates, or `None` if it presented no certificate.
     pub(crate) fn shown(&self) -> Option<(&CertificateDer<'static>, &[CertificateDer<'static>])> {
         self.learned.shown.get()?.split_first()
     }
 
-    /// Whether others can read along.
+    /// Whether the connection is unencrypted.
     #[must_use]
     pub fn is_plain(&self) -> bool {
         self.learned.shown.get().is_none()
     }
 
-    /// Whether the other end has proved to be this node of this cluster.
+    /// Whether the other end presented a certificate that is valid for this node of this cluster.
     #[must_use]
     pub fn is_node(&self, cluster: &str, node: NodeId) -> bool {
         let Some((shown, _)) = self.shown() else { return false };
@@ -68,27 +71,29 @@ impl ConnectionInfo {
         covers(shown, &name)
     }
 
-    /// Whether the other end has shown the certificate of a node, which no client has.
+    /// Whether the other end presented a certificate, which only nodes do.
     #[must_use]
     pub fn shows_certificate(&self) -> bool {
         self.shown().is_some()
     }
 
-    /// Has the connection be served behind all others whenever this holds, unless there is such a condition already.
+    /// Serves the connection at the lowest priority whenever `condition` returns `true`. Only the first call
+    /// has an effect.
     pub fn give_way_while(&self, holds: impl Fn() -> bool + Send + Sync + 'static) {
         self.learned.gives_way.get_or_init(|| Condition(Box::new(holds)));
     }
 
-    /// Whether it is to be served behind all others now.
+    /// Whether the connection must currently be served at the lowest priority.
     #[must_use]
     pub fn gives_way(&self) -> bool {
         self.learned.gives_way.get().is_some_and(|condition| condition.0())
     }
 
-    /// Has something live as long as the connection does: what is made the first time that this is called.
+    /// Keeps the value that `create` returns alive as long as the connection. Does nothing if a value is
+    /// already attached.
     ///
     /// # Errors
-    /// Those of `make`, which is asked again the next time.
+    /// The error of `create`. Nothing is attached then, so the next call tries again.
     pub fn hold<T: Send + 'static, E>(&self, make: impl FnOnce() -> Result<T, E>) -> Result<(), E> {
         let mut held = self.learned.held.lock().unwrap_or_else(PoisonError::into_inner);
         if held.is_none() {
@@ -97,12 +102,12 @@ impl ConnectionInfo {
         Ok(())
     }
 
-    /// Another node has greeted over it.
+    /// Records that the other end identified itself as a node of the cluster.
     pub fn note_node(&self) {
         self.learned.is_of_node.store(true, Ordering::Relaxed);
     }
 
-    /// Whether another node has greeted over it.
+    /// Whether the other end identified itself as a node of the cluster.
     #[must_use]
     pub fn is_of_node(&self) -> bool {
         self.learned.is_of_node.load(Ordering::Relaxed)

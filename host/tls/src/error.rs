@@ -1,12 +1,14 @@
+//! The error type of this crate.
+
 use std::{fmt::Display, path::Path};
 
-/// Why TLS cannot be spoken.
+/// An error in loading, verifying or creating certificates.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{what}: {why}")]
 pub struct TlsError {
-    /// What is wrong, such as a file.
+    /// The file or object that the error concerns.
     pub what: String,
-    /// How.
+    /// A description of the problem.
     pub why: String,
 }
 

@@ -15,7 +15,7 @@ pub(crate) const KEY_TYPES: &str = "ECDSA P-256 or P-384, Ed25519, or RSA with 2
 
 #[derive(PartialEq, Eq)]
 pub(crate) struct Identity {
-    /// Never empty.
+    /// The leaf certificate, followed by its intermediates. Never empty.
     pub(crate) chain: Vec<CertificateDer<'static>>,
     pub(crate) chain_file: PathBuf,
     key: PrivateKeyDer<'static>,
@@ -36,7 +36,8 @@ impl Identity {
         &self.chain[0]
     }
 
-    /// Fails unless the key has a supported type and belongs to the first certificate.
+    /// Creates the rustls certificate resolver. Fails unless the key has a supported type and belongs to the
+    /// first certificate.
     pub(crate) fn resolver(&self) -> Result<Arc<SingleCertAndKey>, TlsError> {
         let key = provider().key_provider.load_private_key(self.key.clone_key()).map_err(|_| {
             TlsError::at(

@@ -1,3 +1,5 @@
+//! Builds the rustls configurations of a node from its certificate files.
+
 use crate::{
     HTTP1, HTTP2, Lifetime, Role, TlsError, TlsSettings,
     files::Files,
@@ -15,18 +17,19 @@ use tokio_rustls::rustls::{
     server::{NoServerSessionStorage, danger::ClientCertVerifier},
 };
 
-/// What a node has made of its files.
+/// The validated certificates of a node, and the rustls configurations built from them. A reload replaces all
+/// of it.
 pub(crate) struct Loaded {
     pub(crate) files: Files,
-    /// How it answers other nodes, which show certificates of their own.
+    /// The server configuration for peers, which must present a certificate.
     pub(crate) nodes: Arc<ServerConfig>,
-    /// How it answers all others.
+    /// The server configuration for clients, which uses the node's certificate.
     clients: Arc<ServerConfig>,
-    /// The same with the public certificate.
+    /// The server configuration for clients that connect to a name of the public certificate.
     public: Option<Arc<ServerConfig>>,
-    /// How it speaks to other nodes.
+    /// The client configuration for connections to peers.
     pub(crate) calls: Arc<ClientConfig>,
-    /// Believes nodes that connect.
+    /// Verifies the certificates of peers that connect.
     pub(crate) verifier: Arc<dyn ClientCertVerifier>,
     pub(crate) lifetimes: Vec<(Role, Lifetime)>,
     pub(crate) expiry: SystemTime,
@@ -43,7 +46,7 @@ fn finished(mut config: ServerConfig, protocols: &[&[u8]]) -> Arc<ServerConfig> 
     Arc::new(config)
 }
 
-/// As HTTP/2 is spoken by whoever connects.
+/// Completes a client configuration: negotiates HTTP/2, and disables session resumption.
 pub(crate) fn calling(mut config: ClientConfig) -> Arc<ClientConfig> {
     config.alpn_protocols = vec![HTTP2.to_vec()];
     config.resumption = Resumption::disabled();
@@ -51,7 +54,8 @@ pub(crate) fn calling(mut config: ClientConfig) -> Arc<ClientConfig> {
 }
 
 impl Loaded {
-    /// Refuses a key of another certificate, and a certificate by which other nodes would not know this one.
+    /// Validates the files and builds the configurations. Fails if a key belongs to another certificate, or
+    /// if peers would not accept the node's certificate for `name`.
     pub(crate) fn new(files: Files, settings: &TlsSettings, name: &str) -> Result<Self, TlsError> {
         let Files { node, public, authorities } = &files;
         let Verifiers { server, client: verifier } =

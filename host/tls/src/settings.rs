@@ -1,19 +1,21 @@
+//! The TLS settings of a node, and the names that identify nodes in certificates.
+
 use quorate_types::NodeId;
 use std::{path::PathBuf, str::FromStr};
 
-/// Who may still speak without TLS.
+/// Which parties may connect without TLS. Clusters tighten this step by step when they migrate to TLS.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Plain {
-    /// Other nodes and clients.
+    /// Peers and clients may connect without TLS.
     #[default]
     Everybody,
-    /// Clients. Other nodes have to show a certificate.
+    /// Only clients may connect without TLS. Peers must present a certificate.
     Clients,
-    /// Nobody.
+    /// All connections must use TLS, except those of health probes.
     Nobody,
 }
 
-/// A text that is none of them.
+/// The error for a string that does not name a plaintext policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it must be everybody, clients or nobody")]
 pub struct PlainError;
@@ -31,18 +33,18 @@ impl FromStr for Plain {
     }
 }
 
-/// What a node is told of TLS. Its files are in PEM.
+/// The TLS settings of a node. All files are in PEM format.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsSettings {
-    /// The cluster's name, which stands in the certificates of its nodes.
+    /// The cluster's name, which is part of the DNS name in each node's certificate.
     pub cluster: String,
-    /// The node's certificate, and those that lead from it to its authority.
+    /// The node's certificate, followed by its intermediates.
     pub certificate: PathBuf,
-    /// The key of that certificate.
+    /// The private key of the node's certificate.
     pub key: PathBuf,
-    /// The authorities by which nodes are known: several while one takes the place of another.
+    /// The CA certificates against which peers are verified. The file lists several during a CA rotation.
     pub authorities: PathBuf,
-    /// Who may still speak without TLS.
+    /// Which parties may connect without TLS.
     pub plain: Plain,
     /// A second server certificate, for clients only.
     pub public: Option<PublicCertificate>,
@@ -59,14 +61,15 @@ pub struct PublicCertificate {
 }
 
 impl TlsSettings {
-    /// Whether only a certificate lets anybody speak as another node.
+    /// Whether peers must authenticate with a certificate.
     #[must_use]
     pub fn nodes_prove(&self) -> bool {
         self.plain != Plain::Everybody
     }
 }
 
-/// The name by which a node is known in its certificate, wherever it is reached. Nobody looks it up.
+/// Returns the DNS name that identifies a node in its certificate, whatever its address. The name is never
+/// resolved.
 #[must_use]
 pub fn node_name(cluster: &str, node: NodeId) -> String {
     format!("node-{node}.{cluster}.quorate")

@@ -1,4 +1,4 @@
-//! Nodes and clients that speak over real connections.
+//! Tests of TLS between nodes and clients, over real connections.
 
 use quorate_tls::{
     Authorities, Authority, Certificates, Certified, ConnectionInfo, Connector, OtherNode, Plain, Role,
@@ -20,7 +20,7 @@ use tower_service::Service;
 
 const DAY: Duration = Duration::from_secs(24 * 3_600);
 
-/// The folder with what nodes are told, and the authority that certified them.
+/// A CA, and a directory for its certificate and the files of the nodes.
 struct Made {
     folder: TempDir,
     authority: Authority,
@@ -46,7 +46,7 @@ impl Made {
         }
     }
 
-    /// A node with a certificate of its own.
+    /// Issues a certificate for a node, and returns the node's settings.
     fn node(&self, node: u64, plain: Plain) -> TlsSettings {
         let settings = self.settings(&node.to_string(), plain);
         let names = vec![node_name("test", NodeId(node)), "127.0.0.1".to_owned()];
@@ -70,12 +70,12 @@ fn load(settings: &TlsSettings, node: u64) -> Result<Arc<Certificates>, TlsError
     Certificates::load(settings.clone(), NodeId(node)).map(Arc::new)
 }
 
-/// The way from one node to another.
+/// Returns a connector from node `own_id` to `node`.
 fn to_node(from: &TlsSettings, own: u64, node: u64) -> Connector {
     Connector::to_node(load(from, own).expect("good files"), NodeId(node))
 }
 
-/// Has somebody call node 1, and tells what that one knows of the connection.
+/// Connects to node 1 through `connector`, and returns the server's view of the connection.
 async fn call(server: &TlsSettings, connector: Connector) -> io::Result<ConnectionInfo> {
     let server = load(server, 1).expect("good files");
     let listener = TcpListener::bind("127.0.0.1:0").await?;
@@ -107,7 +107,8 @@ async fn nodes_prove_their_numbers_and_clients_nothing() {
     assert!(!info.is_plain() && is_node("test", 2) && !is_node("test", 3) && !is_node("other", 2));
     let info = call(&one, Connector::to_address(made.authorities())).await.expect("a client");
     assert!(!info.is_plain() && !info.is_node("test", NodeId(2)));
-    // A node that has moved there is known by its certificate, also where others are spoken to without TLS.
+    // A different node at the address is identified by its certificate, even if plaintext fallback is
+    // allowed.
     for plain in [Plain::Everybody, Plain::Nobody] {
         let two = TlsSettings { plain, ..two.clone() };
         let elsewhere = call(&one, to_node(&two, 2, 3)).await.expect_err("node 1 is not node 3");
@@ -120,25 +121,26 @@ async fn what_another_authority_has_certified_is_not_believed() {
     let (made, other) = (Made::new(), Made::new());
     let one = made.node(1, Plain::Nobody);
     assert!(call(&one, Connector::to_address(other.authorities())).await.is_err());
-    // It believes the right ones, and shows what they do not believe.
+    // This node trusts the server's CA, but its own certificate comes from a CA that the server does not
+    // trust.
     let stranger = other.node(2, Plain::Nobody);
     let both = made.folder.path().join("both.pem");
     let text = |made: &Made| fs::read_to_string(made.folder.path().join("authorities.pem")).expect("text");
     fs::write(&both, text(&other) + &text(&made)).expect("room");
     let stranger = TlsSettings { authorities: both.clone(), ..stranger };
     assert!(call(&one, to_node(&stranger, 2, 1)).await.is_err());
-    // Until the other end believes both, too, although their names are alike.
+    // The connection succeeds once the server also trusts both CAs, although they have the same name.
     let one = TlsSettings { authorities: both, ..one };
     let info = call(&one, to_node(&stranger, 2, 1)).await.expect("they agree");
     assert!(info.is_node("test", NodeId(2)));
-    // A node that is connected is believed for as long as its authority is.
+    // A connected peer is trusted only as long as its CA is.
     let certificates = load(&one, 1).expect("good files");
     assert!(certificates.believes(&info));
     assert_eq!((certificates.reload(), certificates.version()), (Ok(false), 0));
     fs::write(&one.authorities, text(&made)).expect("room");
     assert_eq!((certificates.reload(), certificates.version()), (Ok(true), 1));
     assert!(!certificates.believes(&info));
-    // What cannot be used leaves all as it is.
+    // A failed reload keeps the current certificates.
     fs::write(&one.authorities, text(&other)).expect("room");
     assert!(certificates.reload().is_err() && certificates.version() == 1);
 }
@@ -211,7 +213,8 @@ fn files_are_read_as_people_save_them() {
         assert!(error.why.contains("save it as UTF-8"), "{error}");
         fs::write(file, text).expect("room");
     }
-    // Of two files that were joined the second is read, too, whatever the first one ends with.
+    // In concatenated files, the second certificate is read even after a missing newline or a byte order
+    // mark.
     let [first, second] = [&other, &made]
         .map(|made| fs::read_to_string(made.folder.path().join("authorities.pem")).expect("text"));
     for joined in [format!("{}{second}", first.trim_end()), format!("{first}\u{feff}{second}")] {
@@ -226,7 +229,7 @@ fn an_authority_goes_on_by_its_key_alone() {
     let (again, anew) = Authority::with_key("test", &key).expect("the same");
     let made = Made::new();
     let settings = made.settings("1", Plain::Nobody);
-    // Each has certified it, and each certificate of theirs is known.
+    // A certificate from either instance of the CA chains to the other's CA certificate.
     for (by, known) in [(&again, &certificate), (&authority, &anew.certificate)] {
         fs::write(&settings.authorities, known).expect("room");
         write(&settings, &by.certify(vec![node_name("test", NodeId(1))], DAY).expect("a certificate"));

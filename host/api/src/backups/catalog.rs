@@ -12,7 +12,8 @@ use std::{collections::BTreeSet, iter, sync::Arc};
 /// The maximum number of records of each kind in one message.
 const RECORDS_MAX: usize = 100;
 
-/// `first`, followed by the records that `request` selects. The caller must have confined its tenant.
+/// Returns `first`, followed by the records that `request` selects. The request's tenant filter must already
+/// be restricted to the caller's tenant.
 pub(super) fn parts(
     node: NodeHandle,
     state: Arc<CatalogState>,
@@ -68,7 +69,8 @@ pub(super) fn settings(state: &CatalogState) -> v1::ClusterSettings {
     }
 }
 
-/// The versions of a group, or of a range's sharded group, unless that is in `seen` or cannot be rolled back.
+/// Returns the plugin versions of a group, or of a range's sharded group. Returns `None` if that group is in
+/// `seen` or cannot be rolled back.
 fn versions(state: &CatalogState, id: GroupId, seen: &mut BTreeSet<GroupId>) -> Option<v1::GroupVersions> {
     let group = state.group(id)?;
     let whole = state.sharded_of(group).map_or(group, |sharded| &sharded.record);

@@ -52,8 +52,8 @@ impl Api {
     }
 }
 
-/// A cancelled transfer keeps its permit until its last batch has passed the rate limit. Otherwise a client could
-/// reserve any amount of the node's budget by cancelling calls.
+/// Sends the parts to the client. A canceled transfer keeps its permit until its last batch has passed the
+/// rate limit. Otherwise a client could reserve any amount of the node's budget by canceling calls.
 async fn send<T: Send + 'static>(
     transfer: Transfer<T>,
     sender: &mpsc::Sender<Vec<T>>,

@@ -1,7 +1,8 @@
-//! Commands and queries of many callers on one stream.
+//! Serves the `Batch` stream, which multiplexes the commands and queries of many callers.
 //!
-//! The commands of a message stay together on their way into the log, and the answers of an entry on their way
-//! back. The stream is its own task: it reads on when the client takes what it is answered.
+//! The commands of one message enter the log together, and the answers of one entry are returned together.
+//! The stream spawns no task: it reads further requests only while the client consumes responses, which
+//! provides backpressure.
 
 mod answers;
 mod queries;
@@ -30,8 +31,8 @@ use tonic::{Status, Streaming};
 
 pub(super) type Responses = BoxStream<'static, Result<v1::BatchResponse, Status>>;
 
-/// Serves a stream until the client has ended it and all is answered, the client goes or may go on no more, or
-/// the node stops.
+/// Serves a stream until the client has closed it and every request is answered, the client disconnects or
+/// loses its permission, or the node stops.
 pub(super) fn serve(
     api: &Api,
     asker: Asker,
@@ -60,18 +61,18 @@ struct BatchStream {
     node: NodeHandle,
     asker: Asker,
     requests: Streaming<v1::BatchRequest>,
-    /// What the client calls its groups, or what is wrong with a name.
+    /// The group name for each number that the client has defined, or the error if the name is invalid.
     groups: BTreeMap<u32, Result<GroupName, ApiError>>,
     batches: Batches,
-    /// Queries, and commands whose group this node has yet to hear of.
+    /// Requests that bypass `batches`: queries, and commands that must wait for a catalog refresh.
     others: FuturesUnordered<BoxFuture<'static, Answered>>,
-    /// How many requests they are.
+    /// The number of unanswered requests in `unbatched`. One future can cover several queries.
     others_unanswered: usize,
     answers: Answers,
     stopping: BoxFuture<'static, ApiError>,
-    /// Whether more is taken.
+    /// Whether the stream still accepts requests.
     is_read: bool,
-    /// What the client is told at the end, once all is answered.
+    /// The error with which the stream ends, after every accepted request is answered.
     end: Option<Status>,
     _inside: TaskTrackerToken,
 }
@@ -96,7 +97,7 @@ impl BatchStream {
                 }
                 Some(answered) = self.others.next(), if !self.others.is_empty() => {
                     self.answered(answered);
-                    // What else is there travels along.
+                    // Collect the other ready results, so that they share one message.
                     while let Some(Some(answered)) = self.others.next().now_or_never() {
                         self.answered(answered);
                     }
@@ -126,7 +127,7 @@ impl BatchStream {
     fn take(&mut self, request: v1::BatchRequest) {
         let v1::BatchRequest { groups, commands, queries } = request;
         for v1::NumberedGroup { number, name } in groups {
-            // A number that is too high stays unknown.
+            // A number beyond the limit is ignored, so requests that use it fail.
             if usize::try_from(number).is_ok_and(|number| number < GROUPS_MAX) {
                 self.groups.insert(number, validate::name("group", &name));
             }
@@ -182,7 +183,7 @@ impl BatchStream {
         }
     }
 
-    /// Begins one of the requests if it belongs to a trace.
+    /// Starts a span for one request, if the request belongs to a trace.
     fn begin(&self, act: Act, traceparent: &str, tracestate: &str) -> Option<Span> {
         self.node.traces.serve(|| act.method().to_owned(), TraceContext::read(traceparent, tracestate))
     }
@@ -191,7 +192,8 @@ impl BatchStream {
         deadline::allowed_ms(timeout_ms, &self.node.config.current())
     }
 
-    /// The group of that number, if whoever opened the stream may do this to it now.
+    /// Looks up a group by its number in this stream, and checks that the caller may currently perform
+    /// `action` on it.
     fn group(&self, number: u32, act: Act) -> Result<Allowed<GroupName>, ApiError> {
         let unknown =
             || validate::invalid("group", format!("group number {number} is not defined in this stream"));
@@ -210,7 +212,7 @@ impl BatchStream {
         for batched in &mut commands {
             batched.command.set_caller(caller.clone());
         }
-        // By its name every time: the group may have been deleted, and another created.
+        // Resolve the name every time, because the group may have been deleted and re-created.
         let known = self.node.routing.known(&name);
         let alone = commands
             .extract_if(.., |batched| known.is_none() || !self.node.requests.is_available(&batched.command));
@@ -242,7 +244,7 @@ impl BatchStream {
         of_span(span, on_behalf_of(self.asker.caller(), work))
     }
 
-    /// Asks queries that differ in nothing but their requests and routes.
+    /// Starts queries that differ only in their payloads and routes.
     fn query(&mut self, alike: &mut [v1::BatchedQuery], span: Option<Span>) {
         let routes = alike.iter_mut().map(|query| query.route.take());
         let routes =
@@ -271,17 +273,17 @@ impl BatchStream {
     }
 }
 
-/// Does something as the part of a trace that this is.
+/// Runs `work` in the trace context of `span`.
 fn of_span(
     span: Option<Span>,
     work: impl Future<Output = Answered> + Send + 'static,
 ) -> BoxFuture<'static, Answered> {
     let context = span.as_ref().map(|span| span.context().clone());
-    // It ends with the work.
+    // The span ends when the work completes.
     in_trace(context, work.inspect(move |_| drop(span))).boxed()
 }
 
-/// What a stream may still have on its way.
+/// The number of further requests and bytes that a stream may have in flight.
 struct Room {
     requests: usize,
     bytes: usize,

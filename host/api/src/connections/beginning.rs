@@ -1,10 +1,12 @@
+//! Detects when a client has sent the HTTP/2 preface or its first HTTP/1 request head.
+
 use std::mem;
 
-/// With it begins every connection over HTTP/2.
+/// The connection preface of HTTP/2.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// What has come of the beginning of a connection: of the preface of HTTP/2, or else of the head of a request,
-/// which an empty line ends.
+/// Scans the first bytes of a connection for the end of the HTTP/2 preface, or else for the empty line that
+/// ends an HTTP/1 request head.
 #[derive(Default)]
 pub(super) struct Beginning {
     bytes: usize,
@@ -13,7 +15,7 @@ pub(super) struct Beginning {
 }
 
 impl Beginning {
-    /// Takes what comes next, and tells whether the beginning is whole.
+    /// Scans the next bytes, and returns whether the preface or request head is complete.
     pub(super) fn hear(&mut self, bytes: &[u8]) -> bool {
         bytes.iter().any(|byte| self.ends_with(*byte))
     }

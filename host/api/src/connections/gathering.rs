@@ -1,19 +1,19 @@
-//! What the streams of a busy connection have to say goes out together.
+//! Coalesces the small writes of a busy connection's streams into fewer system calls.
 
 use std::{
     task::{Context, Poll},
     time::{Duration, Instant},
 };
 
-/// A connection is busy that wrote something less than this ago: sooner than one caller can have another command
-/// committed.
+/// A connection counts as busy if its last write was less than this long ago. A single caller cannot commit
+/// two consecutive commands that quickly.
 const BUSY_WITHIN: Duration = Duration::from_micros(300);
-/// So much is worth a call of the system by itself.
+/// A write of at least this size is worth its own system call, and is never delayed.
 const ALONE_BYTES_MIN: usize = 8 << 10;
 
-/// Has small writes of a busy connection let all tasks that are ready go first, once: what these have to say goes
-/// along. A call of the system costs more than all else that a small message does. No timer holds anything back, and
-/// a connection that says little waits for nobody.
+/// Makes a small write on a busy connection yield once to all ready tasks, so that their output joins the
+/// same system call. That call dominates the cost of a small message. No timer is involved, and a quiet
+/// connection never yields.
 #[derive(Default)]
 pub(super) struct Gathering {
     wrote: Option<Instant>,
@@ -21,7 +21,8 @@ pub(super) struct Gathering {
 }
 
 impl Gathering {
-    /// Whether so many bytes are to be written now; if not, whoever asks is woken behind all that are ready.
+    /// Returns `Ready` if `bytes` should be written now. Otherwise the task is rescheduled after all other
+    /// ready tasks.
     pub(super) fn poll_turn(&mut self, context: &Context<'_>, now: Instant, bytes: usize) -> Poll<()> {
         let is_busy = self.wrote.is_some_and(|wrote| now.saturating_duration_since(wrote) < BUSY_WITHIN);
         if is_busy && bytes < ALONE_BYTES_MIN && !self.has_waited {
@@ -33,7 +34,7 @@ impl Gathering {
         Poll::Ready(())
     }
 
-    /// Whether anything was written yet.
+    /// Whether any write has been let through yet.
     pub(super) fn has_written(&self) -> bool {
         self.wrote.is_some()
     }

@@ -1,5 +1,7 @@
-//! The connections of clients and other nodes. There are no more than the process can have beside its disk:
-//! where there is no room for a new one, the one that has been silent for longest makes it.
+//! Accepts and limits the connections of clients and peers.
+//!
+//! The limit leaves enough file descriptors for storage. At the limit, a new connection evicts the one that
+//! has been idle longest.
 
 mod activity;
 mod beginning;
@@ -29,21 +31,22 @@ use tokio::{
     sync::watch,
 };
 
-/// A connection that has been silent for so long may have to make room.
+/// An established connection can be evicted only after it has been idle for this long.
 const SILENT_MIN: Duration = Duration::from_secs(30);
-/// The pause after a connection that the system did not give.
+/// The backoff after `accept` fails.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// The time between two lines of the log about connections that were refused or closed.
+/// The minimum interval between log lines about refused or evicted connections.
 const TELL_INTERVAL: Duration = Duration::from_secs(10);
-/// Clients are refused for so long before somebody else should serve them.
+/// After refusing connections for this long, the node transfers its leaderships, so that other nodes serve
+/// the clients.
 const REFUSED_MIN: Duration = Duration::from_secs(5);
 
-/// All connections that are open.
+/// The registry of open connections.
 pub(super) struct Connections {
     max: usize,
-    /// How long a client may take until it has begun to speak HTTP.
+    /// Returns how long a client may take to send the HTTP/2 preface or its first request head.
     patience: Box<dyn Fn() -> Duration + Send + Sync>,
-    /// What is shown to those who speak TLS; none: it is not spoken.
+    /// The node's certificates, or `None` if TLS is disabled.
     certificates: Option<Arc<Certificates>>,
     open: Mutex<Open>,
 }
@@ -54,18 +57,18 @@ struct Open {
     connections: BTreeMap<u64, Known>,
 }
 
-/// A connection that is open.
+/// The registry's entry for an open connection.
 struct Known {
     activity: Arc<Activity>,
     info: ConnectionInfo,
 }
 
-/// Connections over which others can read along.
+/// The numbers of connections without TLS.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct PlainConnections {
-    /// Those of other nodes.
+    /// Connections from peers.
     pub(super) nodes: usize,
-    /// All others.
+    /// Connections from clients.
     pub(super) clients: usize,
 }
 
@@ -74,7 +77,8 @@ impl Connections {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes a connection in, or closes it when there is no room. Says whether another had to make it.
+    /// Registers a connection, and returns it with whether another was evicted for it. Returns `None`, and so
+    /// closes the socket, if all slots are in use.
     fn admit(self: &Arc<Self>, stream: TcpStream) -> Option<(Connection, bool)> {
         let mut open = self.lock();
         let is_full = open.connections.len() >= self.max;
@@ -90,12 +94,12 @@ impl Connections {
         Some((Connection::new(stream, info, activity, self.clone(), number), is_full))
     }
 
-    /// How many are open.
+    /// The number of open connections.
     pub(super) fn count(&self) -> usize {
         self.lock().connections.len()
     }
 
-    /// How many of them speak without TLS.
+    /// Counts the established connections that do not use TLS.
     pub(super) fn plain(&self) -> PlainConnections {
         let mut plain = PlainConnections::default();
         let open = self.lock();
@@ -115,13 +119,13 @@ impl Connections {
 }
 
 impl Open {
-    /// Closes the connection that is missed least: one over which nothing has come yet, or else the one that
-    /// has been silent for longest. False when all are in use.
+    /// Closes the least valuable connection: preferably one that has not sent a request yet, and otherwise
+    /// the one that has been idle longest. Returns `false` if all connections are in use.
     fn make_room(&mut self) -> bool {
         let silent = |activity: &Activity| !activity.has_spoken() || activity.silence() >= SILENT_MIN;
         let longest = self.connections.iter().map(|(number, known)| (*number, &known.activity));
         let longest = longest.filter(|(_, activity)| silent(activity));
-        // Of those of one millisecond the oldest: the newest has had no time to speak.
+        // Ties go to the oldest connection, because the newest has had no time to send anything.
         let longest =
             longest.min_by_key(|(number, activity)| (activity.has_spoken(), activity.last_ms(), *number));
         let Some((number, _)) = longest else { return false };
@@ -132,11 +136,11 @@ impl Open {
     }
 }
 
-/// Takes in whoever connects, for as long as the listener lives.
+/// Accepts connections from a listener, and enforces the connection limit.
 pub(super) struct Acceptor {
     listener: TcpListener,
     connections: Arc<Connections>,
-    /// Whether clients have been refused for a while.
+    /// Signals whether connections have been refused for at least `SUSTAINED_REFUSAL`.
     refuses: watch::Sender<bool>,
     refused_since: Option<Instant>,
     refused: u64,
@@ -157,12 +161,12 @@ impl Acceptor {
         Self { listener, connections, refuses, refused_since: None, refused: 0, closed: 0, told: None }
     }
 
-    /// All connections that are open at any time.
+    /// The registry of the connections that this acceptor has admitted.
     pub(super) fn connections(&self) -> Arc<Connections> {
         self.connections.clone()
     }
 
-    /// The next connection.
+    /// Waits for the next connection that is admitted.
     async fn accept(&mut self) -> Connection {
         loop {
             match self.listener.accept().await {
@@ -178,10 +182,10 @@ impl Acceptor {
                     }
                     None => self.refuse("all connection slots are in use"),
                 },
-                // The client has gone meanwhile.
+                // The client disconnected before it was accepted.
                 Err(error) if is_of_client(&error) => {}
                 Err(error) => {
-                    // What takes the files may be connections that nobody needs.
+                    // The process may be out of file descriptors, so free one that an idle connection holds.
                     self.connections.lock().make_room();
                     self.refuse(&error.to_string());
                     tokio::time::sleep(ACCEPT_PAUSE).await;

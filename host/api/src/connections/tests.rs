@@ -1,3 +1,5 @@
+//! Tests of the connection limit, eviction and the first-request timeout.
+
 use super::*;
 use crate::tests::encrypted::certified;
 use quorate_tls::Plain;
@@ -8,12 +10,12 @@ use tokio::{
     time::timeout,
 };
 
-/// With it begins every connection of HTTP/2.
+/// The connection preface of HTTP/2.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// How long a client may take until it has begun to speak HTTP.
+/// How long a client may take to send the HTTP/2 preface or its first request head.
 const PATIENCE: Duration = Duration::from_millis(50);
-/// Far longer than anything takes.
+/// A timeout that only a hanging test reaches.
 const GUARD: Duration = Duration::from_secs(60);
 
 async fn accepting(max: usize) -> (SocketAddr, Acceptor) {
@@ -23,7 +25,7 @@ async fn accepting(max: usize) -> (SocketAddr, Acceptor) {
     (address, acceptor)
 }
 
-/// A client that has begun to speak, with its connection.
+/// Connects a client that sends the HTTP/2 preface, and returns both ends.
 async fn speaker(address: SocketAddr, acceptor: &mut Acceptor) -> (TcpStream, Connection) {
     let mut client = TcpStream::connect(address).await.expect("it listens");
     let mut connection = acceptor.accept().await;
@@ -46,7 +48,7 @@ async fn a_client_gets_in_however_many_others_say_nothing() {
     let (mut client, mut last) = speaker(address, &mut acceptor).await;
     client.write_all(b"more").await.expect("room");
     last.read_exact(&mut [0; 4]).await.expect("nobody closes it");
-    // Who has spoken stays.
+    // The established connection was not evicted.
     let nothing = futures::poll!(Box::pin(used.read_u8()));
     assert!(nothing.is_pending(), "{nothing:?}");
 }
@@ -63,12 +65,12 @@ async fn nobody_who_is_served_is_closed_for_another() {
     }
     one.0.write_all(b"more").await.expect("room");
     one.1.read_exact(&mut [0; 4]).await.expect("it is served");
-    // With one less there is room for another.
+    // Closing a connection frees its slot.
     drop(one);
     speaker(address, &mut acceptor).await;
 }
 
-/// A client that has said this, and the other end, with so much patience.
+/// Connects a client that sends `bytes`, and returns both ends. The server's first-request timeout is short.
 async fn said(said: &[u8], certificates: Option<Arc<Certificates>>) -> (TcpStream, Connection) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address");

@@ -1,4 +1,4 @@
-//! What is changed and refused, as a stream of events.
+//! Streams the audit log as server-sent events.
 
 use super::{
     Http,
@@ -16,13 +16,13 @@ use prost::{DecodeError, Message};
 use quorate_proto::v1::{WatchAuditRequest, WatchAuditResponse, watch_audit_response};
 use tonic::codegen::http::{StatusCode, request::Parts, uri::PathAndQuery};
 
-/// A change as the id of its event says it: its entry in the log of the catalog, and its place there.
+/// Parses the event ID of a change, `INDEX.ORDINAL`, which is its position in the catalog's log.
 pub(super) fn change(id: &str) -> Option<(u64, u32)> {
     let (index, ordinal) = id.split_once('.')?;
     Some((index.parse().ok()?, ordinal.parse().ok()?))
 }
 
-/// What the stream tells.
+/// Renders an encoded `WatchAuditResponse` as a server-sent event.
 fn of_audit(message: Bytes) -> Result<String, DecodeError> {
     Ok(match WatchAuditResponse::decode(message)?.message {
         Some(watch_audit_response::Message::Change(record)) => {

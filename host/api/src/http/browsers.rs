@@ -1,5 +1,7 @@
-//! Keeps web pages out that nobody has let in. A browser sends what any page says to any address that it can
-//! reach, also on the visitor's own machine, and a page may give that address a name of its own.
+//! Implements CORS, and protects against cross-site requests and DNS rebinding.
+//!
+//! Any web page can make a browser send requests to any address that it reaches, including localhost. A page
+//! can also point its own host name at that address.
 
 use super::{Http, answer::Answer, refused::Refused};
 use crate::ApiError;
@@ -14,25 +16,27 @@ use tonic::codegen::http::{
     uri::{Authority, Uri},
 };
 
-/// What a page may do that is let in, and read of an answer, for how many seconds it need not ask again.
+/// The methods that an allowed origin may use. The next two constants are the response headers that it may
+/// read, and the seconds for which a preflight response may be cached.
 const METHODS: &str = "GET, POST, PUT, DELETE";
 const READABLE: &str = "quorate-outcome, quorate-trap, quorate-index, quorate-ordinal, quorate-time-ms, \
     quorate-repeated, quorate-range, quorate-reason, retry-after";
 const ASKED_AGAIN: &str = "600";
 
-/// The name by which a client calls this node, with the port.
+/// Returns the host and port that the client addressed.
 fn called<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> Option<&'a str> {
     uri.authority().map(Authority::as_str).or_else(|| headers.get(HOST)?.to_str().ok())
 }
 
-/// Whether a page that is not of this address may still call it.
+/// Whether `origin` has the same host and port as the request.
 fn is_same(origin: &str, called: Option<&str>) -> bool {
     let of_page = origin.split_once("://").map(|(_, authority)| authority);
     of_page.is_some() && of_page == called
 }
 
 impl Http {
-    /// Refuses calls of web pages that are not let in, and calls by names that are not of the cluster.
+    /// Refuses requests from web pages of origins that are not allowed, and requests for host names that are
+    /// not the cluster's.
     pub(super) fn check_origin(&self, uri: &Uri, headers: &HeaderMap) -> Result<(), Refused> {
         let refuse = |what: String| Err(ApiError::OriginRefused { what }.into());
         let called = called(uri, headers);
@@ -58,14 +62,14 @@ impl Http {
     fn is_own(&self, called: &str) -> bool {
         let Ok(authority) = called.parse::<Authority>() else { return false };
         let host = authority.host().trim_matches(['[', ']']);
-        // No page can give itself the name of an address.
+        // DNS rebinding needs a host name, so IP addresses are safe.
         host.parse::<IpAddr>().is_ok()
             || host.eq_ignore_ascii_case("localhost")
             || self.node.config.current().http_hosts.iter().any(|known| known.eq_ignore_ascii_case(host))
             || self.node.nodes.is_host(host)
     }
 
-    /// What a browser asks before it sends what a page says.
+    /// Returns the response to a CORS preflight request, or `None` for any other request.
     pub(super) fn may_send(&self, method: &Method, headers: &HeaderMap) -> Option<Answer> {
         let asks = *method == Method::OPTIONS && headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD);
         let mut answer = asks.then(|| Response::new(tonic::body::Body::empty()))?;
@@ -79,7 +83,7 @@ impl Http {
         Some(answer)
     }
 
-    /// Lets a page read an answer if it was let in.
+    /// Adds the CORS headers to a response if its origin is allowed.
     pub(super) fn show(&self, origin: Option<&HeaderValue>, answer: &mut Answer) {
         let Some(origin) = origin.filter(|origin| origin.to_str().is_ok_and(|origin| self.lets_in(origin)))
         else {

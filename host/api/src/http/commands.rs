@@ -1,4 +1,5 @@
-//! Commands and queries as their plugins take them: bytes there, bytes back.
+//! The HTTP routes for commands, queries and sessions. Request and response bodies are the plugin's raw
+//! bytes.
 
 use super::{
     Http,
@@ -25,25 +26,27 @@ use tonic::{
     },
 };
 
-/// Which command of a session this is: `TERM.NUMBER.SEQUENCE`. Sent again with the same, it is not applied
-/// again.
+/// The request header that identifies a command in a session, as `TERM.NUMBER.SEQUENCE`. A retry with the
+/// same ticket is not applied again.
 pub(super) const TICKET: &str = "quorate-ticket";
-/// The first command of the session whose answer the client may still ask for; if not said, this one.
+/// The request header with the lowest sequence number that the client may still retry. Defaults to that of
+/// the ticket.
 pub(super) const ANSWERED_BELOW: &str = "quorate-answered-below";
 
-/// What came of it: `reply`, `rejection` or `trap`.
+/// The response header with the kind of outcome: `reply`, `rejection` or `trap`.
 const OUTCOME: &str = "quorate-outcome";
-/// How the plugin broke.
+/// The response header with the kind of trap.
 const TRAP: &str = "quorate-trap";
-/// The entry of the log in which the command stands, or up to which the state was applied that a query saw.
+/// The response header with the log index of a command, or the applied index of the state that a query read.
 const INDEX: &str = "quorate-index";
-/// The ID of the range that answered a query of a sharded group.
+/// The response header with the ID of the range that answered a query of a sharded group.
 const RANGE: &str = "quorate-range";
-/// The command's position within that entry.
+/// The response header with the command's position within its log entry.
 const ORDINAL: &str = "quorate-ordinal";
-/// The time of that entry, in milliseconds since the Unix epoch.
+/// The response header with the time of the command's log entry, in milliseconds since the Unix epoch.
 const TIME_MS: &str = "quorate-time-ms";
-/// Set if this is the outcome of an earlier request with the same ticket or idempotency key.
+/// The response header that marks the stored outcome of an earlier request with the same ticket or
+/// idempotency key.
 const REPEATED: &str = "quorate-repeated";
 
 /// Enough for the placeholders that JSON clients send instead of an empty body.
@@ -56,7 +59,7 @@ fn method(name: &'static str) -> PathAndQuery {
     PathAndQuery::from_static(name)
 }
 
-/// A session as it stands in paths and headers.
+/// Parses a session ID of the form `TERM.NUMBER`, as used in paths and headers.
 fn session(text: &str) -> Option<v1::SessionId> {
     let (term, number) = text.split_once('.')?;
     Some(v1::SessionId { term: term.parse().ok()?, number: number.parse().ok()? })
@@ -82,25 +85,25 @@ pub(super) fn ticket(headers: &HeaderMap) -> Result<Option<v1::Ticket>, Refused>
     Ok(Some(v1::Ticket { session: Some(session), sequence, answered_below }))
 }
 
-/// What a node has answered, which is no message of ours if it cannot be read.
+/// Decodes a gRPC message that a node produced. A failure is therefore an internal error.
 pub(super) fn decode<M: Message + Default>(answered: Bytes) -> Result<M, Refused> {
     let unread = |error: prost::DecodeError| RequestError::Internal { why: error.to_string() };
     Ok(M::decode(answered).map_err(|error| ApiError::from(unread(error)))?)
 }
 
-/// The name of a trap, as metrics have it, too.
+/// Returns the name of a trap kind, which is the same as in metric labels.
 fn name(kind: TrapKind) -> String {
     kind.as_str_name().trim_start_matches("TRAP_KIND_").to_lowercase()
 }
 
-/// What the plugin made of a call. A refusal of its own and a trap are no errors of the node, and the same
-/// would end the same way: clients repeat neither by themselves.
+/// Converts a plugin's outcome to a response. Rejections and traps are not node errors, and a retry would
+/// have the same outcome, so they get a status that clients do not retry automatically.
 fn of_outcome(outcome: Option<v1::Outcome>, index: u64) -> Answer {
     let (status, said, trap, body) = match outcome.and_then(|outcome| outcome.result) {
         Some(Outcome::Reply(bytes)) => (StatusCode::OK, "reply", None, bytes),
         Some(Outcome::Rejection(bytes)) => (StatusCode::UNPROCESSABLE_ENTITY, "rejection", None, bytes),
         Some(Outcome::Trapped(trapped)) => {
-            // It was not run.
+            // The command did not run, so a retry is safe.
             let may_repeat = trapped.kind() == TrapKind::EntryFull;
             let status =
                 if may_repeat { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::UNPROCESSABLE_ENTITY };
@@ -151,7 +154,7 @@ impl Http {
         let path = method("/quorate.v1.Commands/Submit");
         let answered = loop {
             match self.ask(&caller, repeat, &path, encoded.clone()).await {
-                // With a ticket or a key it may be sent again, so that `curl --retry` does.
+                // A ticket or key makes a retry safe, so use a status that `curl --retry` retries.
                 Err(refused) if repeat == Repeat::Deduplicated && refused.is_unknown() => {
                     return Err(refused.with(StatusCode::SERVICE_UNAVAILABLE));
                 }
@@ -227,7 +230,7 @@ impl Http {
         Ok(answer)
     }
 
-    /// Opens a session and gives its id, with which tickets begin.
+    /// Opens a session and responds with its ID, which is the prefix of its tickets.
     pub(super) async fn open_session(
         &self,
         group: String,
@@ -253,7 +256,7 @@ impl Http {
         }
         let message = v1::OpenSessionRequest { group, timeout_ms }.encode_to_vec();
         let path = method("/quorate.v1.Commands/OpenSession");
-        // One that is lost ends by itself.
+        // If the response is lost, the unused session expires, so a retry is harmless.
         let answered = self.ask(&caller, Repeat::Harmless, &path, message.into()).await?;
         let v1::SessionId { term, number } =
             decode::<v1::OpenSessionResponse>(answered)?.session.unwrap_or_default();

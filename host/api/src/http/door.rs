@@ -1,4 +1,4 @@
-//! Tells gRPC and all other HTTP apart.
+//! Dispatches each request to the gRPC services or to the HTTP routes, by its content type.
 
 use super::{Http, counted::Counted, parameters};
 use crate::proxies;
@@ -24,7 +24,7 @@ use tonic::{
 
 const GRPC: &str = "application/grpc";
 
-/// Everything that is served on the port of a node.
+/// The top-level service of a node's port.
 #[derive(Clone)]
 pub(crate) struct Door {
     grpc: Counted,
@@ -58,7 +58,7 @@ impl Service<Request<Body>> for Door {
             return future::ready(Ok(answer)).boxed();
         }
         if is_grpc {
-            // Only browsers say where they come from.
+            // Only browsers send an `Origin` header.
             let is_of_page = request.headers().contains_key(ORIGIN);
             let refused = is_of_page.then(|| self.http.check_origin(request.uri(), request.headers()));
             return match refused

@@ -1,4 +1,5 @@
-//! Streams of events, as a browser's `EventSource` and `curl --no-buffer` read them.
+//! Encodes streams as server-sent events, for clients such as a browser's `EventSource` and
+//! `curl --no-buffer`.
 
 use super::{answer::Answer, refused::Refused};
 use crate::watch::LAST_EVENT_ID;
@@ -16,25 +17,27 @@ use tonic::{
     codegen::http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header::ACCEPT, request::Parts},
 };
 
-/// How often something is said when nothing happens: proxies close what is silent for a minute.
+/// The interval of keep-alive comments on an idle stream. Proxies commonly close connections that are idle
+/// for a minute.
 pub(crate) const SIGN_OF_LIFE: Duration = Duration::from_secs(15);
 const EVENT_STREAM: &str = "text/event-stream";
-/// A comment, which clients skip.
+/// A server-sent events comment line, which clients ignore.
 const COMMENT: &str = ": keep-alive\n\n";
-/// What no proxy may keep, hold back or pack.
+/// Response headers that stop proxies from caching, buffering or compressing the stream.
 const HEADERS: [(&str, &str); 3] = [
     ("content-type", EVENT_STREAM),
     ("cache-control", "no-store, no-transform"),
     ("x-accel-buffering", "no"),
 ];
 
-/// One event of a stream. JSON has no line breaks of its own.
+/// Formats one event. Compact JSON contains no line breaks, so one `data` line is enough.
 pub(super) fn event(kind: &str, id: Option<String>, data: &Value) -> String {
     let id = id.map(|id| format!("id: {id}\n")).unwrap_or_default();
     format!("event: {kind}\n{id}data: {data}\n\n")
 }
 
-/// A stream of messages as text, each as `tell` has it, with a comment whenever nothing has come for so long.
+/// Renders each message with `render`, and inserts a comment whenever no message arrives for `keep_alive`. An
+/// error becomes a final `ended` event.
 pub(crate) fn events(
     messages: impl Stream<Item = Result<Bytes, Status>> + Send + Unpin + 'static,
     tell: impl FnMut(Bytes) -> Result<String, DecodeError> + Send + 'static,
@@ -49,13 +52,13 @@ pub(crate) fn events(
             next?.and_then(|message| tell(message).map_err(|error| Status::internal(error.to_string())));
         Some(match told {
             Ok(text) => (text, Some((messages, tell))),
-            // The client comes back by itself, and says what it has seen.
+            // An `EventSource` then reconnects with the ID of the last event that it received.
             Err(status) => (event("ended", None, &Refused::from(status).to_json()), None),
         })
     })
 }
 
-/// The answer that such a stream is.
+/// Builds the response that streams `messages` as server-sent events.
 pub(super) fn streamed(
     messages: Streaming<Bytes>,
     tell: impl FnMut(Bytes) -> Result<String, DecodeError> + Send + 'static,
@@ -63,13 +66,13 @@ pub(super) fn streamed(
     told(events(messages, tell, SIGN_OF_LIFE))
 }
 
-/// Whether a request is of a client like a browser's `EventSource`: after a stream that has ended it comes back by
-/// itself, after a refusal never.
+/// Whether the client behaves like a browser's `EventSource`, which reconnects after a stream ends, but never
+/// after an error status.
 pub(super) fn comes_back(parts: &Parts) -> bool {
     parts.method == Method::GET && parts.headers.get(ACCEPT).is_some_and(|accepted| accepted == EVENT_STREAM)
 }
 
-/// A stream that says why it ends, and nothing else.
+/// Builds a stream with only an `ended` event, which carries the error.
 pub(super) fn ended(refused: &Refused) -> Answer {
     told(stream::iter([event("ended", None, &refused.to_json())]))
 }
@@ -83,7 +86,7 @@ fn told(events: impl Stream<Item = String> + Send + 'static) -> Answer {
     answer
 }
 
-/// The last event that a client has seen, who comes back.
+/// Parses the `Last-Event-ID` header of a reconnecting client. Returns `None` if the header is absent.
 pub(super) fn last_seen<T>(
     headers: &HeaderMap,
     read: impl FnOnce(&str) -> Option<T>,

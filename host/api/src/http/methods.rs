@@ -1,5 +1,5 @@
-//! Every unary method of gRPC, called with JSON. What there is, and how JSON is read and written, comes from
-//! the descriptors that are compiled into the binary.
+//! Serves the unary gRPC methods as JSON over HTTP. The methods and their JSON mapping come from the protobuf
+//! descriptors that are compiled into the binary.
 
 use super::{
     Http,
@@ -21,17 +21,18 @@ use tonic::{
     codegen::http::{StatusCode, header::CONTENT_TYPE, request::Parts, uri::PathAndQuery},
 };
 
-/// A request in JSON may not be larger: what it says takes many times its size in memory until it is checked.
-/// Commands and plugins are sent as they are.
+/// The maximum size of a JSON request, which takes many times its size in memory while it is parsed. Commands
+/// and plugins have raw routes with higher limits.
 pub(crate) const JSON_BYTES_MAX: usize = 1024 * 1024;
 
-/// The methods of all services, by their paths.
+/// The descriptors of all gRPC methods, by path.
 pub(crate) struct Methods {
     pub(super) pool: DescriptorPool,
     by_path: BTreeMap<String, MethodDescriptor>,
 }
 
-/// Read when they are first needed: they take more than a mebibyte, and many nodes are asked for none over HTTP.
+/// Decoded on first use, because the descriptors take more than 1 MiB of memory and many nodes never serve
+/// JSON.
 pub(crate) static METHODS: LazyLock<Methods> = LazyLock::new(Methods::read);
 
 impl Methods {
@@ -49,12 +50,12 @@ impl Methods {
         self.by_path.get(path)
     }
 
-    /// All methods with their paths.
+    /// Returns all methods with their paths.
     pub(crate) fn all(&self) -> impl Iterator<Item = (&String, &MethodDescriptor)> {
         self.by_path.iter()
     }
 
-    /// A message of ours in JSON.
+    /// Converts a message of the named protobuf type to JSON. Returns `null` if the conversion fails.
     pub(super) fn json(&self, name: &str, message: &impl Message) -> Value {
         let descriptor = self.pool.get_message_by_name(name);
         let bytes = Bytes::from(message.encode_to_vec());
@@ -79,7 +80,7 @@ pub(super) fn of_json(
     json: &[u8],
 ) -> Result<DynamicMessage, serde_json::Error> {
     let json = json.strip_prefix(BYTE_ORDER_MARK.as_bytes()).unwrap_or(json);
-    // Whoever has nothing to say may say nothing.
+    // An empty body is an empty message.
     let json: &[u8] = if json.is_empty() { b"{}" } else { json };
     let mut deserializer = Deserializer::from_slice(json);
     let message = DynamicMessage::deserialize(descriptor, &mut deserializer)?;
@@ -88,7 +89,7 @@ pub(super) fn of_json(
 }
 
 impl Http {
-    /// Calls a method.
+    /// Calls a gRPC method with the JSON body of a request, and responds with JSON.
     pub(super) async fn call(
         &self,
         method: &MethodDescriptor,

@@ -1,4 +1,4 @@
-//! Calls of gRPC whose messages are bytes already, here or at another node.
+//! Makes gRPC calls with messages that are already encoded, on this node or on another.
 
 use super::counted::Counted;
 use crate::MESSAGE_BYTES_MAX;
@@ -13,14 +13,14 @@ use tonic::{
     transport::Channel,
 };
 
-/// What stands around the largest answer, with room to spare.
+/// A generous allowance for the fields around the largest response payload.
 const FRAME_BYTES: usize = 1024 * 1024;
 /// The initial size of a call's buffers. tonic's default of 8 KiB is too large for the allocator's fast path.
 const BUFFER_BYTES: usize = 512;
 /// Encoded messages of a stream are sent once they reach this size, which is tonic's default.
 const YIELD_BYTES: usize = 32 * 1024;
 
-/// Takes messages as they are.
+/// A codec that passes encoded messages through unchanged.
 #[derive(Clone, Copy)]
 struct Raw;
 
@@ -66,17 +66,17 @@ impl Decoder for Raw {
     }
 }
 
-/// The node that answers a call.
+/// The target of a gRPC call.
 #[derive(Clone)]
 pub(crate) enum Callee {
-    /// This one, without a connection.
+    /// This node's services, called in-process.
     Here(Counted),
-    /// Another one.
+    /// Another node, called over the network.
     There(Channel),
 }
 
 impl Callee {
-    /// One message there, one back.
+    /// Makes a unary call.
     pub(crate) async fn ask(self, request: Request<Bytes>, path: PathAndQuery) -> Result<Bytes, Status> {
         match self {
             Self::Here(service) => ask(service, request, path).await,
@@ -84,7 +84,7 @@ impl Callee {
         }
     }
 
-    /// One message there, many back.
+    /// Makes a server-streaming call.
     pub(super) async fn watch(
         self,
         request: Request<Bytes>,
@@ -124,7 +124,7 @@ where
     Ok(ready(service).await?.server_streaming(request, path, Raw).await?.into_inner())
 }
 
-/// Sends many messages to this node, for one back.
+/// Makes a client-streaming call to this node's services.
 pub(super) async fn send(
     service: Counted,
     request: Request<impl Stream<Item = Bytes> + Send + 'static>,

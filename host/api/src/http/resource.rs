@@ -1,4 +1,4 @@
-//! What a path names.
+//! Maps URL paths to the resources of the HTTP API.
 
 use super::methods::METHODS;
 use percent_encoding::percent_decode_str;
@@ -6,7 +6,7 @@ use prost_reflect::MethodDescriptor;
 use quorate_catalog::Act;
 use tonic::codegen::http::{Method, Uri};
 
-/// What can be asked for.
+/// The target of an HTTP request, with the parameters from its path.
 #[derive(Debug)]
 pub(super) enum Resource {
     Alive,
@@ -59,7 +59,7 @@ impl Resource {
         })
     }
 
-    /// The method of HTTP that goes with it.
+    /// The HTTP method that the resource requires.
     pub(super) fn method(&self) -> Method {
         match self {
             Self::Alive
@@ -77,7 +77,7 @@ impl Resource {
         }
     }
 
-    /// Its path, with the names of what stands in it.
+    /// The path template, with placeholders for the parameters.
     pub(super) fn path(&self) -> String {
         let path = match self {
             Self::Alive => "/healthz",
@@ -99,7 +99,7 @@ impl Resource {
         path.to_owned()
     }
 
-    /// What is done by asking for it; none: anybody may, or it asks who they are itself.
+    /// The action to authorize, or `None` if the resource is public or its handler authorizes the caller.
     pub(super) fn act(&self) -> Option<Act> {
         match self {
             Self::Alive | Self::Ready | Self::Metrics | Self::Description | Self::Console { .. } => None,
@@ -114,8 +114,8 @@ impl Resource {
         }
     }
 
-    /// Whether it is for scrapers and probes, which call a node by any name and tell nothing that a page could
-    /// read.
+    /// Whether the resource is for probes and metrics scrapers. These skip the origin check, because their
+    /// clients may use any host name and a web page can read nothing from them.
     pub(super) fn is_for_watchers(&self) -> bool {
         matches!(self, Self::Alive | Self::Ready | Self::Metrics)
     }

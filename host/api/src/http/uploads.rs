@@ -1,4 +1,4 @@
-//! Plugins as they are, without the frames of gRPC.
+//! Uploads a plugin from a raw HTTP body, by translating it into the gRPC upload stream.
 
 use super::{
     Http,
@@ -26,14 +26,16 @@ use tonic::{
     },
 };
 
-/// How long an upload may take if the client does not say: a large plugin is checked and compiled first.
+/// The default timeout of an upload. It is long because a large plugin is validated and compiled before the
+/// response.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 fn message(part: Part) -> Bytes {
     UploadPluginRequest { part: Some(part) }.encode_to_vec().into()
 }
 
-/// The bytes of a body in messages that are not too large. One that breaks off ends, which the service sees.
+/// Splits a body into chunk messages within the size limit. A read error ends the stream, and the service
+/// then detects that the upload is too short.
 fn chunks(body: Body) -> impl Stream<Item = Bytes> + Send + 'static {
     let whole = body.into_data_stream().take_while(|data| future::ready(data.is_ok()));
     let pieces = |data: Bytes| {

@@ -1,11 +1,11 @@
-//! The ages of backups.
+//! Records completed backups, and lists their ages.
 
 use super::{Call, paging::page};
 use crate::{ApiError, BACKUP_TIME_MS_MAX, access::is_of, validate};
 use quorate_catalog::{BackupRecord, BackupScope, CatalogState};
 use quorate_proto::v1;
 
-/// Allows a daily backup to fail once.
+/// The default age at which a backup is overdue. It allows a daily backup to fail once.
 const OVERDUE_AFTER_MS_DEFAULT: u64 = 48 * 3_600_000;
 
 /// The backups that cover any part of `tenant`, or all backups if it is empty.
@@ -46,7 +46,8 @@ pub(super) async fn record(
             return Err(validate::invalid(field, format!("must be at most {BACKUP_TIME_MS_MAX}")));
         }
     }
-    // A single backup must not hide a dead service, or shorten the interval that a live one has announced.
+    // A one-off backup must not hide a dead backup service, or shorten the interval that a live one has
+    // announced.
     let is_single = request.archived_until_ms > 0 && request.overdue_after_ms == 0 && !request.continuous;
     let is_of_service = |known: &BackupRecord| {
         known.scope == scope && (known.is_continuous || known.overdue_after_ms != OVERDUE_AFTER_MS_DEFAULT)

@@ -1,4 +1,4 @@
-//! Counters and histograms as messages.
+//! Returns the metrics of nodes and groups as API messages.
 
 use super::Call;
 use crate::{ApiError, METRIC_NAMES_MAX, validate};

@@ -1,4 +1,4 @@
-//! Text filters and pages.
+//! Filters search results by text, and splits them into pages.
 
 use crate::{ApiError, validate};
 

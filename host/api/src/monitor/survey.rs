@@ -1,4 +1,4 @@
-//! The nodes' reports: this node's own, and the collection of all.
+//! Builds this node's status report, and collects the reports of all nodes.
 
 use super::{Call, paging::count};
 use crate::{ApiError, asks::Act, convert, validate};

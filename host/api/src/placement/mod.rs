@@ -1,4 +1,4 @@
-//! `quorate.v1.Placement`, and the placement calls of `Groups` and `Nodes`.
+//! Implements the `quorate.v1.Placement` service, and the placement calls of `Groups` and `Nodes`.
 
 pub(super) mod messages;
 mod plans;
@@ -133,7 +133,8 @@ impl Api {
         })
     }
 
-    /// A request without a change only reads, so that it leaves no audit record.
+    /// Applies the change, if there is one, and returns the catalog. A request without a change only reads,
+    /// so that it leaves no audit record.
     async fn catalog_after(
         &self,
         change: Option<PlacementChange>,

@@ -16,7 +16,7 @@ const DRAIN_AT_ONCE_DEFAULT: u32 = 4;
 /// The default limit on the transfers of a rebalance.
 const REBALANCE_TRANSFERS_DEFAULT: usize = 64;
 
-/// What a plan covers.
+/// The kind of plan that a request asks for.
 pub(super) enum Scope {
     Cluster,
     Drain(NodeId),
@@ -46,7 +46,8 @@ pub(super) fn history_count(count: u32) -> Result<usize, ApiError> {
     }
 }
 
-/// Returns `None` for a request that changes nothing.
+/// Parses a change of the placement driver's settings or pause. Returns `None` for a request that changes
+/// nothing.
 pub(super) fn control(request: &v1::SetPlacementRequest) -> Result<Option<PlacementChange>, ApiError> {
     let settings = request.settings.filter(|settings| *settings != v1::PlacementSettings::default());
     Ok(match (settings, request.pause_ms) {
@@ -85,7 +86,7 @@ pub(crate) fn drain(request: &v1::DrainNodeRequest) -> PlacementChange {
     PlacementChange::Drain { node: NodeId(request.node), at_once }
 }
 
-/// Returns `None` for a request that changes nothing.
+/// Parses a change of a node's labels. Returns `None` for a request that changes nothing.
 pub(super) fn label_edit(request: &v1::SetNodeLabelsRequest) -> Result<Option<PlacementChange>, ApiError> {
     let set: Result<Vec<_>, _> = request.set.iter().map(|(key, value)| Label::new(key, value)).collect();
     let set = set.and_then(Labels::new).map_err(|error| invalid("set", error.to_string()))?;
@@ -122,7 +123,7 @@ fn lead(text: &str) -> Result<Option<Label>, ApiError> {
     (!text.is_empty()).then(|| parse("lead", text)).transpose()
 }
 
-/// The limit keeps oversized requests out of the catalog's log.
+/// Parses at most `max` label keys. The limit keeps oversized requests out of the catalog's log.
 fn keys(field: &'static str, keys: &[String], max: usize) -> Result<Vec<LabelKey>, ApiError> {
     if keys.len() > max {
         return Err(invalid(field, format!("must have at most {max} keys, got {}", keys.len())));

@@ -1,4 +1,4 @@
-//! Commands and queries of many callers on one stream, over a real connection.
+//! Tests of the `Batch` stream, over a real connection.
 
 use super::{
     rights::with_token,
@@ -52,7 +52,7 @@ impl Client {
         self.requests.send(request).expect("the stream is read");
     }
 
-    /// So many answers by their numbers: the reply, or the reason of the failure.
+    /// Receives `count` answers, and returns each reply or failure reason by sequence number.
     pub(super) async fn answers(&mut self, count: usize) -> BTreeMap<u64, String> {
         let mut answers = BTreeMap::new();
         while answers.len() < count {
@@ -66,7 +66,7 @@ impl Client {
         answers
     }
 
-    /// Why the node ends it.
+    /// Expects the node to end the stream with an error, and returns it.
     pub(super) async fn ended(mut self) -> Status {
         self.answers.message().await.expect_err("an end with a reason")
     }
@@ -174,7 +174,7 @@ async fn a_node_that_stops_ends_the_stream_with_the_reason() {
     assert_eq!(status.get_details_error_info().expect("an ErrorInfo").reason, reason::SHUTTING_DOWN);
 }
 
-/// As clients of other languages write: each command in a frame of its own.
+/// Sends each command in its own frame, as the client libraries of other languages do.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_that_writes_faster_than_the_group_applies_is_slowed_down_and_not_cut_off() {
     const COMMANDS: u64 = 25_000;

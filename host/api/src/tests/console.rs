@@ -1,4 +1,4 @@
-//! The console's static files, and its requests through a proxy.
+//! Tests of the console's static files, and of its requests through a proxy.
 
 use super::rights::Secured;
 use quorate_end_to_end::plain_http::ask;

@@ -1,5 +1,5 @@
-//! A client that writes faster than its node answers, each command in a frame of HTTP/2 of its own, as the
-//! libraries of some languages do.
+//! Tests a client that writes faster than the node responds, with one HTTP/2 frame for each command, as the
+//! gRPC libraries of some languages do.
 
 use super::served::serve;
 use tokio::{
@@ -16,7 +16,7 @@ const WINDOW_UPDATE: u8 = 8;
 const ACKNOWLEDGED: u8 = 1;
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
-/// Fewer bytes than a stream may have unread, all together.
+/// Few enough commands that they all fit into the stream's flow-control window.
 const COMMANDS: usize = 30_000;
 
 fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
@@ -33,7 +33,7 @@ async fn read(connection: &mut TcpStream) -> (u8, u8, u32, Vec<u8>) {
     (kind, flags, u32::from_be_bytes(stream), payload)
 }
 
-/// The headers of a call of `SubmitStream`.
+/// Returns the HPACK-encoded headers of a `SubmitStream` call.
 fn headers() -> Vec<u8> {
     const POST_OVER_HTTP: [u8; 2] = [0x83, 0x86];
     const PATH: u8 = 4;
@@ -48,7 +48,7 @@ fn headers() -> Vec<u8> {
     headers
 }
 
-/// How many messages of gRPC these bytes are.
+/// Counts the length-prefixed gRPC messages in `bytes`.
 fn messages(mut bytes: &[u8]) -> usize {
     let mut count = 0;
     while let [_, a, b, c, d, rest @ ..] = bytes {
@@ -72,11 +72,12 @@ async fn a_client_that_writes_faster_than_it_is_answered_is_not_cut_off() {
     connection.write_all(&frame(SETTINGS, ACKNOWLEDGED, 0, &[])).await.expect("room");
     connection.write_all(&frame(HEADERS, END_HEADERS, 1, &headers())).await.expect("room");
 
-    // The first names the group. The others name another one, so that each is answered without being applied.
+    // The first command binds the stream to its group. The others name another group, so they fail without
+    // being applied.
     let message = |group: &[u8; 3]| [&[0, 0, 0, 0, 5, 10, 3][..], &group[..]].concat();
     connection.write_all(&frame(DATA, 0, 1, &message(b"a/1"))).await.expect("room");
     let other = frame(DATA, 0, 1, &message(b"b/2"));
-    // Nothing is read meanwhile, so that the node can answer only some of them.
+    // The client reads nothing yet, so flow control lets the node respond to only some of the commands.
     for _ in 0..COMMANDS / 100 {
         connection.write_all(&other.repeat(100)).await.expect("the node waits, and does not hang up");
     }

@@ -1,4 +1,4 @@
-//! Server-sent events.
+//! Tests of server-sent events.
 
 use super::served::{Served, serve, serve_with};
 use crate::http::events::{SIGN_OF_LIFE, events};
@@ -20,7 +20,8 @@ const AUDIT: &str = "/v1/audit";
 struct Watcher(BufReader<TcpStream>);
 
 impl Watcher {
-    /// Begins to read a stream, which nobody on the way may keep, hold back or pack.
+    /// Opens a stream, optionally after the event ID `last`, and checks that its headers forbid caching,
+    /// buffering and compression.
     async fn of(served: &Served, path: &str, last: Option<&str>) -> Self {
         let last = last.map(|last| format!("last-event-id: {last}\r\n")).unwrap_or_default();
         Self::with_headers(served, path, &last).await
@@ -51,7 +52,7 @@ impl Watcher {
         line.trim_end().to_owned()
     }
 
-    /// Reads on until a line begins so, and gives the rest of it.
+    /// Reads until a line starts with `prefix`, and returns the rest of that line.
     async fn line(&mut self, begin: &str) -> String {
         loop {
             if let Some(rest) = self.next().await.strip_prefix(begin) {

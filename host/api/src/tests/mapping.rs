@@ -1,3 +1,5 @@
+//! Tests of the conversion of errors to gRPC statuses and stream failures.
+
 use crate::ApiError;
 use quorate_proto::{errors, reason};
 use quorate_runtime::{LeaderHint, RequestError};

@@ -1,4 +1,4 @@
-//! What a scraper of Prometheus gets.
+//! Tests of the `/metrics` endpoint.
 
 use super::{
     batches,
@@ -15,7 +15,7 @@ use quorate_proto::{
 };
 use std::{collections::BTreeSet, env, fs, path::Path};
 
-/// Groups that come and go again.
+/// The number of groups that a test creates and deletes again.
 const PASSING: u32 = 1_000;
 const PASSING_AT_A_TIME: usize = 16;
 
@@ -26,13 +26,13 @@ pub(super) async fn scrape(served: &Served) -> String {
     told.body
 }
 
-/// The value of a series, written as it stands on the page.
+/// Returns the value of a series, given its name and labels exactly as they appear on the page.
 pub(super) fn value(page: &str, series: &str) -> Option<f64> {
     let line = page.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
     line.map(|value| value.parse().expect("a number"))
 }
 
-/// The series of a page, without those of the process, whose number the system decides.
+/// Returns the names and labels of all series on a page.
 fn series(page: &str) -> BTreeSet<&str> {
     let lines = page.lines().filter(|line| !line.starts_with('#'));
     lines.filter_map(|line| Some(line.rsplit_once(' ')?.0)).collect()
@@ -62,7 +62,7 @@ pub(super) async fn delete(served: &Served, name: &str) {
     GroupsClient::new(served.channel.clone()).delete(request).await.expect("deleted");
 }
 
-/// Creates a group, submits, queries and watches, and deletes it.
+/// Creates a group, sends it a command, a query and a watch, and deletes it.
 async fn pass(served: &Served, group: String) {
     served.group(&group).await;
     served.submit(&group, "add").await.expect("an answer");
@@ -87,7 +87,7 @@ async fn what_groups_do_is_counted_until_they_are_deleted() {
     for _ in 0..3 {
         served.submit("acme/goes", "add").await.expect("an answer");
     }
-    // As the Rust client does it.
+    // Submit through a `Batch` stream, as the Rust client does.
     let mut client = batches::Client::open(&served, "").await.expect("a stream");
     let command = BatchedCommand { sequence: 1, group: 1, command: "add".into(), ..Default::default() };
     client.send(&[(1, "acme/goes")], [command]);
@@ -114,7 +114,7 @@ async fn what_groups_do_is_counted_until_they_are_deleted() {
     delete(&served, "acme/goes").await;
     let passing = (0..PASSING).map(|number| pass(&served, format!("acme/goes-{number}")));
     stream::iter(passing).buffer_unordered(PASSING_AT_A_TIME).collect::<()>().await;
-    // Replicas go a little later than their groups.
+    // Replicas are removed shortly after their groups are deleted.
     let after = loop {
         let page = scrape(&served).await;
         if !page.contains("acme/goes") {

@@ -1,4 +1,4 @@
-//! The whole server over a real connection.
+//! Tests of the whole gRPC server, over a real connection.
 
 use super::served::serve;
 use crate::{MESSAGE_BYTES_MAX, bind};
@@ -91,7 +91,7 @@ async fn a_message_too_large_for_any_call_is_refused_with_a_reason() {
     assert_eq!(told(&status), reason::COMMAND_TOO_LARGE);
 }
 
-/// What `docs/grpc.md` says of message sizes.
+/// Checks the statements about message sizes in `docs/grpc.md`.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_largest_reply_reaches_who_takes_so_much_and_others_learn_their_own_limit() {
     const RECEIVED_BYTES_MAX: usize = 17 * 1024 * 1024;

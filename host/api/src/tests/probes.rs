@@ -1,4 +1,4 @@
-//! What Kubernetes and load balancers ask.
+//! Tests of the liveness and readiness probes that Kubernetes and load balancers use.
 
 use super::{
     rights::reason_of,

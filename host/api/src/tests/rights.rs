@@ -1,4 +1,4 @@
-//! What a token lets its holder do, see and have.
+//! Tests of authorization: the actions, data and quotas that a token gives its holder.
 
 use super::{
     batches,
@@ -23,7 +23,7 @@ use std::{collections::BTreeSet, time::Duration};
 use tonic::{Request, Status, Streaming, metadata::MetadataValue, transport::Channel};
 use tonic_types::StatusExt;
 
-/// A request that shows a token; empty: none.
+/// Wraps a message in a request that carries `token`, unless that is empty.
 pub(super) fn with_token<T>(message: T, token: &str) -> Request<T> {
     let mut request = Request::new(message);
     if !token.is_empty() {
@@ -37,7 +37,7 @@ pub(super) fn reason_of(status: &Status) -> String {
     status.get_details_error_info().map(|info| info.reason).unwrap_or_default()
 }
 
-/// Why a stream ends, whatever comes before.
+/// Skips a stream's messages, and returns the error that ends it.
 async fn end<T>(stream: &mut Streaming<T>) -> Status {
     loop {
         match stream.message().await {
@@ -47,7 +47,8 @@ async fn end<T>(stream: &mut Streaming<T>) -> Status {
     }
 }
 
-/// The next change that a watch of the audit log tells of. What was refused before is told when it is written down.
+/// Returns the next message of an audit watch, skipping local audit records. Those of earlier calls can
+/// arrive late, because they are streamed when they are written.
 async fn next_change(
     stream: &mut Streaming<v1::WatchAuditResponse>,
 ) -> Option<v1::watch_audit_response::Message> {
@@ -59,7 +60,7 @@ async fn next_change(
     }
 }
 
-/// A cluster with a tenant, whose tokens are made by its admin.
+/// A single-node cluster with the tenant `acme` and a cluster admin token.
 pub(super) struct Secured {
     pub(super) served: Served,
     pub(super) admin: String,
@@ -96,7 +97,7 @@ impl Secured {
         made.expect("a token is made").into_inner().text
     }
 
-    /// A connection of its own.
+    /// Opens a separate connection.
     async fn connect(&self) -> Channel {
         let address = format!("http://{}", self.served.address);
         Channel::from_shared(address).expect("an address").connect().await.expect("it listens")
@@ -109,12 +110,13 @@ impl Secured {
         self.access().change_tenant(with_token(request, &self.admin)).await.expect("they are changed");
     }
 
-    /// Has clients without a token listed, and calls like a node that makes a call for another client.
+    /// Enables the listing of clients without a token, and checks that a client cannot forge a forwarded
+    /// address.
     pub(super) async fn list_clients(&self) {
         let request = v1::SetSecurityRequest { step: SecurityStep::Listed.into(), ..Default::default() };
         self.access().set_security(with_token(request, &self.admin)).await.expect("it is set");
         let cluster = "test".to_owned();
-        // Everybody can find out the rest, but not in which data folder a node of the cluster lives.
+        // A client can learn every field of the handshake except the data directory ID of a node.
         let hello = Hello { cluster, from: 9, to: 1, protocol_version: 1, folder: 7, ..Hello::default() };
         let shown = PassedOn { hello: Some(hello), from: "10.0.0.9:1".to_owned() }.encode_to_vec();
         let mut request = Request::new(v1::ListNodesRequest::default());
@@ -149,7 +151,7 @@ async fn a_tenant_sees_its_own_names_alone() {
     assert_eq!(held, ["acme/a"]);
     let listed = nodes.list(with_token(v1::ListNodesRequest::default(), &token)).await.expect("a list");
     assert!(listed.into_inner().nodes.iter().all(|node| node.engine.is_empty() && !node.address.is_empty()));
-    // It does not learn which names there are.
+    // The error does not reveal whether another tenant's group exists.
     for name in ["other/b", "other/none", "quorate/catalog"] {
         let request = v1::DescribeGroupRequest { name: name.to_owned() };
         let refused = groups.describe(with_token(request, &token)).await.expect_err("not its own");
@@ -167,7 +169,7 @@ async fn a_tenant_sees_its_own_names_alone() {
     let tokens = access.list_tokens(with_token(v1::ListTokensRequest::default(), &token)).await;
     let tokens = tokens.expect("a list").into_inner().tokens;
     assert!(tokens.len() == 1 && tokens[0].tenant == "acme", "{tokens:?}");
-    // What others do to its groups it sees, and by whom a tenant was created all who may see that.
+    // A tenant sees the actions of others on its groups, and the audit log shows who created the tenant.
     for name in ["acme/a", "other/b"] {
         let request = v1::SnapshotGroupRequest { name: name.to_owned() };
         groups.snapshot(with_token(request, &secured.admin)).await.expect("it is taken");
@@ -291,7 +293,7 @@ async fn what_somebody_who_may_tries_in_vain_is_written_down() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_is_not_told_what_a_plugin_says_when_it_is_to_save() {
     const SAID: &str = "order 7 of ada";
-    // It saves until it has taken a command: whoever uploads it has it tried with others.
+    // Saving fails only after a 777-byte command, so that the plugin passes the trial run at upload.
     let saves = "(call $answer (i32.load (i32.const 256)) (i32.const 512) (i32.const 14))";
     let keeper = Guest::memory()
         .module(&format!(r#"(data (i32.const 512) "{SAID}")"#))
@@ -370,7 +372,7 @@ async fn a_tenant_sees_what_it_has_and_may_have_and_a_lower_quota_of_connections
 
 #[tokio::test(flavor = "multi_thread")]
 async fn streams_end_once_their_token_may_not_do_them_and_a_pause_refuses_commands() {
-    // What the node knows is older than it may be whenever somebody asks, and the catalog is there.
+    // The node's copy of the permissions is always outdated, so every request refreshes it from the catalog.
     let is_old = |config: &mut NodeConfig| config.rights_kept = Duration::from_millis(1);
     let secured = Secured::of(serve_with(&["acme/a"], is_old).await).await;
     let token = secured.token("acme", TokenRole::Write).await;
@@ -379,7 +381,7 @@ async fn streams_end_once_their_token_may_not_do_them_and_a_pause_refuses_comman
     let request = v1::WatchRequest { group: group(), ..Default::default() };
     let mut watch = commands.watch(with_token(request, &token)).await.expect("a stream").into_inner();
     watch.message().await.expect("no error").expect("started");
-    // Somebody else has a token that expires meanwhile.
+    // A second client has a token that expires during the test.
     let request = v1::CreateTokenRequest {
         name: "eve".to_owned(),
         tenant: "acme".to_owned(),
@@ -424,7 +426,7 @@ async fn streams_end_once_their_token_may_not_do_them_and_a_pause_refuses_comman
     assert_eq!(reason_of(&end(&mut answers).await), reason::PERMISSION_DENIED);
     let revoke = v1::RevokeTokenRequest { id };
     secured.access().revoke_token(with_token(revoke, &secured.admin)).await.expect("it is revoked");
-    // Who reads may watch and ask until then.
+    // The read role still permits watches and queries, so these streams end only with their token.
     for end in [end(&mut watch).await, batches.ended().await, end(&mut expired).await] {
         assert_eq!(reason_of(&end), reason::TOKEN_INVALID);
     }
@@ -434,7 +436,7 @@ async fn streams_end_once_their_token_may_not_do_them_and_a_pause_refuses_comman
 async fn an_upload_ends_once_its_token_is_revoked() {
     let secured = Secured::start(&[]).await;
     let token = secured.token("acme", TokenRole::Publish).await;
-    // The rest never comes.
+    // Only the header is sent, so the upload stays open.
     let reference = "acme/slow@1".to_owned();
     let header = v1::UploadPluginHeader { reference, size_bytes: 9, ..v1::UploadPluginHeader::default() };
     let (send, parts) = tokio::sync::mpsc::unbounded_channel();

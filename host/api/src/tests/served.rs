@@ -1,4 +1,4 @@
-//! A node with an echo for a plugin, served over a real connection.
+//! A test fixture: a single-node cluster with an echo plugin, served over a real connection.
 
 use crate::{ApiServer, bind};
 use quorate_guests::Guest;
@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, transport::Channel};
 
-/// Long enough for the slowest machine; nothing waits for it to pass.
+/// A timeout that is long enough for the slowest machine. No passing test waits for it.
 pub(super) const PATIENCE: Duration = Duration::from_secs(60);
 
 const INSTANCES_MAX: u32 = 64;
@@ -31,12 +31,13 @@ pub(super) struct Served {
     _folder: TempDir,
 }
 
-/// A cluster of one node with these groups, whose plugin replies with the command and emits it as an event.
+/// Starts a single-node cluster with these groups. Their plugin replies with each command, and emits it as an
+/// event.
 pub(super) async fn serve(groups: &[&str]) -> Served {
     serve_with(groups, |_| {}).await
 }
 
-/// The same with another configuration.
+/// Like `serve`, but lets `configure` change the node's configuration first.
 pub(super) async fn serve_with(groups: &[&str], configure: impl FnOnce(&mut NodeConfig)) -> Served {
     let listener = bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("bound").to_string();
@@ -70,19 +71,19 @@ pub(super) async fn serve_with(groups: &[&str], configure: impl FnOnce(&mut Node
 }
 
 impl Served {
-    /// Creates a group that runs the echo.
+    /// Creates a group that runs the echo plugin.
     pub(super) async fn group(&self, name: &str) {
         self.group_with(name, GroupLimits::default()).await;
     }
 
-    /// The same with other limits.
+    /// Creates a group that runs the echo plugin with the given limits.
     pub(super) async fn group_with(&self, name: &str, limits: GroupLimits) {
         let (name, plugin, limits) = (name.to_owned(), PLUGIN.to_owned(), Some(limits));
         let request = CreateGroupRequest { name, plugin, limits, ..CreateGroupRequest::default() };
         GroupsClient::new(self.channel.clone()).create(request).await.expect("the group is created");
     }
 
-    /// Creates a group that runs the echo, and retains this many bytes of events.
+    /// Creates a group that runs the echo plugin, and retains up to `bytes_max` bytes of events.
     pub(super) async fn retaining_group(&self, name: &str, bytes_max: u64) {
         self.upload_echo().await;
         let (event_retention_ms, event_retention_bytes_max) = (Some(3_600_000), Some(bytes_max));

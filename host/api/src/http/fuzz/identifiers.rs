@@ -1,4 +1,5 @@
-//! Tickets, idempotency keys, cursors, names and trace contexts. The first line of an input is given to every parser.
+//! Fuzzes the parsers of tickets, idempotency keys, cursors, names and trace contexts. The first line of an
+//! input is given to every parser.
 
 use crate::{
     http::{audit, commands, events::last_seen},
@@ -14,7 +15,8 @@ use tonic::codegen::http::{HeaderMap, HeaderValue};
 const U32: u64 = u32::MAX as u64;
 const U64: u64 = u64::MAX;
 
-/// Valid inputs. A second line is `Quorate-Answered-Below` or `tracestate`.
+/// Returns valid inputs for the initial corpus. A second line is the value of `Quorate-Answered-Below` or
+/// `tracestate`.
 pub fn seeds() -> Vec<Vec<u8>> {
     let digest = PluginDigest::of(b"plugin").to_string();
     let seeds = [

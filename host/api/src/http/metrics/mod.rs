@@ -1,4 +1,4 @@
-//! `/metrics`: what the node has counted and measured, in the format of Prometheus.
+//! Serves `/metrics` in the Prometheus text format.
 
 mod encode;
 
@@ -27,7 +27,7 @@ impl Http {
         })
     }
 
-    /// What the API itself knows.
+    /// Returns the metrics of the API layer itself.
     fn families(&self) -> [Family; 6] {
         let (uploads, watches) = self.api.in_use();
         let plain = self.connections.plain();

@@ -1,5 +1,6 @@
-//! What fields of requests hold beyond their types, so that programs made from the document find out before
-//! they send it. A test with requests made from the document holds it to what a node takes.
+//! Constraints on request fields beyond their types, so that generated clients can validate requests before
+//! they send them. A test generates requests from the document, and checks the constraints against a real
+//! node.
 
 use crate::{
     BACKUP_TIME_MS_MAX, METRIC_NAMES_MAX, PAGE_SIZE_MAX, ranges::requests::SPLIT_MILLICORES_MAX,
@@ -19,14 +20,14 @@ const RANGE: &str = "(:(0|[1-9][0-9]{0,18}))?";
 /// The longest name of a token, in bytes.
 const TOKEN_NAME_BYTES_MAX: usize = 63;
 
-/// What a field of a request holds.
+/// The constraints on one request field.
 #[derive(Default)]
 pub(super) struct Rule {
-    /// Whether it has to be said.
+    /// Whether the field must be present.
     pub(super) is_required: bool,
-    /// The numbers that it may be, or that may stand in its list.
+    /// The valid values of a numeric field, or of each element of a repeated one.
     pub(super) range: Option<RangeInclusive<u64>>,
-    /// What else its schema says.
+    /// Additional JSON Schema keywords.
     pub(super) more: Option<Value>,
 }
 
@@ -56,27 +57,27 @@ fn version() -> String {
     format!("[A-Za-z0-9][A-Za-z0-9.+-]{{0,{}}}", VERSION_BYTES_MAX - 1)
 }
 
-/// The name of a tenant, or what stands behind it in the name of a group.
+/// The schema of a tenant name, or of a group name without its tenant.
 pub(super) fn name() -> Value {
     json!({ "type": "string", "pattern": format!("^{}$", part()) })
 }
 
-/// The name of a group or of a range, without the tenant.
+/// The schema of a group or range name without its tenant.
 pub(super) fn group_or_range() -> Value {
     json!({ "type": "string", "pattern": format!("^{}{RANGE}$", part()) })
 }
 
-/// A plugin's name and version, without the tenant.
+/// The schema of a plugin's name and version, without its tenant.
 pub(super) fn plugin() -> Value {
     json!({ "type": "string", "pattern": format!("^{}@{}$", part(), version()) })
 }
 
-/// The name of a consumer.
+/// The schema of a consumer name.
 pub(super) fn consumer() -> Value {
     json!({ "type": "string", "pattern": format!("^[a-z0-9_-]{{1,{}}}$", ConsumerName::BYTES_MAX) })
 }
 
-/// An idempotency key in a header: bare, or as a quoted string.
+/// The schema of an idempotency key in a header, which is bare or a quoted string.
 pub(super) fn key_header() -> Value {
     let (max, rest) = (IdempotencyKey::BYTES_MAX, IdempotencyKey::BYTES_MAX - 1);
     let pattern = format!(r#"^([!#-~][ -~]{{0,{rest}}}|"([ !#-\[\]-~]|\\["\\]){{1,{max}}}")$"#);
@@ -125,7 +126,7 @@ fn limit(name: &str) -> Option<RangeInclusive<u64>> {
     GroupLimits::BOUNDS.iter().find(|(known, _)| *known == name).map(|(_, bounds)| bounds.clone())
 }
 
-/// What a field of a message of a request holds.
+/// Returns the constraints on a field of a request message.
 pub(super) fn rule(message: &str, field: &str) -> Rule {
     let pattern = |pattern: String| json!({ "pattern": pattern });
     let number = |max: usize| u64::try_from(max).unwrap_or(u64::MAX);
@@ -133,7 +134,7 @@ pub(super) fn rule(message: &str, field: &str) -> Rule {
         ("CreateTenantRequest" | "ChangeTenantRequest" | "DeleteTenantRequest", "name") => {
             Rule::required().with(pattern(format!("^{}$", part())))
         }
-        // None: of all.
+        // An empty name selects all tenants.
         ("ListTenantsRequest", "name") | (_, "tenant") => Rule::said(pattern(format!("^({})?$", part()))),
         ("CreateTokenRequest", "name") => {
             Rule::required().with(json!({ "minLength": 1, "maxLength": TOKEN_NAME_BYTES_MAX }))

@@ -1,5 +1,5 @@
-//! `/openapi.json`: what can be asked over HTTP, in the format of OpenAPI. Methods, messages and what they
-//! mean come from the descriptors that are compiled into the binary.
+//! Generates `/openapi.json`. Methods, messages and their descriptions come from the protobuf descriptors
+//! that are compiled into the binary.
 
 mod fields;
 mod messages;
@@ -36,7 +36,7 @@ fn operation(method: &MethodDescriptor, messages: &Messages) -> Value {
     })
 }
 
-/// The document of a cluster that asks for tokens, or of one that does without.
+/// Builds the OpenAPI document. Its security section depends on whether the cluster requires tokens.
 pub(super) fn document(methods: &Methods, asks_for_tokens: bool) -> Value {
     let messages = Messages::of(methods);
     let mut paths = paths::operations();

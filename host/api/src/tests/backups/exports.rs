@@ -1,4 +1,4 @@
-//! The content of exports, and their limits.
+//! Tests of the content and limits of exports.
 
 use super::*;
 use quorate_proto::{reason, v1::backups_client::BackupsClient};

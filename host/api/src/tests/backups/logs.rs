@@ -1,4 +1,4 @@
-//! Following logs, and log holds.
+//! Tests of log following and log holds.
 
 use super::*;
 use quorate_end_to_end::wait;
