@@ -1,4 +1,4 @@
-//! `quorate.v1.Access`.
+//! Implements the `quorate.v1.Access` service: tenants, tokens, security settings and the audit log.
 
 use super::{
     ApiError,
@@ -20,7 +20,7 @@ asks! {
     v1::DeleteTenantRequest => DeleteTenant told in cluster;
     v1::PauseGroupRequest => PauseGroup told of name, name by may_group;
     v1::CreateTokenRequest => CreateToken told for tenant, tenant by may_tenant;
-    // Whose token it is the catalog says.
+    // The handlers authorize these two, because only the catalog knows which tenant owns a token.
     v1::ChangeTokenRequest => ChangeToken told in cluster;
     v1::RevokeTokenRequest => RevokeToken told in cluster;
     v1::GetSecurityRequest => GetSecurity;
@@ -36,12 +36,13 @@ lists! {
     v1::WatchAuditRequest => WatchAudit, tenant;
 }
 
-/// Whether something of this tenant belongs in a list of those of `wanted`; empty: of all.
+/// Whether `tenant` passes a list's tenant filter. An empty filter matches every tenant.
 pub(super) fn is_of(tenant: &str, wanted: &str) -> bool {
     wanted.is_empty() || tenant == wanted
 }
 
-/// What tenants have, and what they use on all nodes, if anybody can tell.
+/// The resource usage of all tenants: the catalog's records, and the cluster-wide measurements if they are
+/// available.
 struct Held {
     state: Arc<CatalogState>,
     used: Option<TenantShares>,

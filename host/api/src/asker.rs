@@ -1,4 +1,4 @@
-//! Who makes a call, and what that one may do.
+//! Authenticates the caller of a request, and checks its permissions.
 
 use super::{ApiError, proxies, tenancy, validate};
 use quorate_catalog::{Act, Allowed, Anything, Caller, CatalogState, Named, Who};
@@ -8,31 +8,33 @@ use quorate_types::{GroupId, GroupName, PluginReference, TenantName, TokenId, To
 use std::net::SocketAddr;
 use tonic::{codegen::http::Extensions, metadata::MetadataMap};
 
-/// The scheme of the metadata `authorization` that is taken. Any other is as good as none, and so is a token
-/// that is not of ours: a cluster that asks for no tokens has never looked at it.
+/// The only accepted scheme in the `authorization` metadata. Other schemes, and tokens that are not in
+/// Quorate's format, count as no token, so that a cluster that requires no tokens keeps ignoring them.
 const SCHEME: &str = "bearer ";
 
-/// The metadata by which a node that makes a call for a client shows where that one is.
+/// The metadata key under which a forwarding node passes on the client's address.
 pub(super) const CALLED_FROM: &str = "quorate-called-from-bin";
 
-/// Whoever makes a call, found out and let in for it.
+/// An authenticated caller, and the action that it requests. Creating one checks that the caller's role
+/// permits the action. Access to a specific object is checked with the `authorize` methods.
 #[derive(Clone)]
 pub(super) struct Asker {
     node: NodeHandle,
     caller: Caller,
     act: Act,
-    /// The tenant of which alone it is shown anything.
+    /// The only tenant that the caller may see, or `None` if it may see all tenants.
     only: Option<TenantName>,
 }
 
-/// The text of the token that came along.
+/// Returns the Quorate token in the `authorization` metadata, if there is one.
 pub(super) fn shown(metadata: &MetadataMap) -> Option<&str> {
     let value = metadata.get("authorization")?.to_str().ok()?;
     let (scheme, token) = value.split_at_checked(SCHEME.len())?;
     (scheme.eq_ignore_ascii_case(SCHEME) && TokenText::is_meant(token.trim())).then(|| token.trim())
 }
 
-/// Where a client is: at the other end of the connection, or where a node says that makes the call for it.
+/// Returns the client's address: the one that a forwarding node or a trusted proxy reported, or else the
+/// connection's.
 fn address(node: &NodeHandle, metadata: &MetadataMap, extensions: &Extensions) -> Option<SocketAddr> {
     let connection = extensions.get::<ConnectionInfo>()?;
     let shown = metadata.get_bin(CALLED_FROM).and_then(|shown| shown.to_bytes().ok());
@@ -42,7 +44,7 @@ fn address(node: &NodeHandle, metadata: &MetadataMap, extensions: &Extensions) -
 }
 
 impl Asker {
-    /// Finds out who makes a call, and whether that one may at all, whatever it is about.
+    /// Authenticates the caller, and checks that its role permits `action` on at least some object.
     pub(super) async fn find(
         node: &NodeHandle,
         metadata: &MetadataMap,
@@ -72,7 +74,7 @@ impl Asker {
         Ok(self.node.rights.identity(&self.caller)?)
     }
 
-    /// The tenant of which alone it is shown anything; none: it is shown all.
+    /// The only tenant that the caller may see, or `None` if it may see all tenants.
     pub(super) fn only(&self) -> Option<&TenantName> {
         self.only.as_ref()
     }
@@ -87,37 +89,39 @@ impl Asker {
         }
     }
 
-    /// Whether it may do everything.
+    /// Whether the caller has the permissions of a cluster admin.
     pub(super) fn is_admin(&self) -> bool {
         self.node.rights.might(&self.caller, Act::SetSecurity)
     }
 
-    /// Whether it may do what it asks for to something now.
+    /// Checks that the caller may currently perform the call's action on `target`.
     pub(super) fn may<T: Named>(&self, on: T) -> Result<Allowed<T>, ApiError> {
         self.may_do(self.act, on)
     }
 
-    /// The same where a call asks for several things.
+    /// Like `authorize`, with an explicit action, for calls that involve several actions.
     pub(super) fn may_do<T: Named>(&self, act: Act, on: T) -> Result<Allowed<T>, ApiError> {
         Ok(self.node.rights.allow(&self.caller, act, on)?)
     }
 
-    /// The same for a group that a field of a request names.
+    /// Parses the group name in a request field, and authorizes the call's action on that group.
     pub(super) fn may_group(&self, field: &'static str, text: &str) -> Result<Allowed<GroupName>, ApiError> {
         self.may(validate::name::<GroupName>(field, text)?)
     }
 
-    /// The same for a plugin version that a field of a request names.
+    /// Parses the plugin reference in a request field, and authorizes the call's action on that plugin.
     pub(super) fn may_plugin(&self, field: &'static str, text: &str) -> Result<(), ApiError> {
         self.may(validate::name::<PluginReference>(field, text)?).map(drop)
     }
 
-    /// The same for a tenant that a field of a request names; none: the cluster.
+    /// Parses the tenant name in a request field, and authorizes the call's action on that tenant. An empty
+    /// name means the cluster.
     pub(super) fn may_tenant(&self, _field: &'static str, text: &str) -> Result<(), ApiError> {
         self.may(tenancy::tenant_name(text)?).map(drop)
     }
 
-    /// The same for a token: gives whose that is. One of a tenant does not learn which there are elsewhere.
+    /// Authorizes the call's action on a token, and returns the token's tenant. A caller of another tenant
+    /// gets `TokenNotFound`, so that it cannot discover foreign tokens.
     pub(super) fn may_token(
         &self,
         state: &CatalogState,
@@ -128,7 +132,8 @@ impl Asker {
             Some(owner) if self.only.is_none() || owner == self.only => self.may(owner),
             _ => {
                 if self.only.is_some() {
-                    // Written down without whose it is: the tenant sees its own refusals.
+                    // Audits the denial without the token's owner, because the tenant can read its own
+                    // denials.
                     let _ = self.may(None::<TenantName>);
                 }
                 Err(RequestError::TokenNotFound { token }.into())
@@ -136,13 +141,13 @@ impl Asker {
         }
     }
 
-    /// Whether it may have a group run the plugin that a field of a request names.
+    /// Checks that the caller may use the plugin in a request field for a group.
     pub(super) fn may_run(&self, field: &'static str, text: &str) -> Result<(), ApiError> {
         let plugin: PluginReference = validate::name(field, text)?;
         Ok(self.node.rights.allow_plugin(&self.caller, self.act, &plugin)?)
     }
 
-    /// Whether it may say on which nodes something is: who tends them does.
+    /// Checks that a tenant's caller that names specific nodes has the permission to change members.
     pub(super) fn may_place(&self, _field: &'static str, nodes: &[u64]) -> Result<(), ApiError> {
         if !nodes.is_empty() && self.only.is_some() {
             self.node.rights.allow(&self.caller, Act::ChangeMembers, Anything)?;
@@ -162,17 +167,18 @@ impl Asker {
         Ok(())
     }
 
-    /// Has it written down that what it asks for is done to something.
+    /// Starts an audit record of the call's action on `target`.
     pub(super) fn note_act(&self, on: &impl Named) -> ActNote {
         self.node.rights.note_act(&self.caller, self.act, on)
     }
 
-    /// The same for the group that a request names.
+    /// Starts an audit record for the named group. Returns `None` if the name is invalid.
     pub(super) fn note_group(&self, name: &str) -> Option<ActNote> {
         Some(self.note_act(&name.parse::<GroupName>().ok()?))
     }
 
-    /// The same for the tenant that a request names; empty: for the cluster.
+    /// Starts an audit record for the named tenant, or for the cluster if the name is empty. Returns `None`
+    /// if the name is invalid.
     pub(super) fn note_tenant(&self, name: &str) -> Option<ActNote> {
         Some(self.note_act(&tenancy::tenant_name(name).ok()?))
     }
@@ -192,7 +198,8 @@ impl Asker {
         }
     }
 
-    /// Has a list be one of its own tenant, where it sees no other.
+    /// Restricts a list's tenant filter to the caller's tenant, unless the caller may see all tenants. Fails
+    /// if the filter names another tenant.
     pub(super) fn confine(&self, tenant: &mut String) -> Result<(), ApiError> {
         validate::tenant(tenant)?;
         let Some(own) = &self.only else { return Ok(()) };
@@ -202,7 +209,7 @@ impl Asker {
         self.may(tenancy::tenant_name(tenant)?).map(drop)
     }
 
-    /// Resolves once it may go on with a stream no more, with the reason.
+    /// Resolves with the error once the caller loses the permission for this call, so that a stream can end.
     pub(super) fn lapse(&self) -> impl Future<Output = ApiError> + Send + use<> {
         let Self { node, caller, act, .. } = self.clone();
         async move { ApiError::from(node.rights.lapsed(caller, act).await) }

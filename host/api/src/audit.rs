@@ -1,4 +1,4 @@
-//! What was changed and refused, told as it happens.
+//! Streams catalog changes and this node's local audit records to a `WatchAudit` client.
 
 use super::{ApiError, access::is_of, gate::Gate, tenancy, validate};
 use quorate_catalog::{CatalogState, Who};
@@ -12,16 +12,16 @@ use tokio::{
 };
 use tonic::Status;
 
-/// Messages that wait for the connection of whoever listens.
+/// The maximum number of messages that are queued for the client.
 const WAITING_MESSAGES_MAX: usize = 64;
-/// How often it is looked whether the catalog has changed.
+/// How often the catalog is polled for new audit records.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The place of a change in the log of the catalog.
+/// The position of a change in the catalog's log: its index and ordinal.
 type AuditPosition = (u64, u32);
 
-/// Tells of both until whoever listens goes or may go on no more, or the node stops. What is held is dropped at the
-/// end.
+/// Spawns a task that streams audit records until the client disconnects or loses its permission, or the node
+/// stops. The quota `slot` is released when the task ends.
 pub(super) fn start(
     node: NodeHandle,
     reader: Who,
@@ -45,7 +45,7 @@ pub(super) fn start(
     tokio::spawn(async move {
         let _held = (held, inside);
         let mut looks = interval(LOOK_INTERVAL);
-        // The first says that it has begun.
+        // The first message is empty, and confirms that the watch has started.
         let mut messages = vec![None];
         loop {
             for message in messages {
@@ -82,12 +82,13 @@ pub(super) fn start(
     Ok(receiver)
 }
 
-/// Where the last change stands that is remembered.
+/// Returns the position of the newest audit record in the catalog.
 fn last(state: &CatalogState) -> Option<AuditPosition> {
     state.audit().next_back().map(|record| (record.position.index, record.position.ordinal))
 }
 
-/// The changes behind the last that was seen, of one tenant or of all.
+/// Returns the changes after `seen` that `reader` may see and that match the tenant filter, and advances
+/// `seen`. A `Missed` message comes first if records in between were already dropped.
 fn changes(
     state: &CatalogState,
     reader: Who,

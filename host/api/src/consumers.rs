@@ -1,4 +1,4 @@
-//! `quorate.v1.Consumers`.
+//! Implements the `quorate.v1.Consumers` service: named cursors in a group's events.
 
 use super::{ApiError, api::Api, asker::Asker, asks::asks, validate};
 use quorate_proto::{
@@ -13,7 +13,8 @@ use tonic::{Request, Response, Status};
 asks! {
     v1::CreateConsumerRequest => CreateConsumer untold of group, group by may_group;
     v1::DeleteConsumerRequest => DeleteConsumer untold of group, group by may_group;
-    // These are too frequent for the audit log. `Asker::may_group` authorizes their group.
+    // These are too frequent for the audit log. The handlers authorize the group with
+    // `AuthContext::authorize_group`.
     v1::ListConsumersRequest => ListConsumers;
     v1::AcknowledgeRequest => Acknowledge;
 }

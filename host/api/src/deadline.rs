@@ -1,22 +1,25 @@
+//! Derives the deadline of a request from the caller's timeout and the node's limits.
+
 use quorate_runtime::{Deadline, NodeConfig};
 use std::time::Duration;
 use tonic::metadata::MetadataMap;
 
-/// The part of its time that a request leaves for the answer, and the most that it leaves. The answer that the time is
-/// over must itself arrive in time, also between busy machines and over a slow network, or the caller would learn
-/// nothing but that.
+/// A request reserves a tenth of its timeout for delivering the response, up to `RESPONSE_MARGIN_MAX`. The
+/// node's timeout error must arrive before the client's own deadline, even between busy machines on a slow
+/// network. Otherwise the client never learns the cause.
 const ANSWER_MARGIN_PART: u32 = 10;
 const ANSWER_MARGIN_MAX: Duration = Duration::from_millis(500);
 
 /// The longest timeout of a plugin upload. Compiling a large plugin can take longer than `request_max_ms`.
 pub(crate) const UPLOAD_TIMEOUT_MAX: Duration = Duration::from_secs(3600);
 
-/// Until when a request may take: what the caller says in `grpc-timeout`, within what the node allows.
+/// Returns the deadline of a request: its `grpc-timeout` within the node's limit, or else the node's default.
 pub(super) fn of(metadata: &MetadataMap, config: &NodeConfig) -> Deadline {
     Deadline::after(allowed(metadata.get("grpc-timeout").and_then(|value| value.to_str().ok()), config))
 }
 
-/// The deadline for validating and compiling an upload. The deadline of [`of`] applies to receiving it.
+/// Returns the deadline for validating and compiling an upload. The deadline of [`for_request`] applies to
+/// receiving it.
 pub(super) fn of_upload(metadata: &MetadataMap, config: &NodeConfig) -> Deadline {
     let asked = metadata.get("grpc-timeout").and_then(|value| parse(value.to_str().ok()?));
     Deadline::after(
@@ -24,7 +27,7 @@ pub(super) fn of_upload(metadata: &MetadataMap, config: &NodeConfig) -> Deadline
     )
 }
 
-/// How long one request of a stream may take that asks for so many milliseconds; 0: it does not say.
+/// Returns the timeout of one request in a stream. A `requested_ms` of 0 selects the node's default.
 pub(super) fn allowed_ms(asked_ms: u32, config: &NodeConfig) -> Duration {
     match asked_ms {
         0 => config.request_timeout_default,
@@ -36,7 +39,7 @@ fn allowed(header: Option<&str>, config: &NodeConfig) -> Duration {
     header.and_then(parse).map_or(config.request_timeout_default, |asked| within(asked, config))
 }
 
-/// What is left of the time that a caller has, within what the node allows.
+/// Limits a requested timeout to the node's maximum, and subtracts the response margin.
 fn within(asked: Duration, config: &NodeConfig) -> Duration {
     less_margin(asked.min(config.request_timeout_max))
 }
@@ -45,7 +48,7 @@ fn less_margin(asked: Duration) -> Duration {
     asked - (asked / ANSWER_MARGIN_PART).min(ANSWER_MARGIN_MAX)
 }
 
-/// At most eight digits and a unit, as gRPC over HTTP/2 defines it.
+/// Parses a `grpc-timeout` value: at most eight digits and a unit, as gRPC over HTTP/2 defines it.
 pub(super) fn parse(text: &str) -> Option<Duration> {
     const DIGITS_MAX: usize = 8;
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;

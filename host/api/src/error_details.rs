@@ -1,5 +1,4 @@
-//! Messages too large for any call are refused by gRPC itself, with a bare status. This gives it a reason, as
-//! every other error has one.
+//! Adds an error reason to the bare status with which tonic refuses an oversized message.
 
 use super::{ApiError, MESSAGE_BYTES_MAX};
 use futures::{FutureExt, future::BoxFuture};
@@ -16,7 +15,7 @@ use tonic::{
 
 const QUERY_PATH: &str = "/quorate.v1.Commands/Query";
 
-/// A service whose errors all have a reason.
+/// Wraps a gRPC service so that all its errors have a reason.
 #[derive(Clone, Debug)]
 pub(super) struct ErrorDetails<S>(pub(super) S);
 
@@ -43,7 +42,7 @@ where
             .call(request)
             .map(move |response| {
                 let response = response?;
-                // Only an answer that is an error from the start has its status among the headers.
+                // Only a response that fails before its first message has the status in its headers.
                 let refused =
                     Status::from_header_map(response.headers()).and_then(|status| too_large(&status, query));
                 Ok(refused.map_or(response, |error| Status::from(error).into_http()))
@@ -52,7 +51,7 @@ where
     }
 }
 
-/// What a status says that gRPC gave because a message was too large.
+/// Returns the equivalent `ApiError` if `status` is tonic's refusal of an oversized message.
 pub(super) fn too_large(status: &Status, query: bool) -> Option<ApiError> {
     (status.code() == Code::OutOfRange && status.details().is_empty())
         .then_some(ApiError::MessageTooLarge { query, bytes_max: MESSAGE_BYTES_MAX })

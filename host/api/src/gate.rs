@@ -1,3 +1,5 @@
+//! Tracks the requests in flight for a graceful shutdown, and signals streams to end.
+
 use super::ApiError;
 use futures::{
     FutureExt,
@@ -12,26 +14,26 @@ use tokio_util::{
 };
 use tonic::Status;
 
-/// Once a stream has to end, so long whoever reads it may take until there is room for the next message.
+/// How long a closing stream waits for its client to read, before it drops the final message.
 pub(super) const UNREAD_MAX: Duration = Duration::from_secs(1);
 
-/// What every request passes, so that a node that is told to stop takes no more and knows when it has
-/// answered all.
+/// Admits requests until shutdown begins, and tracks those in flight so that the node can wait for them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Gate {
     closed: CancellationToken,
     inside: TaskTracker,
-    /// Of one stream: resolves once whoever opened it may go on no more.
+    /// Set only in the gate of a single stream: resolves when the stream's caller loses its permission.
     lapse: Option<Shared<BoxFuture<'static, ApiError>>>,
 }
 
 impl Gate {
-    /// Lets a request in. It is inside until what this returns is dropped.
+    /// Admits a request, which counts as in flight until the returned token is dropped.
     ///
     /// # Errors
-    /// If the node was told to stop.
+    /// If the node is shutting down.
     pub(super) fn enter(&self) -> Result<TaskTrackerToken, ApiError> {
-        // In this order: a request that comes while the gate closes is either refused or waited for.
+        // Take the token before the check, so that a request that races with `close` is either refused or
+        // waited for.
         let token = self.inside.token();
         if self.closed.is_cancelled() {
             return Err(RequestError::ShuttingDown.into());
@@ -39,12 +41,13 @@ impl Gate {
         Ok(token)
     }
 
-    /// The same gate for one stream, whose opener may go on until this resolves.
+    /// Returns a copy of the gate for one stream, which also closes when `revocation` resolves.
     pub(super) fn until(&self, lapse: impl Future<Output = ApiError> + Send + 'static) -> Self {
         Self { lapse: Some(lapse.boxed().shared()), ..self.clone() }
     }
 
-    /// Resolves once a stream has to end, with the reason: it would otherwise never end.
+    /// Resolves with the reason when a stream must end: the node is shutting down, or the caller lost its
+    /// permission.
     pub(super) async fn closed(&self) -> ApiError {
         let lapse = async {
             match &self.lapse {
@@ -58,8 +61,8 @@ impl Gate {
         }
     }
 
-    /// Sends the next message of a stream, or why there is none, and tells whether the stream goes on. Whoever reads
-    /// nothing holds up no end.
+    /// Sends a stream's next message or its final error, and returns whether the stream continues. A client
+    /// that does not read cannot prevent the stream from ending.
     pub(super) async fn send<T>(
         &self,
         stream: &mpsc::Sender<Result<T, Status>>,
@@ -73,18 +76,18 @@ impl Gate {
             },
             Err(error) => error,
         };
-        // Whoever has gone needs no reason.
+        // A failure means that the client has disconnected or stopped reading.
         let _ = timeout(UNREAD_MAX, stream.send(Err(error.into()))).await;
         false
     }
 
-    /// Lets nobody in any more.
+    /// Refuses all further requests, and signals streams to end.
     pub(super) fn close(&self) {
         self.closed.cancel();
         self.inside.close();
     }
 
-    /// Waits until nobody is inside, but no longer than this. Whether nobody is.
+    /// Waits up to `limit` for the requests in flight to finish, and returns whether they did.
     pub(super) async fn empty(&self, patience: Duration) -> bool {
         timeout(patience, self.inside.wait()).await.is_ok()
     }

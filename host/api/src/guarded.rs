@@ -1,4 +1,4 @@
-//! Services that are not of ours know nothing of tokens. This asks for them.
+//! Adds token authentication to third-party gRPC services, such as reflection.
 
 use super::asker::Asker;
 use futures::{FutureExt, future::BoxFuture};
@@ -17,7 +17,7 @@ use tonic::{
     server::NamedService,
 };
 
-/// A service that is called only by those who may.
+/// Wraps a service so that only authorized callers reach it.
 #[derive(Clone)]
 pub(super) struct Guarded<S> {
     pub(super) service: S,
@@ -45,7 +45,7 @@ where
     }
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        // The one that is ready goes; its copy may not be.
+        // Call the instance that was polled ready, because its clone may not be ready.
         let copy = self.service.clone();
         let (mut service, node) = (mem::replace(&mut self.service, copy), self.node.clone());
         async move {

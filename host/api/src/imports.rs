@@ -1,4 +1,4 @@
-//! `quorate.v1.Imports`.
+//! Implements the `quorate.v1.Imports` service, which creates groups from uploaded state.
 
 use super::{
     ApiError, UPLOAD_CHUNK_BYTES_MAX,
@@ -20,7 +20,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 /// The longest wait for the next message of an upload.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
-/// The tokens in one catalog command, which must stay below the size limit of commands.
+/// The maximum number of tokens in one catalog command, which must stay below the size limit of commands.
 const TOKENS_PER_CHANGE_MAX: usize = 1_000;
 
 asks! {
@@ -301,7 +301,7 @@ fn token(exported: v1::ExportedToken) -> Result<Token, ApiError> {
         expires_ms: (token.expires_ms > 0).then_some(token.expires_ms),
         created_ms: token.created_ms,
         created_by: token.created_by,
-        // The catalog assigns it.
+        // The catalog assigns the index.
         index: 0,
     })
 }

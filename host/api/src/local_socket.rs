@@ -1,9 +1,9 @@
-//! The way to a node for the user that it runs as, on its own machine: a socket in the data folder that
-//! nobody else may use. Whoever has lost the token of the cluster's admin gets another one by it.
+//! Serves a Unix socket in the data directory, which only the node's own user and root may use. Operators use
+//! it to replace a lost cluster admin token, and to reload the configuration.
 //!
-//! A client writes a `CreateTokenRequest`, ends its half, and reads one byte and an answer: 0 and a
-//! `CreateTokenResponse`, or 1 and a `Failure`. To reload the configuration it writes [`LOCAL_RELOAD`] instead,
-//! and the response is a `ReloadNodeResponse`.
+//! A client writes a `CreateTokenRequest`, shuts down its write half, and reads a status byte and a message:
+//! 0 and a `CreateTokenResponse`, or 1 and a `Failure`. To reload the configuration it writes
+//! [`LOCAL_RELOAD`] instead, and the response is a `ReloadNodeResponse`.
 
 use super::{ApiError, reload::reload, tenancy, validate};
 use prost::Message;
@@ -18,25 +18,25 @@ use tokio::{
     time::timeout,
 };
 
-/// The name of the socket in the data folder.
+/// The file name of the socket in the data directory.
 pub const LOCAL_SOCKET: &str = "local.sock";
 /// The request to reload the configuration. No protobuf message begins with a zero byte, so an older node refuses
 /// it instead of creating a token.
 pub const LOCAL_RELOAD: &[u8] = b"\0reload";
-/// What begins an answer.
+/// The status bytes with which a response starts.
 const DONE: u8 = 0;
 const REFUSED: u8 = 1;
-/// No request is larger.
+/// The maximum size of a request.
 const REQUEST_BYTES_MAX: u64 = 4096;
-/// How long a request may take to come.
+/// The timeout for reading a request, and the backoff after `accept` fails.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// The user whom every file obeys.
+/// The user ID of root.
 const ROOT: u32 = 0;
 
-/// Serves whoever may use the socket, one after the other. Ends only if there can be no socket.
+/// Serves the socket's clients one at a time. Returns only if the socket cannot be bound.
 pub(super) async fn serve(node: NodeHandle) {
     let path = node.config.current().data_folder.join(LOCAL_SOCKET);
-    // One that a process has left behind.
+    // Remove the socket that an earlier process may have left.
     let _ = fs::remove_file(&path);
     let bound = UnixListener::bind(&path).and_then(|listener| Ok((listener, fs::metadata(&path)?.uid())));
     let (listener, owner) = match bound {
@@ -65,7 +65,7 @@ pub(super) async fn serve(node: NodeHandle) {
 }
 
 async fn answer(node: &NodeHandle, mut stream: UnixStream, owner: u32) -> io::Result<()> {
-    // Whatever the permissions of the file are.
+    // Check the client's user ID, rather than rely on the permissions of the socket file.
     let user = stream.peer_cred()?.uid();
     if user != owner && user != ROOT {
         return Err(io::Error::new(
@@ -113,7 +113,8 @@ async fn make_token(node: &NodeHandle, request: &[u8]) -> Result<v1::CreateToken
     Ok(v1::CreateTokenResponse { token: Some(tenancy::token(&token)), text })
 }
 
-/// The token of the cluster's admin, if there is one; which of several is lost nobody can guess.
+/// Returns the cluster admin token to replace, or `None` if there is none. Fails if there are several,
+/// because the lost one cannot be identified.
 async fn lost_token(node: &NodeHandle, deadline: Deadline) -> Result<Option<TokenId>, ApiError> {
     let state = node.tenants.state(deadline).await?;
     let admins: Vec<_> = state.access().tokens().filter(|token| token.grant == Grant::Admin).collect();

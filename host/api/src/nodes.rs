@@ -1,4 +1,4 @@
-//! `quorate.v1.Nodes`.
+//! Implements the `quorate.v1.Nodes` service: node status, draining, removal and cluster upgrades.
 
 use super::{
     api::Api,
@@ -26,7 +26,8 @@ asks! {
     v1::SetNodeLabelsRequest => SetNodeLabels told in cluster;
 }
 
-/// The longest wait for the catalog when nodes are listed: whoever looks for what is wrong with a cluster does so.
+/// The longest wait for the catalog in diagnostic calls. It is short because operators make them when the
+/// cluster is unhealthy.
 const CATALOG_WAIT_MAX: Duration = Duration::from_secs(1);
 
 fn certificate_ends_ms(node: &NodeHandle) -> u64 {
@@ -65,7 +66,7 @@ impl v1::nodes_server::Nodes for Api {
         request: Request<v1::ListNodesRequest>,
     ) -> Result<Response<v1::ListNodesResponse>, Status> {
         self.answer_to(request, |_, deadline, asker| async move {
-            // Also a node that takes no part tells what it knows.
+            // Ignore errors, so that an unavailable node still reports its local view.
             let _ = self.node.groups.hear_catalog(deadline.at_most(CATALOG_WAIT_MAX)).await;
             let nodes = self.node.nodes.list().into_iter().map(convert::node);
             let mut nodes: Vec<v1::Node> = nodes.map(|node| asker.redact_node(node)).collect();

@@ -1,4 +1,4 @@
-//! `quorate.v1.Plugins`.
+//! Implements the `quorate.v1.Plugins` service: uploading, listing and removing plugins.
 
 use super::{ApiError, api::Api, asker::Asker, asks::asks, convert, deadline, upload, validate};
 use quorate_catalog::Act;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use tonic::{Request, Response, Status, Streaming};
 
 asks! {
-    // Whoever sees one tenant alone is shown those that it may run.
+    // The handler filters the list, because a tenant also sees the shared plugins of others.
     v1::ListPluginsRequest => ListPlugins;
     v1::RemovePluginRequest => RemovePlugin told as reference, reference by may_plugin;
 }
@@ -45,7 +45,7 @@ impl v1::plugins_server::Plugins for Api {
                 return Err(ApiError::from(RequestError::DeadlineExceeded { what, waited }).into());
             }
         };
-        // The bytes may have taken long, and the right may have gone meanwhile.
+        // Authorize again, because the caller may have lost its permission during a long upload.
         asker.may(reference.clone())?;
         let note = asker.note_act(&reference).unless_in_catalog();
         let upload = self.node.plugins.upload(reference, bytes, compiled_by);

@@ -1,5 +1,5 @@
-//! What whoever asks is not to see of an answer. Operators see how groups are, but not what their plugins
-//! say; a tenant sees of nodes where they are.
+//! Removes from responses the details that the caller may not see. Operators see the status of groups, but no
+//! text from their plugins. Tenants see only the addresses, labels and basic status of nodes.
 
 use super::{ApiError, asker::Asker};
 use quorate_catalog::Who;
@@ -7,7 +7,7 @@ use quorate_proto::v1;
 use quorate_runtime::RequestError;
 use quorate_types::GroupId;
 
-/// Stands where a plugin may have said something.
+/// Replaces text that may have come from a plugin.
 const HIDDEN: &str = "redacted; use one of the tenant's tokens to see this message";
 
 fn hide(text: &mut String) {
@@ -16,19 +16,20 @@ fn hide(text: &mut String) {
     }
 }
 
-/// Hides what an error may repeat of what a plugin has said.
+/// Redacts the parts of an error that may quote a plugin.
 fn hide_said(error: &mut ApiError) {
     let ApiError::Request(error) = error else { return };
     match error {
         RequestError::SnapshotFailed { why } | RequestError::ReplicaFailed { why, .. } => hide(why),
-        // Why its snapshot cannot be loaded. That is tried again and again, so the replica has not stopped.
+        // The text may explain why the plugin cannot load its snapshot. Loading is retried, so the error is
+        // not `ReplicaFailed`.
         RequestError::GroupNotReady { group, why } if *group != GroupId::CATALOG => hide(why),
         _ => {}
     }
 }
 
 impl Asker {
-    /// Hides what the plugin of a group says, from those who see all tenants and are of none.
+    /// Redacts a group's alarms for operators, because they may quote its plugin.
     pub(super) fn redact_group(&self, mut group: v1::Group) -> v1::Group {
         if self.is_operator() {
             group.alarms.iter_mut().for_each(|alarm| hide(&mut alarm.what));
@@ -37,7 +38,7 @@ impl Asker {
     }
 
     pub(super) fn redact_replica(&self, mut replica: v1::ReplicaStatus) -> v1::ReplicaStatus {
-        // The catalog's own has no name here.
+        // The catalog's replica has an empty group name, and runs no plugin.
         if self.is_operator() && !replica.group_name.is_empty() {
             hide(&mut replica.state_reason);
             replica.trapped_timers.iter_mut().for_each(|timer| hide(&mut timer.message));
@@ -61,7 +62,8 @@ impl Asker {
         upgrade
     }
 
-    /// Hides what a plugin has said when its replica stopped, or when it was to save or load its state.
+    /// Redacts an error for operators, because it may quote a plugin that stopped its replica or failed to
+    /// save or load its state.
     pub(super) fn redact_error(&self, mut error: ApiError) -> ApiError {
         if self.is_operator() {
             hide_said(&mut error);
@@ -111,7 +113,7 @@ mod tests {
             hide_said(&mut error);
             assert!(!error.to_string().contains(SAID), "{error}");
         }
-        // The catalog runs no plugin.
+        // The catalog runs no plugin, so its errors are not redacted.
         let mut error = ApiError::from(RequestError::GroupNotReady { group: GroupId::CATALOG, why: why() });
         hide_said(&mut error);
         assert!(error.to_string().contains(SAID), "{error}");

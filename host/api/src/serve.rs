@@ -1,4 +1,4 @@
-//! The server of the API: services, health, reflection, and an orderly end.
+//! Runs the API server: registers the services, health checks and reflection, and shuts down gracefully.
 
 use super::{
     MESSAGE_BYTES_MAX,
@@ -26,30 +26,30 @@ use tonic::{
     service::Routes,
 };
 
-/// How long connections may take to end once all is answered.
+/// How long connections may take to close after the last request has finished.
 const HANG_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Why the API cannot be served.
+/// The error of binding the API's listener.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
-    /// Another process has the address.
+    /// Another process is listening on the address.
     #[error("cannot listen on {address}: address already in use")]
     AddressInUse {
-        /// The address.
+        /// The configured listen address.
         address: String,
     },
-    /// The address is not one of this machine, or may not be used.
+    /// The address does not belong to this machine, or the process may not bind it.
     #[error("cannot listen on {address}: {error}")]
     AddressUnavailable {
-        /// The address.
+        /// The configured listen address.
         address: String,
-        /// What the operating system says.
+        /// The operating system's error.
         error: io::Error,
     },
 }
 
 impl ServeError {
-    /// The row of the table of errors.
+    /// The error's entry in the error table.
     #[must_use]
     pub fn kind(&self) -> &'static ErrorKind {
         match self {
@@ -59,10 +59,10 @@ impl ServeError {
     }
 }
 
-/// Takes an address to listen on, as `host:port`.
+/// Binds a listener to an address of the form `host:port`.
 ///
 /// # Errors
-/// If another process has it or it is none of this machine.
+/// If the address is in use, or is not available on this machine.
 pub async fn bind(address: &str) -> Result<TcpListener, ServeError> {
     TcpListener::bind(address).await.map_err(|error| match error.kind() {
         io::ErrorKind::AddrInUse => ServeError::AddressInUse { address: address.to_owned() },
@@ -70,7 +70,7 @@ pub async fn bind(address: &str) -> Result<TcpListener, ServeError> {
     })
 }
 
-/// The API of a node, and what else is served on the same port.
+/// Serves a node's API, and any other services that share its port.
 pub struct ApiServer {
     routes: Routes,
     health: Health,
@@ -79,7 +79,7 @@ pub struct ApiServer {
 }
 
 impl ApiServer {
-    /// The API of a node.
+    /// Creates a server with all `quorate.v1` services, health checks and reflection.
     #[must_use]
     pub fn new(node: NodeHandle) -> Self {
         let api = Api::new(node.clone());
@@ -109,10 +109,10 @@ impl ApiServer {
             tonic_reflection::server::Builder::configure()
                 .register_encoded_file_descriptor_set(v1::FILE_DESCRIPTOR_SET)
                 .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
-                // Errors come with these: tools that know them show the reason, the cause and the remedy.
+                // The types of error details, with which tools can show an error's reason, cause and remedy.
                 .register_encoded_file_descriptor_set(tonic_types::pb::FILE_DESCRIPTOR_SET)
         };
-        // Older tools ask for v1alpha.
+        // Older tools support only the v1alpha reflection service.
         let current = reflection().build_v1().expect("the descriptors were compiled into the binary");
         let older = reflection().build_v1alpha().expect("the descriptors were compiled into the binary");
         routes = routes
@@ -180,21 +180,22 @@ impl ApiServer {
             tokio::time::sleep(HANG_UP_TIMEOUT).await;
         };
         tokio::select! {
-            // First, so that the health is known before anybody is served.
+            // Poll the lifecycle first, so that readiness is set before the first request is served.
             biased;
-            // Somebody holds a connection open, such as a watcher of health.
+            // This finishes first if a client holds its connection open, such as a health watcher.
             () = ending => {}
             () = serving => {}
         }
     }
 }
 
-/// Tells whoever asks for the health of the node what the node itself thinks of it. Does not end.
+/// Copies each change of the node's readiness to `health`. Never returns.
 async fn tell_health(health: &Health, node: &NodeHandle) {
     node.nodes.readiness(&node.config).for_each(|is_ready| health.set(is_ready)).await;
 }
 
-/// Hands what the node leads to others whenever clients have been refused for a while. Does not end.
+/// Transfers the node's leaderships to other nodes while it keeps refusing connections, and allows it to lead
+/// again afterwards. Never returns.
 async fn hand_over_if(mut refused: watch::Receiver<bool>, node: &NodeHandle) {
     while refused.wait_for(|refused| *refused).await.is_ok() {
         tracing::warn!("client connections are being refused; transferring leadership to other nodes");

@@ -1,4 +1,4 @@
-//! Tenants, tokens and who changed what, between the wire and the host's own words.
+//! Converts tenants, tokens and audit records between `quorate.v1` messages and the catalog's types.
 
 use super::{ApiError, validate};
 use quorate_catalog::{AuditRecord, Grant, Quotas, Tenant, TenantRole, Token};
@@ -9,15 +9,16 @@ use quorate_tls::TlsSettings;
 use quorate_types::{PerNode, Rates, Refusal, SecurityStep, TenantName, TenantShare, TokenId};
 use std::{collections::BTreeMap, ops::RangeInclusive, time::Duration};
 
-/// The weights that tenants may have.
+/// The valid range of a tenant's weight.
 pub(crate) const WEIGHTS: RangeInclusive<u32> = 1..=10_000;
 
-/// A tenant that is named; none: the cluster.
+/// Parses a tenant name. An empty string means the cluster, and yields `None`.
 pub(super) fn tenant_name(text: &str) -> Result<Option<TenantName>, ApiError> {
     if text.is_empty() { Ok(None) } else { validate::name("tenant", text).map(Some) }
 }
 
-/// What a token of a tenant may do, or one of the cluster, with this role.
+/// Converts a role in a tenant, or in the cluster if `tenant` is `None`, to a grant. Fails if the role does
+/// not exist in that scope.
 pub(super) fn grant(tenant: Option<TenantName>, role: v1::TokenRole) -> Result<Grant, ApiError> {
     Ok(match (tenant, role) {
         (None, v1::TokenRole::Operator) => Grant::Operator,
@@ -35,7 +36,7 @@ pub(super) fn grant(tenant: Option<TenantName>, role: v1::TokenRole) -> Result<G
     })
 }
 
-/// A token that is to be made.
+/// Validates a request to create a token.
 pub(super) fn token_to_make(request: v1::CreateTokenRequest) -> Result<TokenToMake, ApiError> {
     let role = request.role();
     let v1::CreateTokenRequest { name, tenant, valid_ms, replaces, .. } = request;
@@ -47,7 +48,7 @@ pub(super) fn token_to_make(request: v1::CreateTokenRequest) -> Result<TokenToMa
     })
 }
 
-/// What is to be done with clients that show no token.
+/// Parses the policy for clients without a token.
 pub(super) fn security_step(step: v1::SecurityStep) -> Result<SecurityStep, ApiError> {
     match step {
         v1::SecurityStep::Open => Ok(SecurityStep::Open),
@@ -59,7 +60,7 @@ pub(super) fn security_step(step: v1::SecurityStep) -> Result<SecurityStep, ApiE
     }
 }
 
-/// A tenant with how many groups it has, how many bytes its plugins have, and what it uses on all nodes, if
+/// Converts a tenant with its number of groups, the total size of its plugins, and its cluster-wide usage if
 /// that is known.
 pub(super) fn tenant(
     tenant: &Tenant,
@@ -144,7 +145,7 @@ pub(super) fn quotas(quotas: v1::Quotas) -> Result<Quotas, ApiError> {
     })
 }
 
-/// What is shown of a token: neither its text nor what is kept of its secret.
+/// Converts a token's public fields. Its text and the hash of its secret are never included.
 pub(super) fn token(token: &Token) -> v1::Token {
     let role = match &token.grant {
         Grant::Tenant { role: TenantRole::Read, .. } => v1::TokenRole::Read,
@@ -165,7 +166,7 @@ pub(super) fn token(token: &Token) -> v1::Token {
     }
 }
 
-/// What a node does with clients that show no token.
+/// Returns this node's policy for clients without a token, and the ones that it has seen.
 pub(super) fn security(node: &NodeHandle) -> v1::GetSecurityResponse {
     let rights = &node.rights;
     let (since_ms, clients) = rights.strangers();

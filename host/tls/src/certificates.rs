@@ -1,3 +1,5 @@
+//! Holds a node's certificates, reloads them at run time, and accepts TLS connections with them.
+
 use crate::{
     ConnectionInfo, Lifetime, Role, TlsError, TlsSettings, files::Files, loaded::Loaded, node_name, verify,
 };
@@ -21,13 +23,13 @@ use tokio_rustls::{
     server::TlsStream,
 };
 
-/// A connection over TLS that a node has taken.
+/// The server side of a TLS connection.
 pub type ServerStream = TlsStream<TcpStream>;
 
-/// What a node shows over TLS, and which others it believes.
+/// A node's own certificates and the CAs that it trusts. Both can be reloaded while the node runs.
 pub struct Certificates {
     settings: TlsSettings,
-    /// The name by which other nodes ask for this one.
+    /// The server name (SNI) with which peers connect to this node.
     name: String,
     current: RwLock<Arc<Loaded>>,
     version: AtomicU64,
@@ -41,10 +43,11 @@ impl fmt::Debug for Certificates {
 }
 
 impl Certificates {
-    /// Those of a node.
+    /// Reads and validates the certificate files of `node`.
     ///
     /// # Errors
-    /// When a file cannot be read, the key is that of another certificate, or other nodes would not believe it.
+    /// If a file cannot be read, the key belongs to another certificate, or peers would not trust the
+    /// certificate.
     pub fn load(settings: TlsSettings, node: NodeId) -> Result<Self, TlsError> {
         let name = node_name(&settings.cluster, node);
         let loaded = Loaded::new(Files::read(&settings)?, &settings, &name)?;
@@ -57,11 +60,11 @@ impl Certificates {
         })
     }
 
-    /// Takes over what the files say now, and tells whether that is something else. What cannot be used leaves
-    /// all as it is.
+    /// Reads the files again, and returns whether they changed. If they are invalid, the current certificates
+    /// stay in use.
     ///
     /// # Errors
-    /// As [`load`](Self::load).
+    /// The same as for [`load`](Self::load).
     pub fn reload(&self) -> Result<bool, TlsError> {
         let result = self.replace();
         *self.reload_error.write().unwrap_or_else(PoisonError::into_inner) = result.clone().err();
@@ -96,13 +99,13 @@ impl Certificates {
         self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// How often something else was taken over.
+    /// The number of reloads that changed the certificates.
     #[must_use]
     pub fn version(&self) -> u64 {
         self.version.load(Ordering::Acquire)
     }
 
-    /// What the node was told of TLS.
+    /// The file paths and options with which the certificates were loaded.
     #[must_use]
     pub fn settings(&self) -> &TlsSettings {
         &self.settings
@@ -126,7 +129,8 @@ impl Certificates {
             .collect()
     }
 
-    /// Whether a node that has connected would be let in now. One whose certificate has ended meanwhile stays.
+    /// Whether the current CAs still trust the certificate of a connected peer. Expiry is ignored, so that
+    /// established connections stay open. Returns `true` if the connection has no client certificate.
     #[must_use]
     pub fn believes(&self, connection: &ConnectionInfo) -> bool {
         let Some((shown, between)) = connection.shown() else { return true };
@@ -140,10 +144,10 @@ impl Certificates {
         )
     }
 
-    /// Takes a connection whose first byte has told that it is one over TLS.
+    /// Performs the server side of the TLS handshake, and records the peer's certificates in `info`.
     ///
     /// # Errors
-    /// When the other end goes, or shows what leads to no authority of the nodes.
+    /// If the other end disconnects, or presents a certificate that does not chain to a trusted CA.
     pub async fn accept(
         self: Arc<Self>,
         stream: TcpStream,

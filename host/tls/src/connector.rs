@@ -1,3 +1,5 @@
+//! Opens outgoing TLS connections, from clients to nodes and between nodes.
+
 use crate::{Certificates, OtherNode, Plain, TlsError, files, loaded::calling, node_name, provider};
 use futures::{FutureExt, future::BoxFuture};
 use http::Uri;
@@ -19,15 +21,15 @@ use tokio_rustls::{
 };
 use tower_service::Service;
 
-/// Authorities whose certificates a client believes.
+/// The CA certificates that a client trusts.
 #[derive(Clone, Debug)]
 pub struct Authorities(Arc<RootCertStore>);
 
 impl Authorities {
-    /// The authorities in a text in PEM.
+    /// Parses CA certificates in PEM format.
     ///
     /// # Errors
-    /// When there is none.
+    /// If the text contains no certificate, or an invalid one.
     pub fn from_pem(pem: &[u8]) -> Result<Self, TlsError> {
         let read = files::certificates(pem).and_then(|authorities| files::roots(&authorities));
         Ok(Self(Arc::new(read.map_err(|why| TlsError::new("the CA certificates", why))?)))
@@ -36,27 +38,27 @@ impl Authorities {
 
 #[derive(Clone, Debug)]
 enum To {
-    /// A node, which is known by its number. This one shows who it is.
+    /// A peer, which is verified by its node ID. This node authenticates with its own certificate.
     Node { certificates: Arc<Certificates>, node: NodeId },
-    /// Whoever has the address that is called.
+    /// Any server whose certificate is valid for the host in the URI.
     Address(Authorities),
 }
 
-/// Opens connections over TLS, for whoever speaks HTTP/2 over them.
+/// Opens TLS connections for an HTTP/2 client.
 #[derive(Clone, Debug)]
 pub struct Connector(To);
 
-/// Bytes there and back, over TLS or not.
+/// A bidirectional byte stream, with or without TLS.
 pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
-#[allow(clippy::needless_pass_by_value)] // So that it can be named where errors are mapped.
+#[allow(clippy::needless_pass_by_value)] // Takes the error by value, so that it can be passed to `map_err`.
 fn invalid(error: impl ToString) -> io::Error {
     io::Error::new(ErrorKind::InvalidInput, error.to_string())
 }
 
-/// The host of an address; one of IPv6 stands in brackets there.
+/// Returns the host of a URI, without the brackets around an IPv6 address.
 fn host(uri: &Uri) -> io::Result<&str> {
     let host = uri.host().ok_or_else(|| invalid("the address has no host"))?;
     Ok(host.trim_matches(['[', ']']))
@@ -77,20 +79,20 @@ async fn secure(
     let name = ServerName::try_from(name).map_err(invalid)?;
     TlsConnector::from(config).connect(name, stream).await.map_err(|error| {
         let why = error.get_ref().and_then(|why| why.downcast_ref::<Error>());
-        // What the library says of it is what it has met instead.
+        // rustls reports only the unexpected message, which does not reveal the cause.
         let is_other_protocol = matches!(why, Some(Error::InvalidMessage(_)));
         if is_other_protocol { io::Error::new(error.kind(), "the server does not speak TLS") } else { error }
     })
 }
 
 impl Connector {
-    /// To a node, for another one.
+    /// Creates a connector for mutual TLS from this node to the peer `node`.
     #[must_use]
     pub fn to_node(certificates: Arc<Certificates>, node: NodeId) -> Self {
         Self(To::Node { certificates, node })
     }
 
-    /// To whoever has the address that is called, for clients.
+    /// Creates a connector for clients, which verifies the server against the host in the URI.
     #[must_use]
     pub fn to_address(authorities: Authorities) -> Self {
         Self(To::Address(authorities))

@@ -1,3 +1,5 @@
+//! Reads and parses PEM files with certificates and keys.
+
 use crate::{TlsError, TlsSettings, identity::Identity};
 use quorate_types::{BYTE_ORDER_MARK, is_marked_as_utf_16};
 use std::{fs::File, io::Read, path::Path};
@@ -9,10 +11,10 @@ use tokio_rustls::rustls::{
     },
 };
 
-/// No file with certificates or a key is larger.
+/// The maximum size of a certificate or key file.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
-/// What the files of a node say.
+/// The parsed contents of a node's TLS files.
 #[derive(PartialEq, Eq)]
 pub(crate) struct Files {
     pub(crate) node: Identity,
@@ -20,13 +22,13 @@ pub(crate) struct Files {
     pub(crate) authorities: Vec<CertificateDer<'static>>,
 }
 
-/// A text in PEM as people save it, with each certificate on lines of its own. The library passes over one that
-/// begins behind a mark, or behind the last line of a file without a newline to which another was joined.
+/// Normalizes a PEM file so that each certificate starts on its own line. rustls silently skips a certificate
+/// that follows a byte order mark, or that was appended to a file without a final newline.
 fn text(pem: &[u8]) -> Result<String, String> {
     if is_marked_as_utf_16(pem) {
         return Err("it is text in UTF-16; save it as UTF-8".to_owned());
     }
-    // Remarks between certificates may be in any encoding.
+    // Comments between certificates may be in any encoding.
     let text = String::from_utf8_lossy(pem).replace(BYTE_ORDER_MARK, "\n");
     if !text.contains("-----BEGIN ") {
         if text.replace('\0', "").contains("-----BEGIN ") {
@@ -41,7 +43,7 @@ fn text(pem: &[u8]) -> Result<String, String> {
     Ok(text.replace("----------BEGIN ", "-----\n-----BEGIN "))
 }
 
-/// The certificates of a text in PEM, of which there must be one.
+/// Parses the certificates in a PEM file. Fails if there are none.
 pub(crate) fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text(pem)?.as_bytes()).collect();
     match read {
@@ -69,7 +71,8 @@ pub(crate) fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, String> 
     })
 }
 
-/// The library's own messages list the file's bytes, which may be those of a key.
+/// Describes a PEM error. The messages of rustls are not used, because they quote the file's bytes, which may
+/// be part of a key.
 fn malformed(error: &pem::Error) -> String {
     match error {
         pem::Error::MissingSectionEnd { .. } => "the file is truncated: an -----END line is missing",
@@ -78,7 +81,7 @@ fn malformed(error: &pem::Error) -> String {
     .to_owned()
 }
 
-/// What believes these authorities.
+/// Builds a root store that trusts these CAs.
 pub(crate) fn roots(authorities: &[CertificateDer<'static>]) -> Result<RootCertStore, String> {
     let mut roots = RootCertStore::empty();
     for authority in authorities {
@@ -87,7 +90,7 @@ pub(crate) fn roots(authorities: &[CertificateDer<'static>]) -> Result<RootCertS
     Ok(roots)
 }
 
-/// Reads and parses a file. Errors name it.
+/// Reads and parses a file. Errors include its path.
 pub(crate) fn parse<T>(path: &Path, parser: fn(&[u8]) -> Result<T, String>) -> Result<T, TlsError> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));

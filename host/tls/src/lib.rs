@@ -1,7 +1,7 @@
-//! Certificates: what a node shows to say who it is, and whom nodes and clients believe.
+//! TLS for nodes and clients: loads, verifies and issues certificates, and opens and accepts connections.
 //!
-//! The only crate that names rustls. Nodes take over other certificates and authorities while they run. Nobody
-//! resumes a session: it would outlive the authority by which it began.
+//! This is the only crate that uses rustls. Nodes can reload their certificates and CAs at run time. Session
+//! resumption is disabled, because a resumed session could outlive the CA that authenticated it.
 
 #[cfg(feature = "create")]
 mod authority;
@@ -33,9 +33,9 @@ pub use verify::verify_node_certificate;
 use std::sync::Arc;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 
-/// What nodes speak over TLS.
+/// The ALPN protocol ID of HTTP/2, which nodes use with each other.
 const HTTP2: &[u8] = b"h2";
-/// What clients may speak, too.
+/// The ALPN protocol ID of HTTP/1.1, which only clients may use.
 const HTTP1: &[u8] = b"http/1.1";
 
 #[expect(

@@ -1,3 +1,5 @@
+//! Verifies the certificates of peers, and classifies failed TLS handshakes.
+
 use crate::{names::names, settings::node_id};
 use quorate_types::NodeId;
 use std::{error::Error, io, sync::Arc};
@@ -10,13 +12,14 @@ use tokio_rustls::rustls::{
     pki_types::{CertificateDer, ServerName, UnixTime},
 };
 
-/// Whether nobody was connected to because the certificate that was shown is not believed.
+/// Whether a connection failed because the server's certificate was not trusted.
 #[must_use]
 pub fn is_certificate_refused(error: &(dyn Error + 'static)) -> bool {
     matches!(inside::<rustls::Error>(error), Some(rustls::Error::InvalidCertificate(_)))
 }
 
-/// What of this type an error of a connection holds. Errors of the system do not show it as their source.
+/// Finds an error of type `T` inside an `io::Error` in the source chain. `io::Error::source` skips the error
+/// that it wraps.
 fn inside<'a, T: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'a T> {
     let mut next = Some(error);
     while let Some(error) = next {
@@ -29,19 +32,19 @@ fn inside<'a, T: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'
     None
 }
 
-/// Another node than the one that was looked for has proved to be at an address.
+/// The server at a peer's address presented the valid certificate of a different node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the address belongs to node {0}")]
 pub struct OtherNode(pub NodeId);
 
 impl OtherNode {
-    /// That one, if it is why nobody was connected to.
+    /// Extracts this error from a connection error, if it is the cause.
     #[must_use]
     pub fn of(error: &(dyn Error + 'static)) -> Option<Self> {
         inside(error).copied()
     }
 
-    /// The node that [`PeerVerifier`] identified in a failed handshake.
+    /// Extracts the node that [`PeerVerifier`] identified in a failed handshake.
     pub(crate) fn refused(error: &io::Error) -> Option<Self> {
         match inside(error)? {
             rustls::Error::InvalidCertificate(CertificateError::Other(other)) => {
@@ -52,7 +55,8 @@ impl OtherNode {
     }
 }
 
-/// Accepts the same certificates as `inner`. A valid certificate of the wrong node fails with [`OtherNode`].
+/// Accepts the same certificates as `inner`. A valid certificate of the wrong node fails with
+/// [`UnexpectedNode`].
 #[derive(Debug)]
 pub(crate) struct PeerVerifier {
     pub(crate) inner: Arc<WebPkiServerVerifier>,

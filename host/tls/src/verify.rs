@@ -30,7 +30,7 @@ pub fn verify_node_certificate(
         .map_err(|why| TlsError::new(format!("the certificate of {name}"), why))
 }
 
-/// As [`verify_node_certificate`].
+/// Like [`verify_node_certificate`], for certificates that are already parsed.
 pub(crate) fn node_chain(
     chain: &[CertificateDer<'static>],
     authorities: &[CertificateDer<'static>],

@@ -1,4 +1,5 @@
-//! `quorate.v1.Backups`.
+//! Implements the `quorate.v1.Backups` service: exports of groups and the catalog, log following and plugin
+//! downloads.
 
 mod catalog;
 mod messages;
@@ -46,7 +47,8 @@ impl Asks for v1::ExportCatalogRequest {
         &self.tenant
     }
 
-    /// Without `access`, the call shows no more than the lists do, and clients poll it.
+    /// Audits only exports that set `access`. The others reveal no more than the list calls do, and clients
+    /// poll them.
     fn note(&self, asker: &Asker) -> Option<ActNote> {
         if self.access { asker.note_tenant(&self.tenant) } else { None }
     }

@@ -1,3 +1,5 @@
+//! Converts the results of a `Batch` stream, and packs them into response messages.
+
 use crate::{ApiError, convert};
 use quorate_proto::{
     batch::MESSAGE_BYTES_MAX,
@@ -7,9 +9,9 @@ use quorate_runtime::{Queried, Submitted};
 use quorate_types::GroupId;
 use std::mem;
 
-/// The size of an answer, beside the plugin's bytes.
+/// The estimated encoded size of an answer, excluding the plugin's bytes.
 const ANSWER_FRAME_BYTES: usize = 128;
-/// The size of a failure.
+/// The estimated encoded size of a failure.
 const FAILURE_BYTES: usize = 1024;
 
 pub(super) fn submitted(sequence: u64, outcome: Result<Submitted, ApiError>) -> v1::BatchedAnswer {
@@ -34,7 +36,7 @@ fn answer(sequence: u64, answer: Result<Answer, ApiError>) -> v1::BatchedAnswer 
     }
 }
 
-/// About how large an answer is.
+/// Estimates the encoded size of an answer.
 fn size(answer: &v1::BatchedAnswer) -> usize {
     let outcome = match &answer.result {
         Some(Answer::Applied(applied)) => &applied.outcome,
@@ -49,7 +51,7 @@ fn size(answer: &v1::BatchedAnswer) -> usize {
     ANSWER_FRAME_BYTES + said
 }
 
-/// Answers that wait for the client's connection.
+/// Answers that have not been sent to the client yet.
 #[derive(Default)]
 pub(super) struct Answers {
     waiting: Vec<v1::BatchedAnswer>,
@@ -64,7 +66,8 @@ impl Answers {
         self.waiting.extend(answers);
     }
 
-    /// The next message, if there is one: all that fits into it.
+    /// Removes as many answers as fit into one message, and at least one. Returns `None` if the queue is
+    /// empty.
     pub(super) fn message(&mut self) -> Option<v1::BatchResponse> {
         let mut bytes = 0;
         let fits = |answer: &&v1::BatchedAnswer| {

@@ -1,6 +1,6 @@
-//! Queries of one message that differ in nothing but what they ask.
+//! Runs the queries of one `Batch` message that differ only in their payloads and routes.
 //!
-//! They wait for the same confirmation by a majority, and go from thread to thread as one.
+//! Such queries share one quorum confirmation, and are passed between threads as a unit.
 
 use super::answers::queried;
 use crate::ApiError;
@@ -10,25 +10,26 @@ use quorate_proto::v1;
 use quorate_runtime::{Consistency, Deadline, Destination, NodeHandle, RequestError};
 use quorate_types::{Caller, GroupName, Route};
 
-/// More are asked side by side, so that several threads can answer them.
+/// The maximum number of queries that run as a unit. Larger sets are split, so that several threads can
+/// answer them.
 pub(super) const QUERIES_TOGETHER_MAX: usize = 64;
 
-/// Queries that are asked together; at least one.
+/// A non-empty set of queries that run as a unit.
 pub(super) struct Queries {
     pub(super) group: Allowed<GroupName>,
     pub(super) caller: Option<Caller>,
     pub(super) consistency: Consistency,
     pub(super) deadline: Deadline,
-    /// What the client calls each of the requests.
+    /// The client's sequence number for each request.
     pub(super) sequences: Vec<u64>,
     pub(super) requests: Vec<Bytes>,
     pub(super) routes: Vec<Option<Route>>,
 }
 
-/// What came of something that a stream waits for.
+/// The result of one future of a `Batch` stream.
 pub(super) struct Answered {
     pub(super) answers: Vec<v1::BatchedAnswer>,
-    /// Queries that are still to be asked.
+    /// The queries that have not run yet, and must be started again.
     pub(super) rest: Vec<Queries>,
 }
 
@@ -39,7 +40,7 @@ impl From<v1::BatchedAnswer> for Answered {
 }
 
 impl Queries {
-    /// Has the first of them answered, and as many behind it as take no more than a moment.
+    /// Answers the first query, and as many of the following ones as fit into a short time slice.
     pub(super) async fn ask(mut self, node: NodeHandle) -> Answered {
         let answered = match node.routing.resolve(&self.group, self.deadline).await {
             Ok(Destination::Sharded(_)) => return Box::pin(self.ask_ranges(&node)).await,
@@ -73,7 +74,7 @@ impl Queries {
             }
         };
         let mut rest = self.split_off(answers.len());
-        // They are slow ones, which are better answered side by side.
+        // The queries are evidently slow, so split the remainder to answer both halves concurrently.
         let half = rest.split_off(rest.requests.len() / 2);
         Answered {
             answers,

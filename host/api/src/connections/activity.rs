@@ -1,3 +1,5 @@
+//! Tracks when a connection was last used, and lets the acceptor close it.
+
 use futures::task::AtomicWaker;
 use std::{
     sync::{
@@ -8,20 +10,20 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// When the process began to take connections.
+/// The origin of the clock that all connections share.
 static BEGUN: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 fn now_ms() -> u64 {
     u64::try_from(BEGUN.elapsed().as_millis()).unwrap_or(u64::MAX)
 }
 
-/// What is known of a connection by those who do not own it.
+/// The state of a connection that is shared with the acceptor, which uses it to evict idle connections.
 pub(super) struct Activity {
-    /// When something went over it that was more than a sign of life.
+    /// The time of the last traffic other than keep-alive pings.
     last_ms: AtomicU64,
     has_spoken: AtomicBool,
     is_closed: AtomicBool,
-    /// The task that reads from it.
+    /// The waker of the task that reads from the connection.
     reader: AtomicWaker,
 }
 
@@ -41,7 +43,7 @@ impl Activity {
         self.last_ms.store(now_ms(), Ordering::Relaxed);
     }
 
-    /// When it was last used, by a clock that all connections share.
+    /// The time of the last traffic, on a clock that all connections share.
     pub(super) fn last_ms(&self) -> u64 {
         self.last_ms.load(Ordering::Relaxed)
     }
@@ -50,7 +52,7 @@ impl Activity {
         Duration::from_millis(now_ms().saturating_sub(self.last_ms()))
     }
 
-    /// Whether the client has begun to speak HTTP.
+    /// Whether the client has sent the HTTP/2 preface or a complete HTTP/1 request head.
     pub(super) fn has_spoken(&self) -> bool {
         self.has_spoken.load(Ordering::Relaxed)
     }
@@ -59,13 +61,13 @@ impl Activity {
         self.has_spoken.store(true, Ordering::Relaxed);
     }
 
-    /// Has the connection end.
+    /// Makes the connection's next read or write fail, and wakes its task.
     pub(super) fn close(&self) {
         self.is_closed.store(true, Ordering::Release);
         self.reader.wake();
     }
 
-    /// Whether it is to end; if not, whoever asks is woken when it is.
+    /// Whether `close` was called. If not, the task is woken when it is.
     pub(super) fn poll_closed(&self, context: &Context<'_>) -> bool {
         self.reader.register(context.waker());
         self.is_closed.load(Ordering::Acquire)

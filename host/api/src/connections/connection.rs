@@ -1,3 +1,5 @@
+//! Wraps an accepted socket with the first-request timeout, idle tracking, eviction and write coalescing.
+
 use super::{
     Connections,
     activity::Activity,
@@ -20,15 +22,16 @@ use tokio::{
     time::{Sleep, sleep},
 };
 
-/// The size of a ping of HTTP/2 and of its answer, by which connections that nobody uses are kept.
+/// The size of an HTTP/2 PING frame. Reads and writes up to this size count as keep-alives, not as activity.
 const PING_BYTES: usize = 17;
 
-/// One connection.
+/// An accepted connection. Dropping it frees its slot.
 pub(crate) struct Connection {
     stream: Layer,
     info: ConnectionInfo,
     activity: Arc<Activity>,
-    /// What has come of the beginning, and until when it must; none once it is here.
+    /// The scanner and the deadline for the HTTP/2 preface or the first request head. `None` once that has
+    /// arrived.
     beginning: Option<(Beginning, Pin<Box<Sleep>>)>,
     gathering: Gathering,
     closing: Closing,
@@ -44,7 +47,7 @@ impl Connection {
         connections: Arc<Connections>,
         number: u64,
     ) -> Self {
-        // Answers are small, and waited for.
+        // Responses are small and latency-sensitive.
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "failed to set TCP_NODELAY");
         }
@@ -63,12 +66,12 @@ impl Connection {
         }
     }
 
-    /// What is known of it, which comes along with each request.
+    /// The information that is attached to each request of this connection.
     pub(super) fn info(&self) -> &ConnectionInfo {
         &self.info
     }
 
-    /// The place where the handler of HTTP/1 requests records each response.
+    /// The shared state in which the HTTP/1 request handler records each response.
     pub(super) fn last_response(&self) -> Arc<LastResponse> {
         self.closing.last.clone()
     }
@@ -149,8 +152,9 @@ impl AsyncWrite for Connection {
     }
 
     fn is_write_vectored(&self) -> bool {
-        // HTTP/2 asks before it writes anything how small a frame is to be that it copies to others, to write them
-        // together: below 256 bytes if several parts can be written at once, and else below 1,024.
+        // The HTTP/2 library asks once, before its first write, to choose the size below which it copies
+        // frames into a shared buffer: 256 bytes with vectored writes, and 1,024 without. Answering `false`
+        // then coalesces more frames.
         self.gathering.has_written() && self.stream.is_write_vectored()
     }
 

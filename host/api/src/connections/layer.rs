@@ -1,4 +1,4 @@
-//! What HTTP is spoken over: the connection as it is, or TLS. The first byte that comes tells which.
+//! Serves TLS and plaintext on one port. The first byte of a connection selects which.
 
 use quorate_tls::{Certificates, ConnectionInfo, Duplex, ServerStream};
 use std::{
@@ -13,29 +13,29 @@ use tokio::{
     net::TcpStream,
 };
 
-/// With it begins every connection over TLS, and no request of HTTP.
+/// The record type that starts every TLS connection. No HTTP request starts with this byte.
 const HANDSHAKE: u8 = 0x16;
 
 type Handshake = Pin<Box<dyn Future<Output = io::Result<Secured>> + Send>>;
 
-/// A connection, as far as it has come.
+/// A TCP stream that performs a TLS handshake if the client starts one.
 pub(super) enum Layer {
-    /// Nothing has come yet.
+    /// Waiting for the first byte.
     Silent(TcpStream, Arc<Certificates>, ConnectionInfo),
-    /// Both ends agree on keys.
+    /// The TLS handshake is in progress.
     Agreeing(Handshake),
     Plain(TcpStream),
     Secured(Box<Secured>),
-    /// They did not agree.
+    /// The TLS handshake failed.
     Broken,
 }
 
-/// A connection over TLS. One of a node ends with the authority by which that was let in.
+/// An established TLS connection. A peer's connection is closed when its CA is no longer trusted.
 pub(super) struct Secured {
     stream: ServerStream,
     certificates: Arc<Certificates>,
     info: ConnectionInfo,
-    /// The version of the certificates by which the other end was last found to be right.
+    /// The version of the node's certificates against which the peer was last verified.
     version: u64,
 }
 
@@ -76,7 +76,7 @@ impl Layer {
         }
     }
 
-    /// The bytes of HTTP, once it is known how they come.
+    /// Completes the protocol detection and the handshake, and returns the stream that carries HTTP.
     fn poll_known(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Pin<&mut dyn Duplex>>> {
         loop {
             match self {
@@ -134,7 +134,7 @@ impl AsyncWrite for Layer {
     }
 
     fn is_write_vectored(&self) -> bool {
-        // With and without TLS alike.
+        // True for both TCP and TLS streams.
         true
     }
 
@@ -144,7 +144,7 @@ impl AsyncWrite for Layer {
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            // There is nobody to take leave of.
+            // No TLS session exists yet, so there is no `close_notify` to send.
             Self::Silent(stream, ..) => Pin::new(stream).poll_shutdown(context),
             Self::Agreeing(_) | Self::Broken => Poll::Ready(Ok(())),
             known => ready!(known.poll_known(context))?.poll_shutdown(context),

@@ -1,4 +1,5 @@
-//! HTTP/2 and HTTP/1 over each connection. The server of tonic would decide by itself where their tasks run.
+//! Serves HTTP/2 and HTTP/1 on each connection. tonic's server is not used, because it gives no control over
+//! the runtime on which a connection's tasks run.
 
 use super::{Acceptor, connection::Connection};
 use crate::http::Door;
@@ -19,18 +20,19 @@ use tonic::{
     codegen::{Body as _, Service},
 };
 
-/// Requests of one connection that may be served at a time.
+/// The maximum number of concurrent requests on one connection.
 const CONCURRENT_STREAMS_MAX: u32 = 4096;
-/// How much of one stream may be on its way unread.
+/// The HTTP/2 flow-control window of a stream.
 const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
-/// How much of one connection may be on its way unread. HTTP/2 takes small frames that wait for an attack, and
-/// ends the connection, once they cost half of this at 256 bytes a frame: a stream that is full of commands of
-/// a few bytes must cost less.
+/// The HTTP/2 flow-control window of a connection. The HTTP/2 library treats many small unread frames as an
+/// attack, and closes the connection once they exceed half of this window, at 256 bytes each. A stream window
+/// that is full of tiny commands must stay below that.
 const CONNECTION_WINDOW_BYTES: u32 = 64 * 1024 * 1024;
-/// The largest piece in which a sender hands bytes over. At the least that is allowed, a large snapshot comes
-/// in as many pieces as it has 16 KiB, and each costs both sides some work.
+/// The largest HTTP/2 frame that a sender may use. With the protocol's minimum of 16 KiB, a large snapshot
+/// needs many frames, each of which costs CPU time on both sides.
 const FRAME_BYTES_MAX: u32 = 256 * 1024;
-/// How often a silent connection is asked whether it is still there, and how long it may take to say so.
+/// The interval of keep-alive pings on an idle connection. `KEEPALIVE_TIMEOUT` limits the wait for each
+/// reply.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -43,8 +45,8 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Streams {
     }
 }
 
-/// Serves whoever connects until `hang_up` is cancelled. Then it listens no more, and returns once all connections have
-/// ended what they had begun.
+/// Serves connections until `shutdown` is canceled. Then closes the listener, and returns once all
+/// connections have finished their requests in flight.
 pub(crate) async fn serve(mut acceptor: Acceptor, door: Door, node: &NodeHandle, hang_up: CancellationToken) {
     let open = GracefulShutdown::new();
     while let Some(connection) = hang_up.run_until_cancelled(acceptor.accept()).await {
@@ -70,7 +72,7 @@ fn speak(
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_frame_size(FRAME_BYTES_MAX)
-        // No limit, as in tonic's server: the count is of the whole life of a connection.
+        // No limit, as in tonic's server, because resets are counted over the whole lifetime of a connection.
         .max_local_error_reset_streams(None)
         .keep_alive_interval(KEEPALIVE_INTERVAL)
         .keep_alive_timeout(KEEPALIVE_TIMEOUT);

@@ -1,4 +1,4 @@
-//! Answers over HTTP.
+//! Constructors for HTTP responses.
 
 use bytes::Bytes;
 use http_body_util::Full;
@@ -15,7 +15,7 @@ pub(super) type Answer = Response<Body>;
 
 pub(super) const JSON: &str = "application/json";
 
-/// An answer with a body of this type.
+/// Builds a response with a complete body of the given content type.
 pub(super) fn answer(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Answer {
     let mut answer = Response::new(Body::new(Full::new(body.into())));
     *answer.status_mut() = status;
@@ -23,12 +23,12 @@ pub(super) fn answer(status: StatusCode, content_type: &'static str, body: impl 
     answer
 }
 
-/// An answer for people.
+/// Builds a plain-text response.
 pub(super) fn text(status: StatusCode, text: impl Into<Bytes>) -> Answer {
     answer(status, "text/plain; charset=utf-8", text)
 }
 
-/// An answer for programs.
+/// Builds a JSON response.
 pub(super) fn json(status: StatusCode, value: &Value) -> Answer {
     answer(status, JSON, value.to_string())
 }

@@ -1,4 +1,4 @@
-//! Bodies of requests, read no further than they may be.
+//! Reads request bodies within size and time limits.
 
 use super::refused::Refused;
 use crate::{ApiError, MESSAGE_BYTES_MAX};
@@ -9,13 +9,13 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tonic::{body::Body, codegen::Body as _};
 
-/// The body of a command or a query, if a message of gRPC can hold it and it comes in time.
+/// Reads the body of a command or query, which must fit into a gRPC message and arrive before the deadline.
 pub(super) async fn read_message(body: Body, query: bool, deadline: Deadline) -> Result<Bytes, Refused> {
     let too_large = || Refused::from(ApiError::MessageTooLarge { query, bytes_max: MESSAGE_BYTES_MAX });
     read(body, MESSAGE_BYTES_MAX, deadline, too_large).await
 }
 
-/// The whole body, if it has no more bytes than this and comes in time.
+/// Reads a whole body. Fails if it exceeds `bytes_max` or does not arrive before the deadline.
 pub(super) async fn read(
     body: Body,
     bytes_max: usize,

@@ -1,4 +1,4 @@
-//! Whoever makes a request over HTTP, as the services of gRPC get to know them.
+//! Extracts the caller's credentials, trace context and deadline from an HTTP request, for the gRPC services.
 
 use super::refused::Refused;
 use crate::proxies;
@@ -12,23 +12,24 @@ use tonic::{
     metadata::MetadataMap,
 };
 
-/// How long the request may take, in milliseconds, as in the protocol of Connect.
+/// The header with the request's timeout in milliseconds, as in the Connect protocol.
 pub(super) const TIMEOUT: &str = "connect-timeout-ms";
-/// Whether the client goes to the leader itself.
+/// The header with which a client asks to be redirected to the leader, instead of having its request
+/// forwarded.
 pub(super) const REDIRECT: &str = "quorate-redirect";
 
-/// What a caller says goes on with its calls.
+/// The headers that are copied to the gRPC calls made for the client.
 const PASSED_ON: [HeaderName; 3] =
     [AUTHORIZATION, HeaderName::from_static(TRACEPARENT), HeaderName::from_static(TRACESTATE)];
 
-/// A caller: its token, its trace, and the connection that it came by. Nothing else that it says goes on, so
-/// that nobody passes for another.
+/// The token, trace context, connection and deadline of an HTTP request. No other header reaches the gRPC
+/// services, so a client cannot use internal metadata to impersonate another.
 #[derive(Clone)]
 pub(super) struct Caller {
     metadata: HeaderMap,
     extensions: Extensions,
     pub(super) deadline: Deadline,
-    /// What is asked for, if the client goes to the leader itself.
+    /// The request's path and query, if the client wants to be redirected to the leader.
     pub(super) redirect: Option<String>,
 }
 
@@ -37,7 +38,8 @@ fn asked_for(uri: &Uri) -> String {
 }
 
 impl Caller {
-    /// The caller of a request. `upload_timeout` is the default timeout of an upload, and none for other requests.
+    /// Reads the caller from a request's head. `upload_timeout` is the default timeout of an upload, and
+    /// `None` for other requests.
     pub(super) fn of(
         parts: &Parts,
         config: &LiveConfig,
@@ -81,12 +83,12 @@ impl Caller {
         proxies::client_address(&self.extensions)
     }
 
-    /// Whether nobody could read along.
+    /// Whether the request arrived over TLS.
     pub(super) fn is_encrypted(&self) -> bool {
         self.extensions.get::<ConnectionInfo>().is_some_and(|connection| !connection.is_plain())
     }
 
-    /// A call of gRPC in the name of this caller.
+    /// Builds a gRPC request on behalf of this caller.
     pub(super) fn call<T>(&self, message: T) -> Request<T> {
         let metadata = MetadataMap::from_headers(self.metadata.clone());
         let mut request = Request::from_parts(metadata, self.extensions.clone(), message);

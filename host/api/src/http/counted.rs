@@ -1,4 +1,4 @@
-//! Counts what the services of gRPC refuse, whoever asks them.
+//! Counts the errors of the gRPC services by reason, for calls over both gRPC and HTTP.
 
 use futures::{FutureExt, future::BoxFuture};
 use quorate_runtime::NodeHandle;
@@ -17,7 +17,7 @@ use tonic::{
 };
 use tonic_types::StatusExt;
 
-/// The services of gRPC.
+/// The gRPC services, wrapped so that their errors are counted in the node's metrics.
 #[derive(Clone)]
 pub(crate) struct Counted {
     routes: Routes,
@@ -42,7 +42,7 @@ impl Service<Request<Body>> for Counted {
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let node = self.node.clone();
         let note = move |answer: &Response<Body>| {
-            // An answer that is an error from the start has its status among the headers.
+            // Only a response that fails before its first message has the status in its headers.
             let refused = Status::from_header_map(answer.headers());
             if let Some(info) = refused.and_then(|status| status.get_details_error_info()) {
                 node.metrics.note_refusal(&info.reason);

@@ -1,4 +1,4 @@
-//! Calls that only another node can answer are made there, in the caller's name.
+//! Forwards HTTP requests to the group's leader on behalf of the caller, and retries them where that is safe.
 
 use super::{Http, caller::Caller, raw::Callee, refused::Refused};
 use crate::{ApiError, api::Api, asker::CALLED_FROM};
@@ -20,36 +20,38 @@ use tonic::{
 };
 use tonic_types::StatusExt;
 
-/// How long another node may take to accept a connection.
+/// The timeout for connecting to another node.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often a silent connection is probed, and how long a probe may stay unanswered: a node whose machine is gone
-/// does not hang up, and whoever watches by way of it would never be told.
+/// The interval of keep-alive pings on an idle connection. `KEEP_ALIVE_TIMEOUT` limits the wait for each
+/// reply. A machine that dies does not close its connections, so without pings a forwarded watch would hang
+/// forever.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The pauses before a call is made again that nobody could answer.
+/// The bounds of the backoff before a retry.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(400);
-/// With less time than this no other attempt is made.
+/// No further attempt is made if less than this time remains.
 const ATTEMPT_MIN: Duration = Duration::from_millis(50);
-/// Nodes to which connections are kept.
+/// The maximum number of cached connections to other nodes.
 const NODES_MAX: usize = 64;
 
-/// Whether a call may be made again when its answer is lost.
+/// Whether a call may be retried when its outcome is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Repeat {
-    /// It has no second effect, and nobody asks for the first.
+    /// Repeating the call is harmless, and it does not matter whether an earlier attempt took effect.
     Harmless,
-    /// It is a command with a ticket or an idempotency key: it has no second effect, but may have had its first.
+    /// The call is a command with a ticket or an idempotency key. It takes effect at most once, but an
+    /// earlier attempt may have succeeded, which a later error must not hide.
     Deduplicated,
-    /// It may have been done.
+    /// The call may have taken effect, so it must not be repeated.
     Never,
 }
 
-/// Connections to other nodes, by their addresses.
+/// A cache of connections to other nodes, by node ID and address.
 #[derive(Default)]
 pub(crate) struct Leaders(Mutex<BTreeMap<Leader, Channel>>);
 
-/// A node that leads a group, and where it is.
+/// The ID and address of a node to which calls are forwarded.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Leader {
     node: NodeId,
@@ -57,7 +59,7 @@ struct Leader {
 }
 
 impl Leaders {
-    /// A connection to a node, over TLS if this one speaks it.
+    /// Returns a cached or new lazy connection to a node. It uses TLS if this node has certificates.
     fn channel(&self, leader: &Leader, own: Option<&Arc<Certificates>>) -> Result<Channel, Error> {
         let mut channels = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(channel) = channels.get(leader) {
@@ -75,7 +77,7 @@ impl Leaders {
             None => endpoint.connect_lazy(),
         };
         if channels.len() >= NODES_MAX {
-            // Nodes that have moved leave theirs behind.
+            // Entries go stale when nodes change their addresses, so start over.
             channels.clear();
         }
         channels.insert(leader.clone(), channel.clone());
@@ -92,16 +94,16 @@ impl Api {
     }
 }
 
-/// What may come after an attempt that failed.
+/// The next step after a failed attempt.
 #[derive(Debug, PartialEq, Eq)]
 enum Next {
-    /// That node knows better.
+    /// Retry on this node, which the error names as the leader.
     At(Leader),
-    /// Nobody could answer yet, and nothing was done.
+    /// Retry after a backoff, because no node can serve the call yet or the call is safe to repeat.
     Again,
-    /// It is not known whether anything was done.
+    /// Fail without a retry, because the call may have taken effect.
     Lost,
-    /// This is the answer.
+    /// Return the attempt's error to the client.
     Answer,
 }
 
@@ -123,14 +125,14 @@ impl Next {
         match info.reason.as_str() {
             reason::NOT_LEADER => leader.map_or(Self::Again, Self::At),
             reason::OUTCOME_UNKNOWN if repeat != Repeat::Never => Self::Again,
-            // Others lead soon what that node led.
+            // The other node is stopping, so its groups will soon have new leaders.
             reason::SHUTTING_DOWN if !was_here => Self::Again,
             _ => Self::Answer,
         }
     }
 }
 
-/// What a caller is told whose command may have been done by an attempt that failed so; none: it did nothing.
+/// Returns the error to report if a failed attempt may have taken effect, or `None` if it certainly did not.
 fn lost(status: &Status) -> Option<Refused> {
     match status.get_details_error_info() {
         Some(info) => (info.reason == reason::OUTCOME_UNKNOWN).then(|| status.clone().into()),
@@ -139,8 +141,8 @@ fn lost(status: &Status) -> Option<Refused> {
     }
 }
 
-/// What a caller is told whose time is over behind this answer. That nobody leads for longer than an election
-/// takes says more than who does not.
+/// Returns the error for a request that ran out of time after the attempt that returned `last`. If the group
+/// had no leader for longer than an election takes, `NO_QUORUM` is more informative than `NOT_LEADER`.
 fn out_of_time(last: Status, waited: Duration, election: Duration) -> Refused {
     let is_leaderless = last.get_details_error_info().is_some_and(|info| {
         info.reason == reason::NOT_LEADER && !info.metadata.contains_key(reason::metadata::LEADER_NODE)
@@ -149,7 +151,7 @@ fn out_of_time(last: Status, waited: Duration, election: Duration) -> Refused {
 }
 
 impl Http {
-    /// Makes a call at the node that can answer it, wherever that is.
+    /// Makes a unary call on this node, and forwards it to the leader if necessary.
     pub(super) async fn ask(
         &self,
         caller: &Caller,
@@ -163,7 +165,8 @@ impl Http {
         self.follow(caller, repeat, message, ask).await
     }
 
-    /// Makes attempts at one node after the other, until there is an answer or the time is over.
+    /// Runs `attempt` on this node and then follows leader hints, until it gets a final result or the
+    /// deadline passes.
     pub(super) async fn follow<T, F: Future<Output = Result<T, Status>>>(
         &self,
         caller: &Caller,
@@ -172,10 +175,12 @@ impl Http {
         attempt: impl Fn(Callee, Request<Bytes>) -> F,
     ) -> Result<T, Refused> {
         let mut pause = Backoff::new(PAUSE_MIN, PAUSE_MAX);
-        // The first word on who leads is followed at once; later ones may send a call in circles.
+        // The first leader hint is followed immediately. Later ones back off, because stale hints can form a
+        // cycle.
         let mut is_first = true;
         let (mut callee, mut other) = (Callee::Here(self.grpc.clone()), None);
-        // That a later attempt did nothing says nothing of this one.
+        // The error of an attempt that may have taken effect. It overrides later errors, which do not rule
+        // that effect out.
         let mut unknown = None;
         loop {
             let request = match other {
@@ -211,7 +216,7 @@ impl Http {
                 );
             };
             if !is_first || leader.is_none() {
-                // What is left is enough for an attempt: one without time would say only that it had none.
+                // Leave enough time for the next attempt, which would otherwise report only a timeout.
                 tokio::time::sleep(pause.wait().min(spare)).await;
             }
             is_first = false;
@@ -219,7 +224,7 @@ impl Http {
         }
     }
 
-    /// Where to ask next, and which other node that is.
+    /// Returns the target of the next attempt, and its node ID if it is another node.
     fn callee(&self, leader: Option<Leader>) -> (Callee, Option<NodeId>) {
         let leader = leader.filter(|leader| leader.node != self.node.config.current().node);
         let found = leader.and_then(|leader| {
@@ -229,7 +234,7 @@ impl Http {
         found.unwrap_or_else(|| (Callee::Here(self.grpc.clone()), None))
     }
 
-    /// A call for another node, which is shown where the caller is.
+    /// Builds a request for another node, with the client's address in its metadata.
     fn pass_on(&self, caller: &Caller, to: NodeId, message: Bytes) -> Request<Bytes> {
         let mut request = caller.call(message);
         if let Some(from) = caller.address() {
@@ -253,7 +258,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_stream_of_a_node_that_is_gone_without_a_word_ends() {
-        // The system takes connections and what is sent, and nobody answers.
+        // The kernel accepts connections and data for this listener, but nothing ever responds.
         let gone = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = gone.local_addr().expect("an address").to_string();
         let channel = Leaders::default().channel(&Leader { node: NodeId(2), address }, None).expect("valid");

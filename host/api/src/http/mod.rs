@@ -1,5 +1,5 @@
-//! What is served over HTTP, on the same port as gRPC. Whatever is asked here is asked of the services of
-//! gRPC, in the caller's name: nothing is allowed, checked or decided twice.
+//! The HTTP API, served on the same port as gRPC. Requests are translated into calls of the gRPC services on
+//! behalf of the caller, so authorization and validation are implemented only once.
 
 mod answer;
 mod audit;
@@ -62,16 +62,15 @@ use tonic::{
     service::Routes,
 };
 
-/// The headers of a request may have so many bytes together, as over HTTP/2.
+/// The maximum total size of a request's headers, which equals the limit for HTTP/2.
 pub(crate) const HEADER_BYTES_MAX: usize = 16 * 1024;
 
-/// Answers requests over HTTP.
+/// Handles all HTTP requests that are not gRPC.
 pub(super) struct Http {
     node: NodeHandle,
     api: Api,
     grpc: Counted,
-    /// The description of all this, once somebody has asked for it: of a cluster that does without tokens,
-    /// and of one that asks for them.
+    /// The lazily built OpenAPI documents, indexed by whether the cluster requires tokens.
     documents: [OnceLock<Bytes>; 2],
     health: Health,
     connections: Arc<Connections>,
@@ -96,7 +95,7 @@ impl Http {
         self.node.rights.security().step == SecurityStep::Required
     }
 
-    /// Refuses whoever may not do this to anything, before what they say is read.
+    /// Checks that the caller's role permits `action`, before the request body is read.
     async fn find_asker(&self, parts: &Parts, act: Act) -> Result<(), Refused> {
         let caller = Caller::of(parts, &self.node.config, None)?;
         let call = caller.call(());
@@ -168,7 +167,8 @@ impl Http {
         answered
     }
 
-    /// Begins the part of a trace that a request is, and has all that it causes belong to it.
+    /// Starts the request's span, and writes its context to the headers so that the resulting calls become
+    /// its children.
     fn begin(&self, resource: &Resource, parts: &mut Parts) -> Option<Span> {
         if resource.is_for_watchers() {
             return None;
@@ -218,7 +218,7 @@ fn check_size(headers: &HeaderMap) -> Result<(), Refused> {
     Err(Refused::request(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE, "the header section", why))
 }
 
-/// Refuses a packed body: its plugin would get other bytes than the client means.
+/// Refuses an encoded or compressed body, because the plugin would receive the bytes undecoded.
 fn check_encoding(headers: &HeaderMap) -> Result<(), Refused> {
     // hyper removes a final `chunked`, and passes any coding before it through.
     let mut codings = headers.get_all(TRANSFER_ENCODING).into_iter();
@@ -242,7 +242,7 @@ fn check_encoding(headers: &HeaderMap) -> Result<(), Refused> {
     Err(Refused::request(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the body", why))
 }
 
-/// The answer to a probe, which says nothing but this.
+/// Builds the response to a health probe, which reveals nothing but the result.
 pub(super) fn told(is_so: bool) -> Answer {
     if is_so { text(StatusCode::OK, "ok\n") } else { text(StatusCode::SERVICE_UNAVAILABLE, "not ok\n") }
 }
@@ -252,7 +252,7 @@ fn not_allowed(method: &Method) -> Answer {
     allowing(method, Refused::request(StatusCode::METHOD_NOT_ALLOWED, "the method", why).into_answer())
 }
 
-/// An answer that names the methods of a path which is there for this one.
+/// Adds the `Allow` header for a route that requires `method`.
 fn allowing(method: &Method, mut answer: Answer) -> Answer {
     let head = if *method == Method::GET { ", HEAD" } else { "" };
     if let Ok(methods) = HeaderValue::try_from(format!("{method}{head}, OPTIONS")) {
@@ -261,7 +261,7 @@ fn allowing(method: &Method, mut answer: Answer) -> Answer {
     answer
 }
 
-/// The names and values behind the question mark.
+/// Returns the decoded names and values of the query string.
 fn query_string(parts: &Parts) -> Vec<(String, String)> {
     let read = |text: &str| percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned();
     let pairs = parts.uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty());

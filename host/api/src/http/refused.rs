@@ -1,4 +1,4 @@
-//! Errors over HTTP: a status, and the same facts as over gRPC, in JSON.
+//! Converts errors to HTTP responses: a status code, and a JSON body with the same details as over gRPC.
 
 use super::answer::{Answer, json};
 use crate::{ApiError, validate};
@@ -10,21 +10,22 @@ use tonic::{
 };
 use tonic_types::StatusExt;
 
-/// The header that says the reason.
+/// The response header with the error's reason code.
 const REASON: &str = "quorate-reason";
 
-/// Why a request over HTTP is not answered as it was asked.
+/// The error of an HTTP request: a gRPC status with the HTTP status code to respond with.
 #[derive(Debug)]
 pub(super) struct Refused {
     status: Status,
     http: StatusCode,
-    /// Whether it was refused here, before any service of gRPC has seen it.
+    /// Whether the HTTP layer raised the error itself. The errors of the gRPC services are already counted in
+    /// the metrics.
     pub(super) is_own: bool,
-    /// Where to ask instead.
+    /// The URL to which the client is redirected.
     location: Option<String>,
 }
 
-/// The status of HTTP that goes with one of gRPC.
+/// Maps a gRPC status code to an HTTP status code.
 fn http_status(code: Code) -> StatusCode {
     match code {
         Code::Ok => StatusCode::OK,
@@ -32,8 +33,8 @@ fn http_status(code: Code) -> StatusCode {
         Code::Unauthenticated => StatusCode::UNAUTHORIZED,
         Code::PermissionDenied => StatusCode::FORBIDDEN,
         Code::NotFound => StatusCode::NOT_FOUND,
-        // The request is right, but not as things are. Clients do not repeat it by themselves: of some, what
-        // was asked for may have been done.
+        // The request is valid, but conflicts with the current state. Clients do not retry 409 automatically,
+        // which matters because some of these requests may have taken effect.
         Code::FailedPrecondition | Code::AlreadyExists | Code::Aborted | Code::Cancelled => {
             StatusCode::CONFLICT
         }
@@ -45,7 +46,7 @@ fn http_status(code: Code) -> StatusCode {
     }
 }
 
-/// The name of a code in JSON.
+/// Returns the name of a gRPC status code in JSON errors.
 fn name(code: Code) -> &'static str {
     match code {
         Code::Ok => "ok",
@@ -74,7 +75,7 @@ impl From<Status> for Refused {
             Some(reason::COMMAND_TOO_LARGE | reason::REQUEST_TOO_LARGE | reason::PLUGIN_TOO_LARGE) => {
                 StatusCode::PAYLOAD_TOO_LARGE
             }
-            // What another command has done already decides, not what this one says.
+            // The request is valid, but conflicts with an earlier command.
             Some(reason::SEQUENCE_REUSED | reason::IDEMPOTENCY_KEY_REUSED) => StatusCode::CONFLICT,
             _ => http_status(status.code()),
         };
@@ -89,27 +90,27 @@ impl From<ApiError> for Refused {
 }
 
 impl Refused {
-    /// A request that cannot be taken as it is.
+    /// Creates an `INVALID_ARGUMENT` error about `field`, with the given HTTP status code.
     pub(super) fn request(http: StatusCode, what: &'static str, why: impl Into<String>) -> Self {
         Self { http, ..validate::invalid(what, why).into() }
     }
 
-    /// The same answer with this status.
+    /// Replaces the HTTP status code.
     pub(super) fn with(self, http: StatusCode) -> Self {
         Self { http, ..self }
     }
 
-    /// A call that only another node can answer, which the client wants to ask itself.
+    /// Creates a temporary redirect to the node that can serve the request.
     pub(super) fn elsewhere(status: Status, location: String) -> Self {
         Self { location: Some(location), ..Self::from(status).with(StatusCode::TEMPORARY_REDIRECT) }
     }
 
-    /// The reason, as programs know it; empty where there is none.
+    /// The machine-readable reason code, or an empty string if the status has none.
     pub(super) fn reason(&self) -> String {
         self.status.get_details_error_info().map(|info| info.reason).unwrap_or_default()
     }
 
-    /// When to try again: as the refusal says, rounded up, and else soon.
+    /// Returns the value of `Retry-After`: the error's retry delay rounded up to seconds, and at least 1.
     fn retry_after_seconds(&self) -> u64 {
         let info = self.status.get_details_error_info();
         let told =
@@ -117,17 +118,17 @@ impl Refused {
         told.map_or(1, |told_ms| told_ms.div_ceil(1_000).max(1))
     }
 
-    /// Whether the same may be answered a little later.
+    /// Whether the same request may succeed after a short delay.
     pub(super) fn may_pass(&self) -> bool {
         [StatusCode::SERVICE_UNAVAILABLE, StatusCode::TOO_MANY_REQUESTS].contains(&self.http)
     }
 
-    /// Whether nobody knows if anything was done.
+    /// Whether the request may have taken effect despite the error.
     pub(super) fn is_unknown(&self) -> bool {
         self.reason() == reason::OUTCOME_UNKNOWN
     }
 
-    /// The same to a client that speaks gRPC.
+    /// Converts the error to a gRPC response.
     pub(super) fn into_grpc(self) -> Answer {
         self.status.into_http()
     }
@@ -176,7 +177,7 @@ mod tests {
     use quorate_types::GroupId;
     use std::time::Duration;
 
-    /// What `curl --retry` sends again.
+    /// The status codes that `curl --retry` retries.
     const REPEATED: [u16; 6] = [408, 429, 500, 502, 503, 504];
 
     #[test]

@@ -105,7 +105,7 @@ impl Http {
         Ok(key.map(|key| v1::Route { key: key.into(), before: false }))
     }
 
-    /// `None` if the plugin is not typed.
+    /// Queries the plugin for its description. Returns `None` if the plugin is not typed.
     async fn description(&self, caller: &Caller, group: &str) -> Result<Option<Description>, Refused> {
         let query = v1::QueryRequest {
             group: group.to_owned(),
@@ -114,7 +114,7 @@ impl Http {
             route: Some(v1::Route::default()),
             max_staleness_ms: 0,
         };
-        // A client would be redirected back and forth between this range and that of its key.
+        // Disable redirects, or the client would bounce between this query's range and the range of its key.
         let mut caller = caller.clone();
         caller.redirect = None;
         let path = PathAndQuery::from_static(QUERY);

@@ -1,4 +1,5 @@
-//! A call that this node answers with the help of others, which it calls with the client's token.
+//! Runs calls that need other nodes: this node calls them with the client's token, and combines their
+//! responses.
 
 use crate::{
     ApiError,
@@ -69,7 +70,8 @@ impl Call {
         self.api.node.config.current().node
     }
 
-    /// The current catalog, or this node's copy if no quorum confirms it. The response is then marked as stale.
+    /// Returns the current catalog. If no quorum confirms it, returns this node's copy and marks the response
+    /// as stale.
     pub(super) async fn catalog(&mut self) -> Result<Arc<CatalogState>, ApiError> {
         let patience = self.patience(CATALOG_WAIT_MAX);
         self.is_stale = self.is_stale || self.api.node.tenants.state(patience).await.is_err();
@@ -79,7 +81,8 @@ impl Call {
     /// This node's copy of the catalog.
     pub(super) fn local_catalog(&self) -> Result<Arc<CatalogState>, ApiError> {
         let state = self.api.node.tenants.known();
-        // In a newer state than the one that authorized the call, another tenant may have the name of the caller's.
+        // In a newer state than the one that authorized the call, the caller's tenant may have been deleted
+        // and its name reused.
         self.asker.may(Anything)?;
         Ok(state)
     }
@@ -185,7 +188,8 @@ impl Call {
         request
     }
 
-    /// Leaves half of the remaining time for a partial response.
+    /// Returns the deadline of one step: at most `max`, and at most half of the remaining time, so that a
+    /// partial response still arrives.
     fn patience(&self, max: Duration) -> Deadline {
         Deadline::after(max.min(self.deadline.remaining() / 2))
     }

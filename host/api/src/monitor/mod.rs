@@ -1,4 +1,5 @@
-//! `quorate.v1.Monitor`: views of the whole cluster, assembled from the catalog and from calls to the other nodes.
+//! Implements the `quorate.v1.Monitor` service: views of the whole cluster, assembled from the catalog and
+//! from calls to the other nodes.
 
 mod access;
 mod backups;

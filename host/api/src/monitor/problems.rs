@@ -57,7 +57,8 @@ pub(super) async fn list(
     Ok(v1::ListProblemsResponse { problems, next_page_token, total, coverage: Some(coverage), critical })
 }
 
-/// Tenants learn only that a node is unreachable.
+/// Returns the problems of one node. Without `with_details`, as for tenants, it reports only that the node is
+/// unreachable.
 fn of_node(node: &NodeView, report: Option<&v1::NodeReportResponse>, with_details: bool) -> Vec<Problem> {
     let mut problems = Vec::new();
     if let Some(failure) = node.failure.as_ref().filter(|_| with_details) {
@@ -68,7 +69,9 @@ fn of_node(node: &NodeView, report: Option<&v1::NodeReportResponse>, with_detail
         let problem = Condition::NodeUnreachable(node.id).problem();
         problems.extend(problem.map(|problem| problem.with_last_contact(time)));
     }
-    // Only a node knows of its files, and only its peers know of its copies. Both measure its clock, with different results.
+    // Merge the node's own alarms with those that others raised: only the node knows about its files, and
+    // only its peers can detect a copy of it. Both measure its clock, with different results, so alarms are
+    // deduplicated by subject.
     let own = report.and_then(|report| report.status.as_ref()).map_or(&[][..], |status| &status.alarms);
     let subject = |alarm: &str| alarm.split(' ').take(3).collect::<String>();
     let observed = node.alarms.iter().filter(|alarm| own.iter().all(|own| subject(own) != subject(alarm)));

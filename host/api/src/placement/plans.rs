@@ -30,7 +30,7 @@ pub(super) fn cluster(inspection: &Inspection) -> v1::ClusterPlan {
     }
 }
 
-/// Returns `None` if the node is not registered.
+/// Converts the plan for draining a node. Returns `None` if the node is not registered.
 pub(super) fn drain(inspection: &Inspection, node: NodeId) -> Option<v1::DrainPlan> {
     let facts = inspection.facts.nodes.iter().find(|facts| facts.id == node)?;
     let (moves, catalog) = (inspection.drain(node), &inspection.catalog);
@@ -88,7 +88,7 @@ pub fn rebalance_plan(
     }
 }
 
-/// Returns `None` if the group does not exist.
+/// Converts the explanation of a group's placement. Returns `None` if the group does not exist.
 pub(super) fn explanation(
     inspection: &Inspection,
     group: GroupId,

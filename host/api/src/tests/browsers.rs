@@ -1,4 +1,4 @@
-//! Web pages that somebody visits who can reach a node.
+//! Tests of CORS, and of the protection against cross-site requests and DNS rebinding.
 
 use super::served::{serve, serve_with};
 use quorate_end_to_end::plain_http::ask;
@@ -20,7 +20,7 @@ async fn no_page_of_elsewhere_commands_a_node() {
         ("origin: https://elsewhere.example\r\n".to_owned(), 403),
         (format!("origin: https://elsewhere.example\r\n{text}"), 403),
         (format!("origin: null\r\n{form}"), 403),
-        // A page that has given the node's address a name of its own.
+        // DNS rebinding: a page has pointed its own host name at the node's address.
         (format!("host: elsewhere.example:{port}\r\norigin: http://elsewhere.example:{port}\r\n"), 403),
         (format!("host: elsewhere.example:{port}\r\n"), 403),
     ] {
@@ -31,7 +31,7 @@ async fn no_page_of_elsewhere_commands_a_node() {
     let grpc = "content-type: application/grpc\r\norigin: https://elsewhere.example\r\n";
     let told = ask(&served.address, "POST /quorate.v1.Groups/List", grpc, &[0; 5]).await;
     assert_eq!(told.header("grpc-status"), Some("7"), "{told:?}");
-    // Whoever watches a node calls it by any name.
+    // Scrapers may use any host name.
     let told = ask(&served.address, "GET /metrics", "host: elsewhere.example\r\n", b"").await;
     assert_eq!(told.status, 200);
     assert!(told.body.contains("quorate_refusals_total{reason=\"ORIGIN_REFUSED\"} "), "{}", told.body);

@@ -1,4 +1,4 @@
-//! A node that speaks TLS.
+//! Tests of a node with TLS.
 
 use super::{
     rights::reason_of,
@@ -15,15 +15,15 @@ use quorate_types::NodeId;
 use std::{fs, time::Duration};
 use tempfile::TempDir;
 
-/// What node 1 is told of TLS.
+/// The certificate files of node 1.
 pub(crate) struct Certified {
     pub(crate) settings: TlsSettings,
-    /// The authority that has certified it.
+    /// The certificate of the CA that issued the node's certificate, in PEM format.
     authority: String,
     _folder: TempDir,
 }
 
-/// Certificates for a node that takes these without TLS.
+/// Creates a CA and the certificate files of node 1, with the given plaintext policy.
 pub(crate) fn certified(plain: Plain) -> Certified {
     let folder = TempDir::new().expect("a folder");
     let file = |name: &str| folder.path().join(name);
@@ -44,7 +44,7 @@ pub(crate) fn certified(plain: Plain) -> Certified {
     Certified { settings, authority: certified.certificate, _folder: folder }
 }
 
-/// A node with such certificates.
+/// Starts a node with TLS and the given plaintext policy.
 async fn encrypted(plain: Plain) -> (Served, Certified) {
     let made = certified(plain);
     (serve_with(&[], |config| config.tls = Some(made.settings.clone())).await, made)
@@ -69,7 +69,7 @@ async fn clients_speak_tls_with_nodes_that_they_believe() {
         refused.reason == reason::UNREACHABLE && refused.cause.contains("not signed by a trusted CA"),
         "{refused:?}"
     );
-    // On the same port, for those who are not there yet.
+    // The same port still serves clients that have not migrated to TLS.
     let plain = NodesClient::new(served.channel.clone()).list(ListNodesRequest::default()).await;
     assert_eq!(plain.expect("a list").into_inner().nodes.len(), 1);
     let metrics = ask(&served.address, "GET /metrics", "", b"").await.body;
@@ -77,7 +77,7 @@ async fn clients_speak_tls_with_nodes_that_they_believe() {
         "quorate_certificate_expiration_timestamp_seconds{certificate=\"node\"} ",
         "quorate_certificate_expiration_timestamp_seconds{certificate=\"authority\"} ",
         "quorate_certificate_renewal_timestamp_seconds{certificate=\"node\"} ",
-        // The channel above, and this question.
+        // The gRPC channel above, and this scrape.
         "quorate_plain_connections{by=\"clients\"} 2",
         "quorate_plain_connections{by=\"nodes\"} 0",
     ] {

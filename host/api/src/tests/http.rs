@@ -1,4 +1,4 @@
-//! Commands, queries, plugins and every method, over HTTP.
+//! Tests of commands, queries, plugin uploads and JSON methods over HTTP.
 
 use super::served::{Served, serve, serve_with};
 use crate::{
@@ -21,11 +21,12 @@ use tokio::{
 const COMMANDS: &str = "POST /v1/groups/acme/there/commands";
 const JSON: &str = "content-type: application/json\r\n";
 
-/// What a slow client announces, and how long it takes over each byte: in all far longer than its request may take.
+/// The size of a slow client's body, which it sends with `SLOW_BYTE_DELAY` between bytes. The total far
+/// exceeds the request's timeout.
 const SLOW_BYTES: usize = 10_000;
 const SLOW_BYTE: Duration = Duration::from_millis(5);
 
-/// What a node answers to a body that comes byte by byte, once the connection has ended.
+/// Sends a body byte by byte, and returns the raw response once the connection has closed.
 async fn trickle(address: &str, first: &str) -> String {
     let stream = TcpStream::connect(address).await.expect("it listens");
     let (mut answers, mut body) = stream.into_split();
@@ -103,7 +104,7 @@ async fn every_method_of_grpc_can_be_called_with_json() {
     let (status, group) = call(&served, "Groups/Describe", r#"{"name": "acme/there"}"#).await;
     assert_eq!((status, &group["group"]["name"]), (200, &"acme/there".into()));
     assert!(group["group"]["id"].is_string(), "JavaScript's numbers are too small: {group}");
-    // As some editors save it.
+    // With a byte order mark and CRLF, as some editors save files.
     let command = "\u{feff}{\"group\": \"acme/there\", \"command\": \"YWRk\"}\r\n";
     let (_, submitted) = call(&served, "Commands/Submit", command).await;
     assert_eq!(submitted["outcome"]["reply"], "YWRk");
@@ -112,7 +113,8 @@ async fn every_method_of_grpc_can_be_called_with_json() {
         let told = ask(&served.address, &format!("POST {path}"), JSON, b"{}").await;
         let is_known = ![405, 415, 501].contains(&told.status);
         assert_eq!(is_known, accepts_json(method), "{path}: {told:?}");
-        // Nothing was said, so that most of them have something to complain about, but not about the door.
+        // Most methods refuse an empty request, but the error must come from the method and not from the
+        // router.
         assert!(told.status == 200 || told.header("quorate-reason").is_some(), "{path}: {told:?}");
         assert!(!told.body.contains("the path is not valid"), "{path}: {told:?}");
     }
@@ -126,7 +128,7 @@ async fn what_cannot_be_is_refused_before_it_is_read() {
     assert!(error["message"].as_str().is_some_and(|why| why.contains("tenants")), "{error}");
     let told = ask(&served.address, "POST /quorate.v1.Groups/List", "", b"{}").await;
     assert_eq!(told.status, 415, "a web page may send this without asking: {told:?}");
-    // No body follows: whoever waited for one would not answer.
+    // No body follows, so a node that waited for it would never respond.
     for (first, bytes, reason) in [
         (COMMANDS, MESSAGE_BYTES_MAX + 1, "command_too_large"),
         ("POST /v1/groups/acme/there/queries", MESSAGE_BYTES_MAX + 1, "request_too_large"),
@@ -142,7 +144,7 @@ async fn what_cannot_be_is_refused_before_it_is_read() {
         let told = ask(&served.address, first, &head, b"{}").await;
         assert_eq!(told.status, 415, "its plugin would get what nobody means: {told:?}");
     }
-    // Too many, and too large ones.
+    // Too many headers, and a header that is too large.
     for headers in ["x: 1\r\n".repeat(101), format!("x: {}\r\n", "1".repeat(HEADER_BYTES_MAX))] {
         let told = ask(&served.address, COMMANDS, &headers, b"").await;
         assert_eq!(told.status, 431, "{told:?}");
@@ -154,7 +156,7 @@ async fn what_cannot_be_is_refused_before_it_is_read() {
     assert_eq!(told.status, 411, "{told:?}");
 }
 
-/// Without that limit the whole body would come, and another answer.
+/// Without the deadline, the whole body would arrive and the response would be different.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_body_that_trickles_in_holds_its_place_no_longer_than_its_request_may_take() {
     let served = serve_with(&["acme/there"], |config| config.uploads_max = 1).await;

@@ -1,4 +1,4 @@
-//! Idempotency keys on every path that submits commands.
+//! Tests of idempotency keys on every path that submits commands.
 
 use super::{
     batches,

@@ -1,4 +1,4 @@
-//! Changes of members, as they come in.
+//! Tests of the validation of membership change requests.
 
 use crate::validate::change_members;
 use quorate_catalog::MembersEdit;

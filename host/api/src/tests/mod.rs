@@ -1,3 +1,5 @@
+//! Tests of the API, most of them against a real single-node cluster.
+
 mod backups;
 mod batches;
 mod browsers;

@@ -1,4 +1,4 @@
-//! The placement calls on a real node. They use HTTP, which passes through the gRPC handlers.
+//! Tests of the placement calls on a real node. They use HTTP, which passes through the gRPC handlers.
 
 use super::rights::Secured;
 use quorate_end_to_end::plain_http::ask;
@@ -6,7 +6,7 @@ use quorate_proto::{reason, v1::TokenRole};
 use serde_json::{Value, json};
 
 impl Secured {
-    /// Returns the response or the error.
+    /// Calls a method with JSON and a token, and returns the response or the error.
     async fn post_as(&self, token: &str, method: &str, request: Value) -> Value {
         let headers = format!("content-type: application/json\r\nauthorization: Bearer {token}\r\n");
         let (line, body) = (format!("POST /quorate.v1.{method}"), request.to_string());

@@ -1,4 +1,4 @@
-//! Watches of retained events, and consumers, over a real connection.
+//! Tests of retained events and consumers, over a real connection.
 
 use super::{
     batches,
@@ -22,7 +22,7 @@ use tonic::Streaming;
 
 const GROUP: &str = "acme/there";
 
-/// A started watch. Its errors are reasons.
+/// A started watch. Its methods return errors as reason codes.
 #[derive(Debug)]
 struct Watcher {
     started: v1::WatchStarted,

@@ -1,4 +1,4 @@
-//! Every method, tried over the wire with every role.
+//! Calls every method with every role, over both gRPC and HTTP.
 
 use super::rights::{Secured, reason_of, with_token};
 use crate::http::methods::{METHODS, accepts_json};
@@ -19,10 +19,11 @@ use tonic::{
     codegen::http::uri::PathAndQuery,
 };
 
-/// What only HTTP has.
+/// The pseudo-method of `/metrics`, which exists only over HTTP.
 const METRICS: &str = "metrics";
 
-/// Paths of HTTP that stand for a method, as the description has them, each with a request that is answered at once.
+/// The HTTP routes that map to a gRPC method: the OpenAPI path, a request that completes immediately, and the
+/// action.
 const OF_HTTP: [(&str, &str, Act); 7] = [
     ("/v1/groups/{tenant}/{group}/commands", "POST /v1/groups/acme/none/commands", Act::Submit),
     ("/v1/groups/{tenant}/{group}/queries", "POST /v1/groups/acme/none/queries", Act::Query),
@@ -36,10 +37,11 @@ const OF_HTTP: [(&str, &str, Act); 7] = [
     ("/v1/plugins/{tenant}/{plugin}", "PUT /v1/plugins/acme/none@1", Act::UploadPlugin),
     ("/v1/audit", "GET /v1/audit?unknown", Act::WatchAudit),
 ];
-/// Those that stand for none: all but the metrics, which are in the table, are for everybody.
+/// The HTTP routes that map to no gRPC method. All are public except `/metrics`, which has its own action.
 const OF_HTTP_ALONE: [&str; 4] = ["/metrics", "/healthz", "/readyz", "/openapi.json"];
 
-/// What the backup role permits beyond any other token. Repeated here, so that widening the role fails a test.
+/// The actions that the backup role permits beyond those of any token. Repeated here, so that widening the
+/// role fails a test.
 const FOR_BACKUPS: [Act; 17] = [
     Act::ListRanges,
     Act::ExportGroup,
@@ -60,7 +62,7 @@ const FOR_BACKUPS: [Act; 17] = [
     Act::NodeReport,
 ];
 
-/// Sends a message without any field, and takes whatever comes.
+/// A codec that sends an empty message and discards every response.
 #[derive(Clone, Copy)]
 struct Empty;
 
@@ -98,7 +100,7 @@ impl Decoder for Empty {
     }
 }
 
-/// Every method that the descriptors of the services name, as `package.Service/Method`.
+/// Returns every method in the service descriptors, as `package.Service/Method`.
 fn methods() -> BTreeSet<String> {
     let sets = [
         v1::FILE_DESCRIPTOR_SET,
@@ -119,8 +121,8 @@ fn methods() -> BTreeSet<String> {
 }
 
 impl Secured {
-    /// Calls a method with an empty message, by gRPC and by HTTP. The reason of the error, if it is one of
-    /// rights.
+    /// Calls a method with an empty message over gRPC and HTTP. Returns the error reason if authentication or
+    /// authorization fails.
     async fn denied(&self, method: &str, token: &str) -> Option<String> {
         if method == METRICS {
             return self.denied_over_http(&format!("GET /{METRICS}"), token).await;
@@ -158,7 +160,7 @@ impl Secured {
     }
 }
 
-/// Tokens of all roles but that of an admin of the cluster.
+/// A token for every role. The cluster admin's token is in `cluster`.
 struct Tokens<'a> {
     secured: &'a Secured,
     of_tenant: Vec<(TenantRole, String)>,
@@ -184,7 +186,8 @@ impl<'a> Tokens<'a> {
         Self { secured, of_tenant, operator, tenant_backup, cluster_backup }
     }
 
-    /// Everybody who may call, with a token and the reason why this one is refused by the table, if so.
+    /// Returns the name and token of each kind of caller, with the reason why `action` must be denied to it,
+    /// if any.
     fn verdicts(&self, act: Act) -> Vec<(String, &str, Option<&'static str>)> {
         let needs = act.needs();
         let refused = |may: bool| (!may).then_some(reason::PERMISSION_DENIED);
@@ -196,7 +199,8 @@ impl<'a> Tokens<'a> {
                 Needs::Role(least) | Needs::RoleOrOperator(least) => *role >= least,
                 Needs::Operator | Needs::ClusterAdmin => false,
             };
-            // An empty name of a tenant stands for the cluster, of which they make no tokens.
+            // The empty request has no tenant, which means the cluster, so tenant tokens are denied these
+            // actions.
             let may = may && !matches!(act, Act::CreateToken | Act::RecordBackup);
             all.push((role.to_string(), token.as_str(), refused(may)));
         }

@@ -1,4 +1,5 @@
-//! Routes, query strings and JSON bodies. An input is a request target, a newline and a body.
+//! Fuzzes the parsing of routes, query strings and JSON bodies. An input is a request target, a newline and a
+//! body.
 
 use crate::http::{
     methods::{METHODS, of_json, to_json},
@@ -14,7 +15,7 @@ use tonic::codegen::http::{Request, request::Parts};
 /// The routes that need no permission, or check it themselves.
 const OPEN_ROUTES: [&str; 4] = ["/healthz", "/readyz", "/metrics", "/openapi.json"];
 
-/// Valid inputs.
+/// Returns valid inputs for the initial corpus.
 pub fn seeds() -> Vec<Vec<u8>> {
     let requests = [
         "/v1/audit?tenant=shop",

@@ -1,3 +1,5 @@
+//! Encodes metric families in the Prometheus text format.
+
 use prometheus_client::{
     collector::Collector,
     encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet, prometheus_text},
@@ -7,10 +9,10 @@ use prometheus_client::{
 use quorate_runtime::metrics::{Family, Kind, Value};
 use std::fmt;
 
-/// What a counter's name ends with, which the library adds.
+/// The suffix of a counter's name. It is stripped before encoding, because the library appends it.
 const COUNTED: &str = "_total";
 
-/// Metrics as they are now, for the library.
+/// Adapts metrics that are already collected to the library's `Collector` interface.
 #[derive(Debug)]
 struct Now(Vec<Family>);
 

@@ -1,4 +1,4 @@
-//! The schemas of messages, from the descriptors that are compiled into the binary.
+//! Derives the JSON Schemas of messages from the protobuf descriptors.
 
 use super::fields::{self, Rule};
 use crate::http::methods::{Methods, accepts_json};
@@ -8,11 +8,12 @@ use prost_reflect::{
 use serde_json::{Map, Value, json};
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
-/// Messages that no method answers with, but paths of their own.
+/// Messages that the raw HTTP routes return, and that no JSON method refers to.
 const ANSWERS_OF_PATHS: [&str; 3] =
     ["quorate.v1.Event", "quorate.v1.EventsMissed", "quorate.v1.UploadPluginResponse"];
 
-/// Which way a message goes. Answers are written in one way, and requests may be written in several.
+/// Whether a schema describes a request or a response. Responses have one canonical encoding, while requests
+/// accept several.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Direction {
     Request,
@@ -21,13 +22,13 @@ pub(super) enum Direction {
 
 type ByName = BTreeMap<String, MessageDescriptor>;
 
-/// All messages that can be seen over HTTP.
+/// All messages that appear in the HTTP API.
 pub(super) struct Messages {
     asked: ByName,
     answered: ByName,
 }
 
-/// These messages, and those that stand in them.
+/// Returns these messages and all that are nested in them, except map entries.
 fn with_inner(mut messages: Vec<MessageDescriptor>) -> ByName {
     let mut found = ByName::new();
     while let Some(message) = messages.pop() {
@@ -40,7 +41,7 @@ fn with_inner(mut messages: Vec<MessageDescriptor>) -> ByName {
     found
 }
 
-/// The words that stand above something in its file, in one paragraph.
+/// Returns the leading comment of an item in a `.proto` file, joined into one paragraph.
 pub(super) fn comment(path: &[i32], file: &FileDescriptor) -> String {
     let file = file.file_descriptor_proto();
     let mut locations = file.source_code_info.iter().flat_map(|info| &info.location);
@@ -57,7 +58,7 @@ fn number(range: &RangeInclusive<u64>) -> Value {
     json!({ "type": "integer", "minimum": range.start(), "maximum": range.end() })
 }
 
-/// The same schema for a field that may be null, which stands for nothing said.
+/// Makes a schema also accept `null`, which means that the field is unset.
 fn or_null(mut schema: Value) -> Value {
     if let Some(values) = schema.get_mut("enum").and_then(Value::as_array_mut) {
         values.push(Value::Null);
@@ -80,7 +81,8 @@ impl Messages {
         }
     }
 
-    /// The name of a message's schema.
+    /// Returns the name of a message's schema. A message that is used in both directions has a separate
+    /// request schema.
     fn name(&self, message: &str, direction: Direction) -> String {
         let is_both = self.asked.contains_key(message) && self.answered.contains_key(message);
         if is_both && direction == Direction::Request {
@@ -99,7 +101,8 @@ impl Messages {
             Kind::Double | Kind::Float => json!({ "type": "number" }),
             Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => json!({ "type": "integer", "format": "int32" }),
             Kind::Uint32 | Kind::Fixed32 => number(&(0..=u32::MAX.into())),
-            // JavaScript's numbers are too small for them, so that answers have them as text.
+            // Responses encode 64-bit integers as strings, because JavaScript numbers cannot represent them
+            // all.
             Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => {
                 json!({ "type": "string", "pattern": "^-?[0-9]{1,19}$" })
             }
@@ -121,7 +124,7 @@ impl Messages {
                     json!({ "type": ["integer", "string"], "minimum": 0, "maximum": u64::MAX, "pattern": "^[0-9]{1,19}$" })
                 }
             },
-            // The first stands for nothing said.
+            // The first value means "unspecified", which a required field must not be.
             Kind::Enum(of) if rule.is_required => json!({ "type": "string", "enum": names(of)[1..] }),
             Kind::Message(message) => self.reference(message, Direction::Request),
             other => self.answered_kind(other),
@@ -175,7 +178,7 @@ impl Messages {
         schema
     }
 
-    /// The schemas of all of them, by their names.
+    /// Returns the schemas of all messages, by name.
     pub(super) fn schemas(&self) -> Map<String, Value> {
         let all = |messages: &ByName, direction| {
             let schema = |(name, message): (&String, &MessageDescriptor)| {

@@ -1,15 +1,15 @@
-//! What is asked for and answered as it is, without JSON.
+//! Describes the HTTP routes that are not JSON mappings of gRPC methods.
 
 use super::{content, fields};
 use crate::validate;
 use quorate_types::ROUTING_KEY_BYTES_MAX;
 use serde_json::{Map, Value, json};
 
-/// The id of a session, and a command of it.
+/// The patterns of a session ID and of a ticket.
 const SESSION: &str = r"^[0-9]{1,20}\.[0-9]{1,20}$";
 const TICKET: &str = r"^[0-9]{1,20}\.[0-9]{1,20}\.[1-9][0-9]{0,18}$";
 
-/// The operations by their paths. A test holds them to those that there are.
+/// Returns the OpenAPI operations by path. A test checks them against the served routes.
 pub(super) fn operations() -> Map<String, Value> {
     let part = |name: &str| json!({ "name": name, "in": "path", "required": true, "schema": fields::name() });
     let said = |place: &str, name: &str, text: &str, schema: Value| json!({ "name": name, "in": place, "description": text, "schema": schema });

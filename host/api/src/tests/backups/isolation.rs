@@ -1,4 +1,4 @@
-//! What a backup token can read, and what the audit log shows of it.
+//! Tests of the data that a backup token can read, and of the audit records of its exports.
 
 use super::*;
 use quorate_catalog::Act;

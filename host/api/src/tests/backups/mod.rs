@@ -1,4 +1,4 @@
-//! The `Backups` service, called through the Rust client.
+//! Tests of the `Backups` service, called through the Rust client.
 
 mod exports;
 mod isolation;
@@ -16,7 +16,7 @@ const STORE: &str = "acme/store";
 const MEMORY: &str = "acme/memory";
 const VALUE_BYTES: usize = 512 * 1024;
 
-/// Stores each command under its first byte.
+/// A store machine that stores each command under its first byte.
 fn store_plugin() -> Guest {
     Guest::store().pages(32).apply(
         "(call $put (local.get $ptr) (i32.const 1) (local.get $ptr) (local.get $len))
@@ -24,7 +24,7 @@ fn store_plugin() -> Guest {
     )
 }
 
-/// Its snapshot is the text `saved`.
+/// A memory machine whose snapshot is the text `saved`.
 fn memory_plugin() -> Guest {
     let ok = "(call $answer (i32.const 0) (i32.const 0) (i32.const 0))";
     let guest = Guest::memory().module(r#"(data (i32.const 600) "saved")"#);
@@ -59,7 +59,7 @@ async fn create(client: &Client, name: &str, guest: &Guest) -> v1::Group {
     client.create_group(request).await.expect("a group")
 }
 
-/// Returns the command's index.
+/// Submits a command, and returns its log index.
 async fn submit(client: &Client, group: &str, command: impl Into<Bytes>) -> u64 {
     let submitted = client.submit(group, command).await.expect("an outcome");
     assert!(matches!(submitted.outcome, Outcome::Reply(_)), "{submitted:?}");
