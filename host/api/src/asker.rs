@@ -224,7 +224,7 @@ mod tests {
     fn only_a_bearer_shows_a_token() {
         let read = |value: &'static str| {
             let mut metadata = MetadataMap::new();
-            metadata.insert("authorization", value.parse().expect("plain text"));
+            metadata.insert("authorization", value.parse().expect("a valid header value"));
             shown(&metadata).map(str::to_owned)
         };
         assert_eq!(read("Bearer quorate_1"), Some("quorate_1".to_owned()));

@@ -40,7 +40,7 @@ const HTTP1: &[u8] = b"http/1.1";
 
 #[expect(
     deprecated,
-    reason = "the library with newer algorithms has a licence that this project does not take"
+    reason = "the provider with newer algorithms has a license that this project does not accept"
 )]
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())

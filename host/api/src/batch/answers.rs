@@ -102,7 +102,7 @@ mod tests {
         assert_eq!(answers.message(), None);
         answers.extend([reply(1, 9), reply(2, 9), reply(3, MESSAGE_BYTES_MAX), reply(4, 9)]);
         let next = |answers: &mut Answers| {
-            let message = answers.message().expect("there are more").answers;
+            let message = answers.message().expect("another message").answers;
             message.iter().map(|answer| answer.sequence).collect::<Vec<_>>()
         };
         assert_eq!(next(&mut answers), [1, 2]);

@@ -51,12 +51,12 @@ mod tests {
         let mut goes = |now: Instant, bytes| {
             gathering.poll_turn(&Context::from_waker(Waker::noop()), now, bytes).is_ready()
         };
-        assert!(goes(begun, 10), "nothing was written before");
+        assert!(goes(begun, 10), "the first write does not yield");
         assert!(!goes(begun, 10));
-        assert!(goes(begun, 300), "it has waited");
-        assert!(!goes(begun, 10), "the next one waits as well");
+        assert!(goes(begun, 300), "a write yields only once");
+        assert!(!goes(begun, 10), "the next write yields too");
         assert!(goes(begun, 10));
-        assert!(goes(begun, ALONE_BYTES_MIN), "it is large");
-        assert!(goes(begun + BUSY_WITHIN, 10), "the connection was silent");
+        assert!(goes(begun, ALONE_BYTES_MIN), "a large write does not yield");
+        assert!(goes(begun + BUSY_WITHIN, 10), "an idle connection does not yield");
     }
 }

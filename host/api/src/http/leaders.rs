@@ -277,7 +277,7 @@ mod tests {
         };
         let leader = LeaderHint { node: NodeId(2), address: "two:7300".to_owned() };
         assert_eq!(told(None, election * 2), reason::NO_QUORUM);
-        assert_eq!(told(None, election / 2), reason::NOT_LEADER, "one may just be elected");
+        assert_eq!(told(None, election / 2), reason::NOT_LEADER, "an election may be in progress");
         assert_eq!(told(Some(leader), election * 2), reason::NOT_LEADER);
         let other = status(RequestError::ShuttingDown);
         assert_eq!(out_of_time(other, election * 2, election).reason(), reason::SHUTTING_DOWN);

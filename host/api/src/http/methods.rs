@@ -38,7 +38,7 @@ pub(crate) static METHODS: LazyLock<Methods> = LazyLock::new(Methods::read);
 impl Methods {
     fn read() -> Self {
         let pool =
-            DescriptorPool::decode(v1::FILE_DESCRIPTOR_SET).expect("they were compiled into the binary");
+            DescriptorPool::decode(v1::FILE_DESCRIPTOR_SET).expect("the compiled-in descriptors are valid");
         let methods: Vec<MethodDescriptor> =
             pool.services().flat_map(|service| service.methods().collect::<Vec<_>>()).collect();
         let path =

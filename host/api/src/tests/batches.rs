@@ -44,23 +44,23 @@ impl Client {
         let groups = groups.iter().map(named).collect();
         let request =
             v1::BatchRequest { groups, commands: commands.into_iter().collect(), queries: Vec::new() };
-        self.requests.send(request).expect("the stream is read");
+        self.requests.send(request).expect("the stream is open");
     }
 
     pub(super) fn ask(&self, query: v1::BatchedQuery) {
         let request = v1::BatchRequest { queries: vec![query], ..Default::default() };
-        self.requests.send(request).expect("the stream is read");
+        self.requests.send(request).expect("the stream is open");
     }
 
     /// Receives `count` answers, and returns each reply or failure reason by sequence number.
     pub(super) async fn answers(&mut self, count: usize) -> BTreeMap<u64, String> {
         let mut answers = BTreeMap::new();
         while answers.len() < count {
-            let message = self.answers.message().await.expect("no error").expect("no end");
+            let message = self.answers.message().await.expect("no error").expect("another message");
             assert!(!message.answers.is_empty());
             for answer in message.answers {
                 let before = answers.insert(answer.sequence, told(answer));
-                assert_eq!(before, None, "each is answered once");
+                assert_eq!(before, None, "each request is answered once");
             }
         }
         answers
@@ -68,7 +68,7 @@ impl Client {
 
     /// Expects the node to end the stream with an error, and returns it.
     pub(super) async fn ended(mut self) -> Status {
-        self.answers.message().await.expect_err("an end with a reason")
+        self.answers.message().await.expect_err("the stream ends with an error")
     }
 
     pub(super) async fn end(mut self) -> Result<(), Status> {
@@ -118,7 +118,7 @@ async fn each_command_and_query_has_an_answer_of_its_own() {
     client.send(&groups, commands);
     let query = v1::BatchedQuery { sequence: 18, group: 1, request: "h".into(), ..Default::default() };
     let queries = vec![query.clone(), v1::BatchedQuery { sequence: 19, consistency: 99, ..query }];
-    client.requests.send(v1::BatchRequest { queries, ..Default::default() }).expect("the stream is read");
+    client.requests.send(v1::BatchRequest { queries, ..Default::default() }).expect("the stream is open");
     let answers = client.answers(10).await;
     assert_eq!(
         answers,
@@ -135,7 +135,7 @@ async fn each_command_and_query_has_an_answer_of_its_own() {
             (19, reason::INVALID_ARGUMENT),
         ])
     );
-    client.end().await.expect("a good end");
+    client.end().await.expect("the stream ends cleanly");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -145,7 +145,7 @@ async fn a_number_stands_for_the_group_that_was_named_last() {
     client.send(&[(7, "acme/nowhere")], [command(1, 7, "a")]);
     client.send(&[(7, "acme/one")], [command(2, 7, "b")]);
     assert_eq!(client.answers(2).await, expected(&[(1, reason::GROUP_NOT_FOUND), (2, "b")]));
-    client.end().await.expect("a good end");
+    client.end().await.expect("the stream ends cleanly");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -170,7 +170,7 @@ async fn a_node_that_stops_ends_the_stream_with_the_reason() {
     client.send(&[(0, "acme/one")], [command(1, 0, "a")]);
     client.answers(1).await;
     served.stop.cancel();
-    let status = client.answers.message().await.expect_err("the end");
+    let status = client.answers.message().await.expect_err("the stream ends with an error");
     assert_eq!(status.get_details_error_info().expect("an ErrorInfo").reason, reason::SHUTTING_DOWN);
 }
 
@@ -187,7 +187,7 @@ async fn a_client_that_writes_faster_than_the_group_applies_is_slowed_down_and_n
     let mut client = CommandsClient::new(served.channel.clone());
     let mut answers = client.submit_stream(requests).await.expect("a stream").into_inner();
     for sequence in 0..COMMANDS {
-        let answer = answers.message().await.expect("it is not cut off").expect("no end");
+        let answer = answers.message().await.expect("the stream is not reset").expect("another response");
         assert_eq!(answer.sequence, sequence);
     }
 }
@@ -209,7 +209,7 @@ async fn queries_that_are_asked_together_have_each_their_own_answer() {
         v1::BatchedQuery { sequence, request: bytes.into(), ..Default::default() }
     };
     let queries = (0..QUERIES).map(query).collect();
-    client.requests.send(v1::BatchRequest { queries, ..Default::default() }).expect("the stream is read");
+    client.requests.send(v1::BatchRequest { queries, ..Default::default() }).expect("the stream is open");
     let told = |sequence: u64| {
         let told = if TOO_LARGE.contains(&sequence) {
             reason::REQUEST_TOO_LARGE.into()
@@ -220,5 +220,5 @@ async fn queries_that_are_asked_together_have_each_their_own_answer() {
     };
     let expected: BTreeMap<_, _> = (0..QUERIES).map(told).collect();
     assert_eq!(client.answers(expected.len()).await, expected);
-    client.end().await.expect("a good end");
+    client.end().await.expect("the stream ends cleanly");
 }

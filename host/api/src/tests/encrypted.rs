@@ -25,9 +25,9 @@ pub(crate) struct Certified {
 
 /// Creates a CA and the certificate files of node 1, with the given plaintext policy.
 pub(crate) fn certified(plain: Plain) -> Certified {
-    let folder = TempDir::new().expect("a folder");
+    let folder = TempDir::new().expect("a temporary directory");
     let file = |name: &str| folder.path().join(name);
-    let (authority, certified) = Authority::create("test").expect("an authority");
+    let (authority, certified) = Authority::create("test").expect("the CA is created");
     let names = vec![node_name("test", NodeId(1)), "127.0.0.1".to_owned()];
     let node = authority.certify(names, Duration::from_secs(3600)).expect("a certificate");
     let settings = TlsSettings {
@@ -38,9 +38,9 @@ pub(crate) fn certified(plain: Plain) -> Certified {
         plain,
         public: None,
     };
-    fs::write(&settings.certificate, &node.certificate).expect("room");
-    fs::write(&settings.key, &node.key).expect("room");
-    fs::write(&settings.authorities, &certified.certificate).expect("room");
+    fs::write(&settings.certificate, &node.certificate).expect("the file is written");
+    fs::write(&settings.key, &node.key).expect("the file is written");
+    fs::write(&settings.authorities, &certified.certificate).expect("the file is written");
     Certified { settings, authority: certified.certificate, _folder: folder }
 }
 
@@ -61,10 +61,10 @@ async fn clients_speak_tls_with_nodes_that_they_believe() {
         }
     };
     let nodes =
-        client(made.authority).await.expect("it is believed").list_nodes().await.expect("a list").nodes;
+        client(made.authority).await.expect("the node's CA is trusted").list_nodes().await.expect("a list").nodes;
     assert_eq!(nodes.len(), 1);
-    let (_, other) = Authority::create("test").expect("an authority");
-    let refused = client(other.certificate).await.expect_err("a stranger");
+    let (_, other) = Authority::create("test").expect("the CA is created");
+    let refused = client(other.certificate).await.expect_err("the node's CA is not trusted");
     assert!(
         refused.reason == reason::UNREACHABLE && refused.cause.contains("not signed by a trusted CA"),
         "{refused:?}"
@@ -89,7 +89,7 @@ async fn clients_speak_tls_with_nodes_that_they_believe() {
 async fn nobody_is_served_in_plain_once_the_node_is_told_so_but_probes_are() {
     let (served, _made) = encrypted(Plain::Nobody).await;
     let refused = NodesClient::new(served.channel.clone()).list(ListNodesRequest::default()).await;
-    assert_eq!(reason_of(&refused.expect_err("others could read along")), reason::TLS_REQUIRED);
+    assert_eq!(reason_of(&refused.expect_err("plaintext is refused")), reason::TLS_REQUIRED);
     for (path, status) in [("/healthz", 200), ("/readyz", 200), ("/metrics", 409), ("/openapi.json", 409)] {
         assert_eq!(ask(&served.address, &format!("GET {path}"), "", b"").await.status, status, "{path}");
     }

@@ -20,16 +20,16 @@ const END_HEADERS: u8 = 4;
 const COMMANDS: usize = 30_000;
 
 fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
-    let length = u32::try_from(payload.len()).expect("short").to_be_bytes();
+    let length = u32::try_from(payload.len()).expect("the length fits").to_be_bytes();
     [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }
 
 async fn read(connection: &mut TcpStream) -> (u8, u8, u32, Vec<u8>) {
     let mut header = [0; 9];
-    connection.read_exact(&mut header).await.expect("the connection stays");
+    connection.read_exact(&mut header).await.expect("the connection stays open");
     let [a, b, c, kind, flags, stream @ ..] = header;
-    let mut payload = vec![0; usize::try_from(u32::from_be_bytes([0, a, b, c])).expect("short")];
-    connection.read_exact(&mut payload).await.expect("the connection stays");
+    let mut payload = vec![0; usize::try_from(u32::from_be_bytes([0, a, b, c])).expect("the length fits")];
+    connection.read_exact(&mut payload).await.expect("the connection stays open");
     (kind, flags, u32::from_be_bytes(stream), payload)
 }
 
@@ -37,7 +37,7 @@ async fn read(connection: &mut TcpStream) -> (u8, u8, u32, Vec<u8>) {
 fn headers() -> Vec<u8> {
     const POST_OVER_HTTP: [u8; 2] = [0x83, 0x86];
     const PATH: u8 = 4;
-    let text = |text: &str| [&[u8::try_from(text.len()).expect("short")][..], text.as_bytes()].concat();
+    let text = |text: &str| [&[u8::try_from(text.len()).expect("the length fits")][..], text.as_bytes()].concat();
     let mut headers = POST_OVER_HTTP.to_vec();
     headers.push(PATH);
     headers.extend(text("/quorate.v1.Commands/SubmitStream"));
@@ -52,7 +52,7 @@ fn headers() -> Vec<u8> {
 fn messages(mut bytes: &[u8]) -> usize {
     let mut count = 0;
     while let [_, a, b, c, d, rest @ ..] = bytes {
-        let length = usize::try_from(u32::from_be_bytes([*a, *b, *c, *d])).expect("short");
+        let length = usize::try_from(u32::from_be_bytes([*a, *b, *c, *d])).expect("the length fits");
         (bytes, count) = (&rest[length..], count + 1);
     }
     count
@@ -61,29 +61,29 @@ fn messages(mut bytes: &[u8]) -> usize {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_that_writes_faster_than_it_is_answered_is_not_cut_off() {
     let served = serve(&["a/1"]).await;
-    let mut connection = TcpStream::connect(&served.address).await.expect("it listens");
-    connection.write_all(&[PREFACE, &frame(SETTINGS, 0, 0, &[])].concat()).await.expect("room");
+    let mut connection = TcpStream::connect(&served.address).await.expect("the client connects");
+    connection.write_all(&[PREFACE, &frame(SETTINGS, 0, 0, &[])].concat()).await.expect("the write succeeds");
     let (mut is_told, mut has_room) = (false, false);
     while !is_told || !has_room {
         let (kind, flags, ..) = read(&mut connection).await;
         is_told |= kind == SETTINGS && flags != ACKNOWLEDGED;
         has_room |= kind == WINDOW_UPDATE;
     }
-    connection.write_all(&frame(SETTINGS, ACKNOWLEDGED, 0, &[])).await.expect("room");
-    connection.write_all(&frame(HEADERS, END_HEADERS, 1, &headers())).await.expect("room");
+    connection.write_all(&frame(SETTINGS, ACKNOWLEDGED, 0, &[])).await.expect("the write succeeds");
+    connection.write_all(&frame(HEADERS, END_HEADERS, 1, &headers())).await.expect("the write succeeds");
 
     // The first command binds the stream to its group. The others name another group, so they fail without
     // being applied.
     let message = |group: &[u8; 3]| [&[0, 0, 0, 0, 5, 10, 3][..], &group[..]].concat();
-    connection.write_all(&frame(DATA, 0, 1, &message(b"a/1"))).await.expect("room");
+    connection.write_all(&frame(DATA, 0, 1, &message(b"a/1"))).await.expect("the write succeeds");
     let other = frame(DATA, 0, 1, &message(b"b/2"));
     // The client reads nothing yet, so flow control lets the node respond to only some of the commands.
     for _ in 0..COMMANDS / 100 {
-        connection.write_all(&other.repeat(100)).await.expect("the node waits, and does not hang up");
+        connection.write_all(&other.repeat(100)).await.expect("the node applies backpressure instead of closing the connection");
     }
     let room = (1_u32 << 30).to_be_bytes();
     let more = [frame(WINDOW_UPDATE, 0, 0, &room), frame(WINDOW_UPDATE, 0, 1, &room)].concat();
-    connection.write_all(&[more, frame(DATA, END_STREAM, 1, &[])].concat()).await.expect("room");
+    connection.write_all(&[more, frame(DATA, END_STREAM, 1, &[])].concat()).await.expect("the write succeeds");
 
     let mut answers = Vec::new();
     loop {

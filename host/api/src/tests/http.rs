@@ -28,13 +28,13 @@ const SLOW_BYTE: Duration = Duration::from_millis(5);
 
 /// Sends a body byte by byte, and returns the raw response once the connection has closed.
 async fn trickle(address: &str, first: &str) -> String {
-    let stream = TcpStream::connect(address).await.expect("it listens");
+    let stream = TcpStream::connect(address).await.expect("the client connects");
     let (mut answers, mut body) = stream.into_split();
     let head = format!(
         "{first} HTTP/1.1\r\nhost: {address}\r\ncontent-length: {SLOW_BYTES}\r\nconnect-timeout-ms: 200\r\n\r\n"
     );
     let sending = async move {
-        body.write_all(head.as_bytes()).await.expect("it reads");
+        body.write_all(head.as_bytes()).await.expect("the write succeeds");
         for _ in 0..SLOW_BYTES {
             if body.write_all(b"x").await.is_err() {
                 // The node has closed the connection.
@@ -103,7 +103,7 @@ async fn every_method_of_grpc_can_be_called_with_json() {
     let served = serve(&["acme/there"]).await;
     let (status, group) = call(&served, "Groups/Describe", r#"{"name": "acme/there"}"#).await;
     assert_eq!((status, &group["group"]["name"]), (200, &"acme/there".into()));
-    assert!(group["group"]["id"].is_string(), "JavaScript's numbers are too small: {group}");
+    assert!(group["group"]["id"].is_string(), "64-bit integers are encoded as strings: {group}");
     // With a byte order mark and CRLF, as some editors save files.
     let command = "\u{feff}{\"group\": \"acme/there\", \"command\": \"YWRk\"}\r\n";
     let (_, submitted) = call(&served, "Commands/Submit", command).await;
@@ -127,7 +127,7 @@ async fn what_cannot_be_is_refused_before_it_is_read() {
     assert_eq!((status, &error["reason"]), (400, &"INVALID_ARGUMENT".into()));
     assert!(error["message"].as_str().is_some_and(|why| why.contains("tenants")), "{error}");
     let told = ask(&served.address, "POST /quorate.v1.Groups/List", "", b"{}").await;
-    assert_eq!(told.status, 415, "a web page may send this without asking: {told:?}");
+    assert_eq!(told.status, 415, "a web page can send this without a preflight: {told:?}");
     // No body follows, so a node that waited for it would never respond.
     for (first, bytes, reason) in [
         (COMMANDS, MESSAGE_BYTES_MAX + 1, "command_too_large"),
@@ -142,7 +142,7 @@ async fn what_cannot_be_is_refused_before_it_is_read() {
     for first in [COMMANDS, "POST /quorate.v1.Groups/List", "PUT /v1/plugins/test/echo@2"] {
         let head = format!("content-encoding: gzip\r\n{JSON}");
         let told = ask(&served.address, first, &head, b"{}").await;
-        assert_eq!(told.status, 415, "its plugin would get what nobody means: {told:?}");
+        assert_eq!(told.status, 415, "the plugin would receive compressed bytes: {told:?}");
     }
     // Too many headers, and a header that is too large.
     for headers in ["x: 1\r\n".repeat(101), format!("x: {}\r\n", "1".repeat(HEADER_BYTES_MAX))] {
@@ -166,7 +166,7 @@ async fn a_body_that_trickles_in_holds_its_place_no_longer_than_its_request_may_
         assert!(is_ended, "{first}: {answer:?}");
     }
     let told = ask(&served.address, "PUT /v1/plugins/test/none@1", "", b"no component").await;
-    assert_eq!(told.header("quorate-reason"), Some("plugin_not_wasm"), "the only place is free: {told:?}");
+    assert_eq!(told.header("quorate-reason"), Some("plugin_not_wasm"), "the only upload slot is free again: {told:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -28,10 +28,10 @@ impl Watcher {
     }
 
     async fn with_headers(served: &Served, path: &str, headers: &str) -> Self {
-        let mut stream = TcpStream::connect(&served.address).await.expect("it listens");
+        let mut stream = TcpStream::connect(&served.address).await.expect("the client connects");
         let host = &served.address;
         let head = format!("GET {path} HTTP/1.1\r\nhost: {host}\r\naccept-encoding: gzip\r\n{headers}\r\n");
-        stream.write_all(head.as_bytes()).await.expect("it reads");
+        stream.write_all(head.as_bytes()).await.expect("the write succeeds");
         let mut watcher = Self(BufReader::new(stream));
         let (mut head, mut line) = (Vec::new(), watcher.next().await);
         while !line.is_empty() {
@@ -47,7 +47,7 @@ impl Watcher {
 
     async fn next(&mut self) -> String {
         let mut line = String::new();
-        let bytes = self.0.read_line(&mut line).await.expect("no failure");
+        let bytes = self.0.read_line(&mut line).await.expect("the read succeeds");
         assert!(bytes > 0, "the stream has ended");
         line.trim_end().to_owned()
     }
@@ -76,7 +76,7 @@ async fn a_watcher_who_comes_back_gets_what_it_has_missed_or_is_told() {
     drop(watcher);
 
     let mut back = Watcher::of(&served, &topics, Some(&id)).await;
-    assert!(back.line("data: ").await.contains("\"topic\":\"two\""), "first what came meanwhile");
+    assert!(back.line("data: ").await.contains("\"topic\":\"two\""), "the missed event comes first");
     let (without_time, _) = id.rsplit_once('.').expect("an ID with a time");
     let mut released = Watcher::of(&served, &topics, Some(without_time)).await;
     assert!(released.line("data: ").await.contains("\"topic\":\"two\""));
@@ -99,7 +99,7 @@ async fn a_watcher_who_comes_back_gets_what_it_has_missed_or_is_told() {
     drop(auditor);
     create("two").await;
     let mut auditor = Watcher::of(&served, AUDIT, Some(&id)).await;
-    assert!(auditor.line("data: ").await.contains("tenant two created"), "first what came meanwhile");
+    assert!(auditor.line("data: ").await.contains("tenant two created"), "the missed record comes first");
 
     served.stop.cancel();
     for watcher in [&mut back, &mut auditor] {
@@ -113,7 +113,7 @@ async fn a_browser_that_is_refused_for_a_moment_comes_back() {
     let served = serve_with(&["acme/there"], |config| config.watchers_max = 1).await;
     let browser = "accept: text/event-stream\r\n";
     let told = ask(&served.address, "GET /v1/groups/acme/nowhere/events", browser, b"").await;
-    assert_eq!(told.status, 404, "it need not come back: {told:?}");
+    assert_eq!(told.status, 404, "a permanent error must stop reconnection: {told:?}");
     assert_eq!(ask(&served.address, &format!("GET {GROUP}?topic=%FF"), browser, b"").await.status, 400);
     let _only = Watcher::of(&served, GROUP, None).await;
     let first = format!("GET {GROUP}");
@@ -126,11 +126,11 @@ async fn a_browser_that_is_refused_for_a_moment_comes_back() {
 
 #[tokio::test]
 async fn something_is_said_when_nothing_happens() {
-    assert!(SIGN_OF_LIFE <= Duration::from_secs(15), "proxies close what is silent for a minute");
+    assert!(SIGN_OF_LIFE <= Duration::from_secs(15), "proxies close connections that are idle for a minute");
     let silent = stream::pending::<Result<Bytes, Status>>();
     let mut events = Box::pin(events(silent, |_| Ok(String::new()), Duration::from_millis(5)));
     for _ in 0..2 {
-        let said = events.next().await.expect("it goes on");
+        let said = events.next().await.expect("the stream continues");
         assert!(said.starts_with(':') && said.ends_with("\n\n"), "{said:?}");
     }
 }

@@ -41,7 +41,7 @@ fn examples() -> Vec<ApiError> {
         RequestError::ShuttingDown,
         RequestError::Internal { why: text() },
     ];
-    let name = "no".parse::<quorate_types::GroupName>().expect_err("no name");
+    let name = "no".parse::<quorate_types::GroupName>().expect_err("the name is invalid");
     let mut examples: Vec<ApiError> = requests.into_iter().map(ApiError::from).collect();
     examples.extend([
         ApiError::Name { field: "name", error: name },
@@ -61,12 +61,12 @@ fn every_error_has_a_documented_reason_a_cause_and_a_remedy_on_the_wire() {
     for error in examples() {
         let status = Status::from(error.clone());
         let info = status.get_details_error_info().expect("an ErrorInfo");
-        assert!(reason::ALL.contains(&info.reason.as_str()), "{} has no page", info.reason);
+        assert!(reason::ALL.contains(&info.reason.as_str()), "{} is not documented", info.reason);
         assert_eq!(info.domain, reason::DOMAIN);
         for key in [reason::metadata::CAUSE, reason::metadata::CURE] {
             assert!(info.metadata.get(key).is_some_and(|text| !text.is_empty()), "{}: {key}", info.reason);
         }
-        assert_ne!(status.code(), Code::Unknown, "{} is said by the command line alone", info.reason);
+        assert_ne!(status.code(), Code::Unknown, "{} has no gRPC code, so only the command line may report it", info.reason);
         assert!(!status.message().is_empty());
 
         let failure = error.to_failure();

@@ -18,7 +18,7 @@ fn a_change_of_members_names_some_or_all_and_not_both() {
         (NodeId(3), MemberRole::Learner),
         (NodeId(4), MemberRole::Witness),
     ];
-    assert_eq!(all.expect("all"), MembersEdit::All(expected.to_vec()));
+    assert_eq!(all.expect("a full set is valid"), MembersEdit::All(expected.to_vec()));
 
     let edit = ChangeMembersRequest {
         add_learners: vec![4],
@@ -28,9 +28,9 @@ fn a_change_of_members_names_some_or_all_and_not_both() {
     };
     let add = vec![(NodeId(4), MemberRole::Learner)];
     let expected = MembersEdit::Some { add, remove: vec![NodeId(1)], promote: vec![NodeId(3)] };
-    assert_eq!(change_members(edit.clone()).expect("some"), expected);
+    assert_eq!(change_members(edit.clone()).expect("an edit is valid"), expected);
 
     for wrong in [ChangeMembersRequest::default(), ChangeMembersRequest { set: set(), ..edit }] {
-        assert_eq!(change_members(wrong).expect_err("some or all").reason(), reason::INVALID_ARGUMENT);
+        assert_eq!(change_members(wrong).expect_err("exactly one of set and edit is required").reason(), reason::INVALID_ARGUMENT);
     }
 }

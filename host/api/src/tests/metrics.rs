@@ -71,7 +71,7 @@ async fn pass(served: &Served, group: String) {
     client.query(query).await.expect("an answer");
     let watch = WatchRequest { group: group.clone(), ..Default::default() };
     let mut watch = client.watch(watch).await.expect("a stream").into_inner();
-    watch.message().await.expect("no error").expect("it has begun");
+    watch.message().await.expect("no error").expect("the watch has started");
     delete(served, &group).await;
 }
 
@@ -124,7 +124,7 @@ async fn what_groups_do_is_counted_until_they_are_deleted() {
     };
     assert_eq!(series(&after), series(&before));
     let done = value(&after, "quorate_commands_total{outcome=\"reply\"}");
-    assert_eq!(done, Some(f64::from(4 + PASSING)), "what was done stays");
+    assert_eq!(done, Some(f64::from(4 + PASSING)), "node-wide counters include deleted groups");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -144,7 +144,7 @@ async fn the_page_lists_every_metric() {
     let rows = scraped.lines().filter_map(|line| line.strip_prefix("# HELP ")?.split_once(' '));
     let table: String = rows.map(|(name, help)| format!("| `{name}` | {help} |\n")).collect();
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/metrics.md");
-    let page = fs::read_to_string(&path).expect("the page is there");
+    let page = fs::read_to_string(&path).expect("the page exists");
     let (before, _) = page.split_once(TABLE_HEAD).expect("the page has the table");
     let expected = format!("{before}{TABLE_HEAD}{table}");
     if env::var_os("QUORATE_WRITE_DOCS").is_some() {

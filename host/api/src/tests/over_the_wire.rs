@@ -56,7 +56,7 @@ async fn an_error_comes_with_its_reason_cause_and_remedy() {
 
     let request =
         v1::SubmitRequest { group: "no name".to_owned(), command: Bytes::new(), ..Default::default() };
-    let status = client.submit(request).await.expect_err("no name");
+    let status = client.submit(request).await.expect_err("the name is invalid");
     assert_eq!(status.get_details_error_info().expect("an ErrorInfo").reason, reason::INVALID_NAME);
 }
 
@@ -103,7 +103,7 @@ async fn the_largest_reply_reaches_who_takes_so_much_and_others_learn_their_own_
         ..v1::GroupLimits::default()
     };
     served.group_with("acme/large", limits).await;
-    let largest = Bytes::from(vec![b'x'; usize::try_from(COMMAND_BYTES_MAX).expect("it fits")]);
+    let largest = Bytes::from(vec![b'x'; usize::try_from(COMMAND_BYTES_MAX).expect("the size fits")]);
     let request = v1::QueryRequest {
         group: "acme/large".to_owned(),
         request: largest.clone(),
@@ -111,14 +111,14 @@ async fn the_largest_reply_reaches_who_takes_so_much_and_others_learn_their_own_
     };
     let mut client = CommandsClient::new(served.channel.clone());
     let status =
-        client.query(request.clone()).await.expect_err("gRPC takes 4 MiB unless it is told otherwise");
+        client.query(request.clone()).await.expect_err("gRPC clients accept at most 4 MiB by default");
     assert_eq!(status.code(), Code::OutOfRange);
     assert!(status.message().contains("the limit is: 4194304 bytes"), "{status:?}");
 
     let mut client = client.max_decoding_message_size(RECEIVED_BYTES_MAX);
     let answer = client.query(request).await.expect("an answer").into_inner();
     let outcome = answer.outcome.and_then(|outcome| outcome.result);
-    assert!(outcome == Some(v1::outcome::Result::Reply(largest)), "not the reply");
+    assert!(outcome == Some(v1::outcome::Result::Reply(largest)), "the reply differs from the request");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -179,7 +179,7 @@ async fn replicas_come_page_by_page_or_all_at_once() {
     }
     assert_eq!(found, names(&all));
     let request = v1::NodeStatusRequest { page_token: "other".to_owned(), ..Default::default() };
-    assert_eq!(client.status(request).await.expect_err("no token").code(), Code::InvalidArgument);
+    assert_eq!(client.status(request).await.expect_err("the page token is invalid").code(), Code::InvalidArgument);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -230,7 +230,7 @@ async fn reflection_shows_clients_every_public_service_and_nothing_of_the_peers(
     }
     let private = MessageRequest::FileContainingSymbol("quorate.peer.v1.RaftMessage".to_owned());
     let private = reflect(served.channel.clone(), private).await;
-    assert_eq!(private.expect_err("not for clients").code(), Code::NotFound);
+    assert_eq!(private.expect_err("the peer protocol is not exposed").code(), Code::NotFound);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -252,7 +252,7 @@ async fn a_stopping_server_ends_watches_with_the_reason_and_returns() {
     assert_eq!((event.topic.as_str(), &event.payload[..]), ("wanted", &b"wanted"[..]));
 
     served.stop.cancel();
-    let status = messages.message().await.expect_err("the end");
+    let status = messages.message().await.expect_err("the stream ends with an error");
     assert_eq!(status.get_details_error_info().expect("an ErrorInfo").reason, reason::SHUTTING_DOWN);
     drop((messages, client, served.channel));
     served.server.await.expect("no panic");
@@ -263,12 +263,12 @@ async fn a_leadership_is_handed_to_whom_the_request_names() {
     let served = serve(&["acme/there"]).await;
     let mut client = GroupsClient::new(served.channel.clone());
     let request = |to_node| v1::TransferGroupRequest { name: "acme/there".to_owned(), to_node };
-    let moved = client.transfer(request(1)).await.expect("it leads already").into_inner();
+    let moved = client.transfer(request(1)).await.expect("node 1 is already the leader").into_inner();
     assert_eq!((moved.from_node, moved.leader_node), (1, 1));
-    let status = client.transfer(request(9)).await.expect_err("it holds none");
+    let status = client.transfer(request(9)).await.expect_err("node 9 has no replica");
     assert_eq!(status.code(), Code::NotFound);
     assert!(status.message().contains("node 9 holds no voter"), "{status:?}");
-    let status = client.transfer(request(0)).await.expect_err("there is nobody else");
+    let status = client.transfer(request(0)).await.expect_err("there is no other voter");
     let info = status.get_details_error_info().expect("an ErrorInfo");
     assert_eq!(info.reason, reason::TRANSFER_FAILED);
     assert!(info.metadata["cure"].contains("`quorate group describe acme/there`"), "{info:?}");
@@ -281,7 +281,7 @@ async fn a_port_in_use_and_an_address_of_elsewhere_are_said_so() {
     let error = bind(&address).await.expect_err("taken");
     assert_eq!(error.kind(), errors::ADDRESS_IN_USE);
     assert!(error.to_string().contains(&address));
-    let error = bind("192.0.2.1:7300").await.expect_err("an address for documentation");
+    let error = bind("192.0.2.1:7300").await.expect_err("the address is reserved for documentation");
     assert_eq!(error.kind(), errors::ADDRESS_UNAVAILABLE);
 }
 

@@ -41,14 +41,14 @@ async fn a_node_that_refuses_requests_for_its_limit_or_a_quota_is_alive_and_read
         CommandsClient::new(served.channel.clone()).watch(request).await
     };
     let answers_while = async |why: &str| {
-        let refused = watch().await.map(drop).expect_err("there is one already");
+        let refused = watch().await.map(drop).expect_err("the limit is one watch");
         assert_eq!(reason_of(&refused), why, "{refused:?}");
         for path in ["/healthz", "/readyz"] {
             let told = ask(&served.address, &format!("GET {path}"), "", b"").await;
             assert_eq!((told.status, told.body.as_str()), (200, "ok\n"), "{path}: {why}");
         }
     };
-    let _only = watch().await.expect("there may be one");
+    let _only = watch().await.expect("the first watch is within the limit");
     answers_while(reason::OVERLOADED).await;
 
     let mut access = AccessClient::new(served.channel.clone());
@@ -64,7 +64,7 @@ async fn a_node_that_refuses_requests_for_its_limit_or_a_quota_is_alive_and_read
 async fn both_health_services_say_the_same() {
     let (reporter, service) = tonic_health::server::health_reporter();
     let health = Health::new(reporter);
-    assert!(!health.is_ready(), "nobody serves yet");
+    assert!(!health.is_ready(), "a node is not ready initially");
     let mut client = HealthClient::new(service);
     for is_ready in [true, false] {
         health.set(is_ready).await;

@@ -27,7 +27,7 @@ use tonic_types::StatusExt;
 pub(super) fn with_token<T>(message: T, token: &str) -> Request<T> {
     let mut request = Request::new(message);
     if !token.is_empty() {
-        let value = format!("Bearer {token}").parse().expect("plain text");
+        let value = format!("Bearer {token}").parse().expect("a valid header value");
         request.metadata_mut().insert("authorization", value);
     }
     request
@@ -41,7 +41,7 @@ pub(super) fn reason_of(status: &Status) -> String {
 async fn end<T>(stream: &mut Streaming<T>) -> Status {
     loop {
         match stream.message().await {
-            Ok(message) => drop(message.expect("an end with a reason")),
+            Ok(message) => drop(message.expect("the stream ends with an error")),
             Err(status) => return status,
         }
     }
@@ -53,7 +53,7 @@ async fn next_change(
     stream: &mut Streaming<v1::WatchAuditResponse>,
 ) -> Option<v1::watch_audit_response::Message> {
     loop {
-        let message = stream.message().await.expect("no error").expect("no end").message;
+        let message = stream.message().await.expect("no error").expect("another message").message;
         if !matches!(message, Some(v1::watch_audit_response::Message::Refusal(_))) {
             return message;
         }
@@ -94,27 +94,27 @@ impl Secured {
             ..v1::CreateTokenRequest::default()
         };
         let made = self.access().create_token(with_token(request, &self.admin)).await;
-        made.expect("a token is made").into_inner().text
+        made.expect("the token is created").into_inner().text
     }
 
     /// Opens a separate connection.
     async fn connect(&self) -> Channel {
         let address = format!("http://{}", self.served.address);
-        Channel::from_shared(address).expect("an address").connect().await.expect("it listens")
+        Channel::from_shared(address).expect("an address").connect().await.expect("the client connects")
     }
 
     async fn change_quotas(&self, quotas: v1::Quotas) {
         let name = "acme".to_owned();
         let request =
             v1::ChangeTenantRequest { name, quotas: Some(quotas), ..v1::ChangeTenantRequest::default() };
-        self.access().change_tenant(with_token(request, &self.admin)).await.expect("they are changed");
+        self.access().change_tenant(with_token(request, &self.admin)).await.expect("the quotas are changed");
     }
 
     /// Enables the listing of clients without a token, and checks that a client cannot forge a forwarded
     /// address.
     pub(super) async fn list_clients(&self) {
         let request = v1::SetSecurityRequest { step: SecurityStep::Listed.into(), ..Default::default() };
-        self.access().set_security(with_token(request, &self.admin)).await.expect("it is set");
+        self.access().set_security(with_token(request, &self.admin)).await.expect("the security step is set");
         let cluster = "test".to_owned();
         // A client can learn every field of the handshake except the data directory ID of a node.
         let hello = Hello { cluster, from: 9, to: 1, protocol_version: 1, folder: 7, ..Hello::default() };
@@ -125,15 +125,15 @@ impl Secured {
         let security = self.access().get_security(with_token(v1::GetSecurityRequest {}, &self.admin)).await;
         let clients = security.expect("an answer").into_inner().clients;
         let addresses: Vec<String> = clients.into_iter().map(|client| client.address).collect();
-        assert_eq!(addresses, ["127.0.0.1"], "a client is where its connection comes from");
+        assert_eq!(addresses, ["127.0.0.1"], "the forged address must be ignored");
     }
 
     pub(super) async fn require_tokens(&self) {
         let request = v1::SetSecurityRequest { step: SecurityStep::Required.into(), ..Default::default() };
         let refused =
-            self.access().set_security(request.clone()).await.expect_err("nobody could change it back");
+            self.access().set_security(request.clone()).await.expect_err("requiring tokens needs an admin token");
         assert_eq!(reason_of(&refused), reason::INVALID_ARGUMENT);
-        self.access().set_security(with_token(request, &self.admin)).await.expect("it is set");
+        self.access().set_security(with_token(request, &self.admin)).await.expect("the security step is set");
     }
 }
 
@@ -154,31 +154,31 @@ async fn a_tenant_sees_its_own_names_alone() {
     // The error does not reveal whether another tenant's group exists.
     for name in ["other/b", "other/none", "quorate/catalog"] {
         let request = v1::DescribeGroupRequest { name: name.to_owned() };
-        let refused = groups.describe(with_token(request, &token)).await.expect_err("not its own");
+        let refused = groups.describe(with_token(request, &token)).await.expect_err("the group belongs to another tenant");
         assert_eq!(reason_of(&refused), reason::PERMISSION_DENIED, "{name}");
     }
     let mut access = secured.access();
     let quotas = Some(v1::Quotas { groups_max: Some(5), ..v1::Quotas::default() });
     let change =
         v1::ChangeTenantRequest { name: "acme".to_owned(), quotas: quotas.clone(), ..Default::default() };
-    access.change_tenant(with_token(change, &secured.admin)).await.expect("it is changed");
+    access.change_tenant(with_token(change, &secured.admin)).await.expect("the quotas are changed");
     let tenants = access.list_tenants(with_token(v1::ListTenantsRequest::default(), &token)).await;
     let tenants = tenants.expect("a list").into_inner().tenants;
     let told: Vec<_> = tenants.iter().map(|one| (one.name.as_str(), one.groups, &one.quotas)).collect();
-    assert_eq!(told, [("acme", 1, &quotas)], "what it uses, and may");
+    assert_eq!(told, [("acme", 1, &quotas)], "the tenant sees its usage and quotas");
     let tokens = access.list_tokens(with_token(v1::ListTokensRequest::default(), &token)).await;
     let tokens = tokens.expect("a list").into_inner().tokens;
     assert!(tokens.len() == 1 && tokens[0].tenant == "acme", "{tokens:?}");
     // A tenant sees the actions of others on its groups, and the audit log shows who created the tenant.
     for name in ["acme/a", "other/b"] {
         let request = v1::SnapshotGroupRequest { name: name.to_owned() };
-        groups.snapshot(with_token(request, &secured.admin)).await.expect("it is taken");
+        groups.snapshot(with_token(request, &secured.admin)).await.expect("the snapshot is taken");
     }
     let pause = v1::PauseGroupRequest { name: "acme/none".to_owned(), paused: true };
-    access.pause_group(with_token(pause, &secured.admin)).await.expect_err("there is none");
+    access.pause_group(with_token(pause, &secured.admin)).await.expect_err("no such group");
     let (name, plugin) = ("acme/a".to_owned(), "test/echo@1".to_owned());
     let upgrade = v1::UpgradeGroupRequest { name, plugin };
-    let refused = groups.upgrade(with_token(upgrade, &token)).await.expect_err("it is not shared");
+    let refused = groups.upgrade(with_token(upgrade, &token)).await.expect_err("the plugin is not shared");
     assert_eq!(reason_of(&refused), reason::PERMISSION_DENIED);
     let known = access.list_refusals(with_token(v1::ListRefusalsRequest::default(), &token)).await;
     let known = known.expect("a list").into_inner().refusals;
@@ -194,32 +194,32 @@ async fn a_tenant_sees_its_own_names_alone() {
     assert_eq!(known.map(told).collect::<BTreeSet<_>>(), expected);
     let audit = access.list_audit(with_token(v1::ListAuditRequest::default(), &secured.admin)).await;
     let audit = audit.expect("a list").into_inner().records;
-    let created = audit.iter().find(|record| record.change == "tenant acme created").expect("it was");
+    let created = audit.iter().find(|record| record.change == "tenant acme created").expect("the creation is audited");
     assert!(created.token == 0 && created.from.starts_with("127.0.0.1"), "{created:?}");
 
     let follow = async |after_index| {
         let request = v1::WatchAuditRequest { after_index, ..v1::WatchAuditRequest::default() };
         let stream = secured.access().watch_audit(with_token(request, &token)).await;
         let mut stream = stream.expect("a stream").into_inner();
-        let begun = stream.message().await.expect("no error").expect("no end");
+        let begun = stream.message().await.expect("no error").expect("the first message");
         assert_eq!(begun.message, None);
         stream
     };
     let mut told = follow(0).await;
     for name in ["other/b", "acme/a"] {
         let pause = v1::PauseGroupRequest { name: name.to_owned(), paused: true };
-        access.pause_group(with_token(pause, &secured.admin)).await.expect("it is paused");
+        access.pause_group(with_token(pause, &secured.admin)).await.expect("the group is paused");
     }
     let paused = next_change(&mut told).await;
     let Some(v1::watch_audit_response::Message::Change(change)) = &paused else { panic!("{paused:?}") };
     assert_eq!(change.change, "group acme/a paused");
     let again = next_change(&mut follow(change.index - 1).await).await;
-    assert_eq!(again, paused, "it comes behind what the caller knows");
+    assert_eq!(again, paused, "the watch resumes after the given index");
 
     let own = access.get_caller(with_token(v1::GetCallerRequest {}, &token)).await.expect("an answer");
-    let own = own.into_inner().token.expect("it was shown");
+    let own = own.into_inner().token.expect("the request carried a token");
     assert_eq!((own.tenant.as_str(), own.role()), ("acme", TokenRole::Admin));
-    let nobody = access.get_caller(v1::GetCallerRequest {}).await.expect("the cluster is open");
+    let nobody = access.get_caller(v1::GetCallerRequest {}).await.expect("the cluster requires no token");
     assert_eq!(nobody.into_inner().token, None);
 }
 
@@ -230,7 +230,7 @@ async fn a_lookup_that_refreshes_the_catalog_notices_that_its_tenant_was_deleted
     let token = secured.token("acme", TokenRole::Read).await;
     let caller = node.rights.identify(Some(&token), None, Act::Query, deadline).await.expect("a valid token");
     let name: GroupName = "acme/later".parse().expect("a name");
-    let allowed = node.rights.allow(&caller, Act::Query, name).expect("its own tenant");
+    let allowed = node.rights.allow(&caller, Act::Query, name).expect("the group is in the token's tenant");
     secured
         .access()
         .delete_tenant(v1::DeleteTenantRequest { name: "acme".to_owned() })
@@ -251,10 +251,10 @@ async fn a_tenant_does_not_learn_which_tokens_others_have() {
     let listed = access.list_tokens(with_token(v1::ListTokensRequest::default(), &secured.admin)).await;
     let listed = listed.expect("a list").into_inner().tokens;
     let foreign: Vec<u64> = listed.iter().filter(|one| one.tenant != "acme").map(|one| one.id).collect();
-    assert_eq!(foreign.len(), 2, "of the cluster and of the other tenant: {listed:?}");
+    assert_eq!(foreign.len(), 2, "the cluster's token and the other tenant's: {listed:?}");
     for id in foreign.into_iter().chain([99]) {
         let revoke = v1::RevokeTokenRequest { id };
-        let refused = access.revoke_token(with_token(revoke, &token)).await.expect_err("not its own");
+        let refused = access.revoke_token(with_token(revoke, &token)).await.expect_err("the token is not the tenant's");
         assert_eq!(reason_of(&refused), reason::TOKEN_NOT_FOUND, "{id}");
     }
     let refusals = access.list_refusals(with_token(v1::ListRefusalsRequest::default(), &token)).await;
@@ -310,19 +310,19 @@ async fn an_operator_is_not_told_what_a_plugin_says_when_it_is_to_save() {
     groups.create(create).await.expect("the group is created");
     let submit =
         v1::SubmitRequest { group: name.clone(), command: vec![0_u8; 777].into(), ..Default::default() };
-    CommandsClient::new(secured.served.channel.clone()).submit(submit).await.expect("it is applied");
+    CommandsClient::new(secured.served.channel.clone()).submit(submit).await.expect("the command is applied");
 
     let operator = secured.token("", TokenRole::Operator).await;
     for (token, is_told) in [(&secured.admin, true), (&operator, false)] {
         let snapshot = v1::SnapshotGroupRequest { name: name.clone() };
-        let failed = groups.snapshot(with_token(snapshot, token)).await.expect_err("it refuses to save");
+        let failed = groups.snapshot(with_token(snapshot, token)).await.expect_err("the plugin fails to save");
         assert_eq!(reason_of(&failed), reason::SNAPSHOT_FAILED);
         assert_eq!(failed.message().contains(SAID), is_told, "{failed:?}");
         let set = Some(v1::MemberSet { voters: vec![1], ..v1::MemberSet::default() });
         let same = v1::ChangeMembersRequest { name: name.clone(), set, ..Default::default() };
-        let group = groups.change_members(with_token(same, token)).await.expect("it has them already");
-        let alarms = group.into_inner().group.expect("it is shown").alarms;
-        assert!(!alarms.is_empty(), "it has no snapshot");
+        let group = groups.change_members(with_token(same, token)).await.expect("the members are unchanged");
+        let alarms = group.into_inner().group.expect("the response includes the group").alarms;
+        assert!(!alarms.is_empty(), "the failed snapshot raises an alarm");
         assert_eq!(alarms.iter().any(|alarm| alarm.what.contains(SAID)), is_told, "{alarms:?}");
     }
 }
@@ -346,27 +346,27 @@ async fn a_tenant_sees_what_it_has_and_may_have_and_a_lower_quota_of_connections
     let mut open = Vec::new();
     for _ in 0..OPEN {
         let channel = secured.connect().await;
-        submit(&channel).await.expect("it may have so many");
+        submit(&channel).await.expect("the connection is within the quota");
         open.push(channel);
     }
     secured.change_quotas(quotas(OPEN / 2)).await;
     for channel in &open {
-        submit(channel).await.expect("it stays open");
+        submit(channel).await.expect("existing connections stay open");
     }
-    let refused = submit(&secured.connect().await).await.expect_err("it has more than it may");
+    let refused = submit(&secured.connect().await).await.expect_err("the tenant is over its quota");
     assert_eq!(reason_of(&refused), reason::QUOTA_EXCEEDED);
     assert!(refused.message().contains("5 for connections"), "{refused:?}");
     let told = refused.get_details_error_info().expect("a reason").metadata;
     assert_eq!(told[reason::metadata::QUOTA], "connections");
 
-    let tenant = wait::until("it is known what the tenant holds", async || {
+    let tenant = wait::until("the tenant's connections are reported", async || {
         let request = with_token(v1::ListTenantsRequest::default(), &token);
         let listed = AccessClient::new(open[0].clone()).list_tenants(request).await;
         let tenant = listed.map_err(|status| status.to_string())?.into_inner().tenants.remove(0);
         if tenant.connections == Some(OPEN) { Ok(tenant) } else { Err(format!("{tenant:?}")) }
     })
     .await;
-    let quotas = tenant.quotas.expect("they were said");
+    let quotas = tenant.quotas.expect("the quotas were set");
     assert_eq!((tenant.groups, quotas.groups_max, quotas.connections_max), (1, Some(3), Some(OPEN / 2)));
 }
 
@@ -390,7 +390,7 @@ async fn streams_end_once_their_token_may_not_do_them_and_a_pause_refuses_comman
         ..v1::CreateTokenRequest::default()
     };
     let made = secured.access().create_token(with_token(request, &secured.admin)).await;
-    let expiring = made.expect("a token is made").into_inner().text;
+    let expiring = made.expect("the token is created").into_inner().text;
     let request = v1::WatchRequest { group: group(), ..Default::default() };
     let expired = commands.watch(with_token(request, &expiring)).await;
     let mut expired = expired.expect("a stream").into_inner();
@@ -402,30 +402,30 @@ async fn streams_end_once_their_token_may_not_do_them_and_a_pause_refuses_comman
         command: "x".into(),
         ..Default::default()
     };
-    send.send(command(1)).expect("it is read");
+    send.send(command(1)).expect("the stream is open");
     let mut answers =
         commands.submit_stream(with_token(requests, &token)).await.expect("a stream").into_inner();
     let applied = |answer: Option<v1::SubmitStreamResponse>| match answer.expect("an answer").result {
         Some(v1::submit_stream_response::Result::Applied(_)) => String::new(),
         Some(v1::submit_stream_response::Result::Failure(failure)) => failure.reason,
-        None => panic!("it says nothing"),
+        None => panic!("the response has no result"),
     };
     assert_eq!(applied(answers.message().await.expect("no error")), "");
     let batches = batches::Client::open(&secured.served, &token).await.expect("a stream");
 
     let pause = v1::PauseGroupRequest { name: group(), paused: true };
-    secured.access().pause_group(with_token(pause, &secured.admin)).await.expect("it is paused");
-    send.send(command(2)).expect("it is read");
+    secured.access().pause_group(with_token(pause, &secured.admin)).await.expect("the group is paused");
+    send.send(command(2)).expect("the stream is open");
     assert_eq!(applied(answers.message().await.expect("no error")), reason::PAUSED);
 
     let tokens = v1::ListTokensRequest { tenant: "acme".to_owned() };
     let tokens = secured.access().list_tokens(with_token(tokens, &secured.admin)).await.expect("a list");
     let id = tokens.into_inner().tokens[0].id;
     let weaken = v1::ChangeTokenRequest { id, role: TokenRole::Read.into() };
-    secured.access().change_token(with_token(weaken, &secured.admin)).await.expect("it is weaker");
+    secured.access().change_token(with_token(weaken, &secured.admin)).await.expect("the role is lowered");
     assert_eq!(reason_of(&end(&mut answers).await), reason::PERMISSION_DENIED);
     let revoke = v1::RevokeTokenRequest { id };
-    secured.access().revoke_token(with_token(revoke, &secured.admin)).await.expect("it is revoked");
+    secured.access().revoke_token(with_token(revoke, &secured.admin)).await.expect("the token is revoked");
     // The read role still permits watches and queries, so these streams end only with their token.
     for end in [end(&mut watch).await, batches.ended().await, end(&mut expired).await] {
         assert_eq!(reason_of(&end), reason::TOKEN_INVALID);
@@ -441,7 +441,7 @@ async fn an_upload_ends_once_its_token_is_revoked() {
     let header = v1::UploadPluginHeader { reference, size_bytes: 9, ..v1::UploadPluginHeader::default() };
     let (send, parts) = tokio::sync::mpsc::unbounded_channel();
     let part = Some(v1::upload_plugin_request::Part::Header(header));
-    send.send(v1::UploadPluginRequest { part }).expect("it is read");
+    send.send(v1::UploadPluginRequest { part }).expect("the stream is open");
     let parts = tokio_stream::wrappers::UnboundedReceiverStream::new(parts);
     let mut plugins = PluginsClient::new(secured.served.channel.clone());
     let uploading = plugins.upload(with_token(parts, &token));
@@ -449,10 +449,10 @@ async fn an_upload_ends_once_its_token_is_revoked() {
         let listed = v1::ListTokensRequest { tenant: "acme".to_owned() };
         let listed = secured.access().list_tokens(with_token(listed, &secured.admin)).await.expect("a list");
         let revoke = v1::RevokeTokenRequest { id: listed.into_inner().tokens[0].id };
-        secured.access().revoke_token(with_token(revoke, &secured.admin)).await.expect("it is revoked");
+        secured.access().revoke_token(with_token(revoke, &secured.admin)).await.expect("the token is revoked");
     };
     let (uploaded, ()) = tokio::join!(uploading, revoking);
-    assert_eq!(reason_of(&uploaded.expect_err("it was revoked")), reason::TOKEN_INVALID);
+    assert_eq!(reason_of(&uploaded.expect_err("the token was revoked")), reason::TOKEN_INVALID);
     drop(send);
 }
 

@@ -109,7 +109,7 @@ fn methods() -> BTreeSet<String> {
         tonic_reflection::pb::v1alpha::FILE_DESCRIPTOR_SET,
     ];
     let files =
-        sets.iter().flat_map(|set| FileDescriptorSet::decode(*set).expect("they were compiled in").file);
+        sets.iter().flat_map(|set| FileDescriptorSet::decode(*set).expect("the compiled-in descriptors are valid").file);
     let mut methods = BTreeSet::new();
     for file in files {
         for service in &file.service {
@@ -148,7 +148,7 @@ impl Secured {
 
     async fn denied_over_grpc(&self, method: &str, token: &str) -> Option<String> {
         let mut client = Grpc::new(self.served.channel.clone());
-        client.ready().await.expect("it is there");
+        client.ready().await.expect("the channel is ready");
         let path = format!("/{method}").parse::<PathAndQuery>().expect("a path");
         let answered = async {
             let answers = client.server_streaming(with_token((), token), path, Empty).await?;
@@ -223,7 +223,7 @@ async fn every_method_lets_in_whom_the_table_says_and_nobody_else() {
     let listed: BTreeSet<String> = Act::ALL.iter().map(|act| act.method().to_owned()).collect();
     let mut served = methods();
     served.insert(METRICS.to_owned());
-    assert_eq!(listed, served, "left: the table of acts, right: the descriptors");
+    assert_eq!(listed, served, "left: the table of actions, right: the descriptors");
 
     let secured = Secured::start(&[]).await;
     let tokens = Tokens::of(&secured).await;
@@ -246,7 +246,7 @@ async fn what_only_http_has_lets_in_whom_the_table_says_and_nobody_else() {
     let served: BTreeSet<&str> =
         paths.map(String::as_str).filter(|path| !path.starts_with("/quorate.v1.")).collect();
     let known = OF_HTTP.iter().map(|(path, ..)| *path).chain(OF_HTTP_ALONE);
-    assert_eq!(known.collect::<BTreeSet<_>>(), served, "left: this test, right: the description");
+    assert_eq!(known.collect::<BTreeSet<_>>(), served, "left: this test, right: the OpenAPI document");
 
     let tokens = Tokens::of(&secured).await;
     secured.require_tokens().await;

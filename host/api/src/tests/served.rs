@@ -41,7 +41,7 @@ pub(super) async fn serve(groups: &[&str]) -> Served {
 pub(super) async fn serve_with(groups: &[&str], configure: impl FnOnce(&mut NodeConfig)) -> Served {
     let listener = bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("bound").to_string();
-    let folder = TempDir::new().expect("a folder");
+    let folder = TempDir::new().expect("a temporary directory");
     let founders = vec![(NodeId(1), address.clone())];
     let mut config = NodeConfig::new("test", NodeId(1), folder.path().join("data"), founders);
     config.consensus_threads = 4;
@@ -59,7 +59,7 @@ pub(super) async fn serve_with(groups: &[&str], configure: impl FnOnce(&mut Node
     let stopped = stop.clone();
     let server = tokio::spawn(async move { api.serve(listener, stopped, PATIENCE, node.shut_down()).await });
     let channel = Channel::from_shared(format!("http://{address}")).expect("an address");
-    let channel = channel.connect().await.expect("it listens");
+    let channel = channel.connect().await.expect("the client connects");
     let served = Served { address, channel, stop, server, node: handle, _folder: folder };
     if !groups.is_empty() {
         served.upload_echo().await;

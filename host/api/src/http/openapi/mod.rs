@@ -88,7 +88,7 @@ mod tests {
         let paths = document["paths"].as_object().expect("paths");
         for (path, operations) in paths {
             let uri = path.replace(['{', '}'], "").parse().expect("a path");
-            let resource = Resource::of(&uri).unwrap_or_else(|| panic!("{path} leads nowhere"));
+            let resource = Resource::of(&uri).unwrap_or_else(|| panic!("no route matches {path}"));
             assert_eq!(resource.path(), *path);
             let method = resource.method().as_str().to_lowercase();
             let told: Vec<&String> = operations.as_object().expect("operations").keys().collect();
@@ -111,7 +111,7 @@ mod tests {
     #[test]
     fn every_schema_that_is_named_is_there() {
         let text = document(&METHODS, true).to_string();
-        let document: Value = serde_json::from_str(&text).expect("it is JSON");
+        let document: Value = serde_json::from_str(&text).expect("valid JSON");
         for named in text.split("\"$ref\":\"#").skip(1).filter_map(|rest| rest.split('"').next()) {
             assert!(document.pointer(named).is_some(), "{named}");
         }

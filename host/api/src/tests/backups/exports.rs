@@ -15,7 +15,7 @@ async fn stalled_exports_stay_consistent_and_are_limited_in_number() {
     let before = replica(&client, STORE).await;
     let mut stalled = Vec::new();
     for _ in 0..4 {
-        stalled.push(begin(&client, STORE, "").await.expect("it starts"));
+        stalled.push(begin(&client, STORE, "").await.expect("the export starts"));
     }
     submit(&client, STORE, vec![VALUES_TO_STALL - 1]).await;
     let request = v1::ExportRequest { name: MEMORY.to_owned(), ..Default::default() };
@@ -24,7 +24,7 @@ async fn stalled_exports_stay_consistent_and_are_limited_in_number() {
     drop(stalled.pop());
     export(&client, MEMORY, "").await;
 
-    let exported = finish(stalled.remove(0)).await.expect("it is complete");
+    let exported = finish(stalled.remove(0)).await.expect("the export completes");
     assert!(exported.state == state, "the export differs from the state at its start");
     assert_eq!((exported.end.index, exported.end.digest), (before.applied, before.digest));
 
@@ -62,7 +62,7 @@ async fn exports_share_the_rate_limit_and_outlast_the_request_timeout() {
         let begin = async || begin(&hasty, STORE, "").await.map_err(|error| error.message);
         finish(quorate_end_to_end::wait::until("the export starts", begin).await)
             .await
-            .expect("it is complete")
+            .expect("the export completes")
     };
     let started = Instant::now();
     let (first, second) = tokio::join!(export(), export());

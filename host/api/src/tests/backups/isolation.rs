@@ -23,7 +23,7 @@ async fn a_tenant_reads_only_its_own_data() {
     let (tenant, _) = backup_client(&served, "acme").await;
     let (cluster, _) = backup_client(&served, "").await;
 
-    let denied = begin(&tenant, &foreign.name, "").await.expect_err("another tenant's");
+    let denied = begin(&tenant, &foreign.name, "").await.expect_err("the group belongs to another tenant");
     assert_eq!(denied.reason, reason::PERMISSION_DENIED);
     let cursor = export(&cluster, &foreign.name, "").await.cursor();
     assert_eq!(follow(&tenant, "", cursor.clone()).await, gap(v1::FollowGap::NoReplica));
@@ -37,7 +37,7 @@ async fn a_tenant_reads_only_its_own_data() {
         );
     }
     let own = export(&tenant, STORE, "").await;
-    let plugin = tenant.download_plugin("acme", &own.description.initial_plugin).await.expect("its own");
+    let plugin = tenant.download_plugin("acme", &own.description.initial_plugin).await.expect("the tenant's own plugin");
     assert_eq!(plugin, store_plugin().bytes());
 
     let request =
@@ -51,10 +51,10 @@ async fn a_tenant_reads_only_its_own_data() {
     let counts = |of: &v1::ExportCatalogResponse| {
         [of.tenants.len(), of.plugins.len(), of.groups.len(), of.tokens.len()]
     };
-    let part = tenant.export_catalog(request("", false)).await.expect("its own");
+    let part = tenant.export_catalog(request("", false)).await.expect("the tenant's own records");
     assert_eq!((counts(&part), part.audit.is_empty(), part.is_whole_cluster), ([1, 2, 2, 0], true, false));
     assert_eq!(part.paused_groups, [own.cursor().group]);
-    let all = cluster.export_catalog(request("", true)).await.expect("everything");
+    let all = cluster.export_catalog(request("", true)).await.expect("the whole catalog");
     assert_eq!((counts(&all), all.audit.is_empty(), all.is_whole_cluster), ([2, 3, 3, 2], false, true));
 }
 
@@ -67,7 +67,7 @@ async fn exports_are_audited_and_end_with_their_token() {
         follow(&client, "", cursor.clone()).await;
     }
     fill(&admin, 8).await;
-    let running = begin(&client, STORE, "").await.expect("it starts");
+    let running = begin(&client, STORE, "").await.expect("the export starts");
 
     let records = served.node.rights.refusals.list().await.expect("the audit log");
     let count =
@@ -75,5 +75,5 @@ async fn exports_are_audited_and_end_with_their_token() {
     assert_eq!([Act::ExportGroup, Act::FollowLogs].map(count), [2, 1]);
 
     admin.revoke_token(token).await.expect("revoked");
-    assert_eq!(finish(running).await.err().expect("it is interrupted").reason, reason::TOKEN_INVALID);
+    assert_eq!(finish(running).await.err().expect("the export is interrupted").reason, reason::TOKEN_INVALID);
 }

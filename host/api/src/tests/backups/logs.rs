@@ -83,7 +83,7 @@ async fn positions_and_the_catalog_do_not_wait_behind_a_backlog_of_entries() {
     let cursor = export(&client, STORE, "archiver").await.cursor();
     fill(&client, 6).await;
     let request = v1::FollowRequest { holder: String::new(), cursors: vec![cursor.clone()] };
-    let mut backlog = client.follow_logs_at(&served.address, request).await.expect("it starts");
+    let mut backlog = client.follow_logs_at(&served.address, request).await.expect("the stream starts");
     backlog.next().await.expect("the first entries use up the budget for days");
 
     client.export_catalog(v1::ExportCatalogRequest::default()).await.expect("the catalog");

@@ -126,7 +126,7 @@ async fn finish(mut export: Export) -> Result<Exported, ClientError> {
 }
 
 async fn export(client: &Client, name: &str, holder: &str) -> Exported {
-    finish(begin(client, name, holder).await.expect("it starts")).await.expect("it is complete")
+    finish(begin(client, name, holder).await.expect("the export starts")).await.expect("the export completes")
 }
 
 fn commands(batch: &v1::LogEntries) -> Vec<Bytes> {
