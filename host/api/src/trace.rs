@@ -1,4 +1,4 @@
-//! The trace that a call belongs to, as its metadata say it.
+//! Reads and writes the W3C trace context of gRPC and HTTP requests.
 
 use quorate_types::{TRACEPARENT, TRACESTATE, TraceContext};
 use tonic::{
@@ -6,19 +6,19 @@ use tonic::{
     metadata::MetadataMap,
 };
 
-/// The place in a trace from which a call comes.
+/// Returns the trace context in the metadata of a gRPC call, if it has a valid one.
 pub(super) fn of_call(metadata: &MetadataMap) -> Option<TraceContext> {
     let value = |name: &'static str| metadata.get(name).and_then(|value| value.to_str().ok());
     TraceContext::read(value(TRACEPARENT)?, value(TRACESTATE).unwrap_or_default())
 }
 
-/// The same of a request over HTTP.
+/// Returns the trace context in the headers of an HTTP request, if it has a valid one.
 pub(super) fn of_request(headers: &HeaderMap) -> Option<TraceContext> {
     let value = |name: &'static str| headers.get(name).and_then(|value| value.to_str().ok());
     TraceContext::read(value(TRACEPARENT)?, value(TRACESTATE).unwrap_or_default())
 }
 
-/// Has a request come from this place.
+/// Replaces the trace headers of a request with `context`.
 pub(super) fn write(context: &TraceContext, headers: &mut HeaderMap) {
     let values = [(TRACEPARENT, context.to_string()), (TRACESTATE, context.state().to_owned())];
     for (name, value) in values {

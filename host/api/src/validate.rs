@@ -1,4 +1,4 @@
-//! What comes in, checked and made into the host's own words.
+//! Validates API requests, and converts them from protobuf messages to the host's types.
 
 use super::{ApiError, PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX, placement};
 use bytes::Bytes;
@@ -13,14 +13,14 @@ use quorate_types::{
 };
 use std::{collections::BTreeSet, fmt::Display, str::FromStr, time::Duration};
 
-/// How many voters a group may have.
+/// The maximum number of voters in a group.
 pub(super) const REPLICAS_MAX: usize = 7;
-/// How old a query may let the state be.
+/// The largest staleness bound that a query may request.
 pub(super) const STALENESS_MS_MAX: u64 = 3_600_000;
-/// The highest priority of a replica.
+/// The highest leadership priority of a replica.
 pub(super) const PRIORITY_MAX: u32 = 1_000_000;
 
-/// A name of the form that the field asks for.
+/// Parses a field as a name of type `T`.
 pub(super) fn name<T: FromStr<Err = NameError>>(field: &'static str, text: &str) -> Result<T, ApiError> {
     text.parse().map_err(|error| ApiError::Name { field, error })
 }
@@ -30,17 +30,17 @@ pub(super) fn parse<T: FromStr<Err: Display>>(field: &'static str, text: &str) -
     text.parse().map_err(|error: T::Err| invalid(field, error.to_string()))
 }
 
-/// An `InvalidArgument`.
+/// Creates an `InvalidArgument` error.
 pub(super) fn invalid(what: &'static str, why: impl Into<String>) -> ApiError {
     RequestError::InvalidArgument { what, why: why.into() }.into()
 }
 
-/// A tenant to list things of; none: of all.
+/// Validates the tenant filter of a listing. An empty string means all tenants, and returns `None`.
 pub(super) fn tenant(text: &str) -> Result<Option<&str>, ApiError> {
     if text.is_empty() {
         return Ok(None);
     }
-    // The rules of one part of a name.
+    // A tenant follows the same rules as the first segment of a group name.
     name::<GroupName>("tenant", &format!("{text}/x"))?;
     Ok(Some(text))
 }
@@ -54,7 +54,8 @@ pub(super) fn page_size(size: u32) -> Result<usize, ApiError> {
     }
 }
 
-/// What of all that there is stands on the page that is asked for, and the token of the next page.
+/// Returns the page of `all` that follows `token`, sorted by name, and the next page's token, which is empty
+/// on the last page.
 pub(super) fn page<T>(
     all: Vec<T>,
     name: impl Fn(&T) -> String,
@@ -70,8 +71,8 @@ pub(super) fn page<T>(
     Ok((rest, next))
 }
 
-/// The replicas, in the order of their groups' numbers, that stand on the page that is asked for, and the
-/// token of the next page. All of them when no page is asked for.
+/// Returns the requested page of `replicas`, which must be sorted by group ID, and the next page's token. A
+/// page size of 0 means no limit.
 pub(super) fn page_of_replicas(
     mut replicas: Vec<ReplicaView>,
     request: &v1::NodeStatusRequest,
@@ -96,7 +97,7 @@ pub(super) fn page_of_replicas(
     Ok((replicas, next))
 }
 
-/// How fresh the state must be that a query sees.
+/// Validates a query's consistency level, together with its staleness bound.
 pub(super) fn consistency(consistency: i32, max_staleness_ms: u64) -> Result<Consistency, ApiError> {
     let consistency = match v1::Consistency::try_from(consistency) {
         Ok(v1::Consistency::Unspecified | v1::Consistency::Linearizable) => Consistency::Linearizable,
@@ -118,7 +119,7 @@ pub(super) fn consistency(consistency: i32, max_staleness_ms: u64) -> Result<Con
     Ok(consistency)
 }
 
-/// The nodes that are left of a group.
+/// Validates a recovery request, and returns its surviving nodes, sorted by ID.
 pub(super) fn survivors(request: &v1::RecoverGroupRequest) -> Result<Vec<NodeId>, ApiError> {
     if !request.accept_loss {
         return Err(invalid(
@@ -136,7 +137,7 @@ pub(super) fn survivors(request: &v1::RecoverGroupRequest) -> Result<Vec<NodeId>
     Ok(survivors.into_iter().collect())
 }
 
-/// How much a group may prefer a replica as its leader.
+/// Checks that a replica's leadership priority is in range.
 pub(super) fn priority(priority: u32) -> Result<(), ApiError> {
     if priority <= PRIORITY_MAX {
         return Ok(());
@@ -144,7 +145,7 @@ pub(super) fn priority(priority: u32) -> Result<(), ApiError> {
     Err(invalid("priority", format!("must be at most {PRIORITY_MAX}, got {priority}")))
 }
 
-/// Whether a node may be given replicas.
+/// Converts a `NodeUse`, which says whether a node accepts new replicas, to the catalog's node status.
 pub(super) fn node_use(wanted: i32) -> Result<NodeStatus, ApiError> {
     match v1::NodeUse::try_from(wanted) {
         Ok(v1::NodeUse::Active) => Ok(NodeStatus::Active),
@@ -155,7 +156,7 @@ pub(super) fn node_use(wanted: i32) -> Result<NodeStatus, ApiError> {
     }
 }
 
-/// A group to create.
+/// Validates a request to create a group.
 pub(super) fn create_group(request: &v1::CreateGroupRequest) -> Result<CreateGroup, ApiError> {
     if request.name.contains('~') {
         return Err(invalid("name", "'~' is reserved for the names of deleted groups and imports"));
@@ -232,7 +233,7 @@ fn named_nodes(field: &'static str, numbers: &[u64]) -> Result<BTreeSet<NodeId>,
     Ok(nodes)
 }
 
-/// How checkpoints are to be taken, where that is all that is asked for.
+/// Validates a checkpoint mode that must be specified, because it is all that the request changes.
 pub(super) fn said_checkpoints(mode: i32) -> Result<CheckpointMode, ApiError> {
     if mode == i32::from(v1::CheckpointMode::Unspecified) {
         return Err(invalid("checkpoints", "a checkpoint mode is required"));
@@ -248,7 +249,8 @@ fn checkpoints(mode: i32) -> Result<CheckpointMode, ApiError> {
     }
 }
 
-/// Members that a group is to have. Which it can have, the catalog says.
+/// Converts a membership change request to an edit. The catalog checks whether the resulting membership is
+/// valid.
 pub(super) fn change_members(request: v1::ChangeMembersRequest) -> Result<MembersEdit, ApiError> {
     let v1::ChangeMembersRequest { name: _, add_voters, add_learners, add_witnesses, remove, promote, set } =
         request;
@@ -278,14 +280,14 @@ pub(super) fn change_members(request: v1::ChangeMembersRequest) -> Result<Member
     }
 }
 
-/// The id of a session.
+/// Validates a required session ID.
 pub(super) fn session(id: Option<v1::SessionId>) -> Result<SessionId, ApiError> {
     let v1::SessionId { term, number } =
         id.ok_or_else(|| invalid("session", "a session is required; open one with OpenSession"))?;
     Ok(SessionId { term, number })
 }
 
-/// A command for a group's machine, with a ticket, an idempotency key or neither. An empty key is none.
+/// Builds a command with a session ticket, an idempotency key or neither. An empty `key` counts as absent.
 pub(super) fn command(
     bytes: Bytes,
     ticket: Option<v1::Ticket>,
@@ -323,14 +325,14 @@ pub(super) fn routing_key(field: &'static str, key: &[u8]) -> Result<(), ApiErro
     Ok(())
 }
 
-/// The route of a command or query.
+/// Validates the route of a command or query.
 pub(super) fn route(route: Option<v1::Route>) -> Result<Option<Route>, ApiError> {
     let Some(v1::Route { key, before }) = route else { return Ok(None) };
     routing_key("the routing key", &key)?;
     Ok(Some(Route { key, before }))
 }
 
-/// The settings that a request changes.
+/// Validates a reconfiguration request, and returns the settings that it changes.
 pub(super) fn settings_edit(request: &v1::ReconfigureGroupRequest) -> Result<SettingsEdit, ApiError> {
     let execution =
         (request.execution != 0).then(|| ExecutionVersion::try_from(request.execution)).transpose();

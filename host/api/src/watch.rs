@@ -12,9 +12,10 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, metadata::MetadataMap};
 
-/// The metadata with the ID or the cursor of the last event that a resuming watcher received.
+/// The metadata key for the ID or cursor of the last event that a resuming watcher received.
 pub(super) const LAST_EVENT_ID: &str = "last-event-id";
-/// The time of that event. gRPC clients send it separately, because earlier releases refuse an ID with a time.
+/// The metadata key for the time of the last received event. gRPC clients send it separately, because earlier
+/// releases refuse an ID with a time.
 const LAST_EVENT_TIME: &str = "last-event-time";
 
 /// The messages of a watch.
@@ -29,7 +30,7 @@ pub(super) fn topics(topics: Vec<String>) -> Result<Topics, ApiError> {
     Ok(topics.into_iter().collect())
 }
 
-/// The starting point with which the metadata asks to resume.
+/// Returns the resume point in a request's metadata, if there is one.
 pub(super) fn last_event(metadata: &MetadataMap) -> Result<Option<WatchStart>, ApiError> {
     fn parse<T: FromStr<Err: Display>>(
         metadata: &MetadataMap,
@@ -83,9 +84,11 @@ pub(super) fn spec(request: v1::WatchRequest, last: Option<WatchStart>) -> Resul
     })
 }
 
-/// Streams a watch on one of `tasks`, until it ends, the client leaves or the gate closes. `held` is dropped then.
+/// Streams a watch on one of `tasks`, until it ends, the client disconnects or the gate closes. `guard` is
+/// dropped then.
 ///
-/// Messages are passed on in batches, each of which wakes the connection once. A slow client holds at most three.
+/// Messages are forwarded in batches, each of which wakes the connection once. At most three batches are
+/// buffered for a slow client.
 pub(super) fn start(
     tasks: &ConnectionTasks,
     mut watch: Watch,

@@ -1,3 +1,5 @@
+//! Defines the commands that change the catalog, and their replies.
+
 use crate::{
     AccessChange, CatalogError, Group, LifecycleChange, Node, NodeStatus, OwnMembers, PlacementChange,
     PublishedPlugin, RangeChange, Requester, Resharding, Tenant, Token, Tombstone, wire,
@@ -13,134 +15,133 @@ use quorate_types::{
 };
 use std::sync::Arc;
 
-/// A change of the catalog, to be proposed to group 0.
+/// A change to the catalog, ready to be proposed to group 0.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CatalogCommand {
-    /// Who asks for it, for the audit trail.
+    /// The name of the client or node that requested the change, for the audit log.
     pub actor: String,
-    /// What is to change.
     pub change: Change,
-    /// By whose right; none: a node asks by itself, or somebody without a token where not all nodes read
-    /// [`Level::NOTED`].
+    /// The client on whose behalf the change is made. `None` if a node acts on its own, or for a client
+    /// without a token while the cluster is below [`Level::NOTED`].
     pub requester: Option<Requester>,
 }
 
-/// What is to change.
+/// An operation on the catalog.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(clippy::large_enum_variant)] // One at a time, and taken apart at once.
+#[allow(clippy::large_enum_variant)] // Values are short-lived and handled one at a time.
 pub enum Change {
-    /// A node makes itself known, or says what changed about it. Doing it again is no change.
+    /// Registers a node, or updates its address and engine. Idempotent.
     RegisterNode {
         node: NodeId,
-        /// Where it is reached.
+        /// The address at which clients and peers reach the node.
         address: String,
-        /// What its engine is and how it is set.
+        /// Identifies the node's WebAssembly engine and its configuration.
         engine_fingerprint: String,
-        /// The data folder it lives in, which is refused when it is another than before.
+        /// The ID of the node's data directory. The change is refused if the node is registered with a
+        /// different one.
         folder: FolderId,
     },
-    /// A node is to be used otherwise.
+    /// Sets whether a node accepts new replicas.
     SetNodeStatus { node: NodeId, status: NodeStatus },
-    /// A version of a plugin is published, whose bytes a majority of the nodes hold. Doing it again with the
-    /// same digest is no change; with another digest it is refused.
+    /// Publishes a plugin version that a majority of the nodes has stored. Repeating it with the same digest
+    /// has no effect, and with a different digest is refused.
     PublishPlugin(PluginToPublish),
-    /// A version of a plugin that no group runs is removed.
+    /// Removes a plugin version that no group needs.
     RemovePlugin { reference: PluginReference },
-    /// A group is created.
     CreateGroup(NewGroup),
-    /// The checkpoints of a group are to be taken in another way from now on.
+    /// Sets a group's checkpoint mode.
     SetCheckpoints { name: GroupName, checkpoints: CheckpointMode },
-    /// A group is to run another version. The nodes of its replicas make it ready, and its leader puts the
-    /// activation into the group's own log. Takes the place of an upgrade that is under way.
+    /// Requests an upgrade or rollback of a group's plugin, superseding any upgrade in progress. The
+    /// replicas' nodes compile the new version, and then the leader appends an activation to the group's own
+    /// log.
     UpgradeGroup {
         name: GroupName,
-        /// What it is to run; none: what it ran before the last upgrade.
+        /// The new version, or `None` to roll back the last upgrade.
         plugin: Option<PluginReference>,
     },
-    /// A group is to continue with other settings. Carried out like an upgrade. Refused while a different upgrade or
-    /// reconfiguration is in progress.
+    /// Requests a change to a group's settings, which is carried out like an upgrade. Refused while a
+    /// different upgrade or reconfiguration is in progress.
     ReconfigureGroup { name: GroupName, edit: SettingsEdit },
-    /// The node of a replica has compiled the version that the group is to run, or cannot. Ignored when
-    /// another upgrade was asked for meanwhile.
+    /// Records that a replica's node has compiled the target of an upgrade, or cannot. Ignored if a newer
+    /// upgrade has been requested.
     NotePrepared {
         group: GroupId,
-        /// Which upgrade of it.
+        /// The upgrade's sequence number within the group.
         number: u64,
         node: NodeId,
-        /// Why it cannot run there, whatever is tried.
+        /// The reason why the node can never run the version, or `None` on success.
         failure: Option<String>,
     },
-    /// What came of an activation in a group's own log, which counts whatever was wanted. Ignored when it is
-    /// known.
+    /// Records the outcome of an activation in a group's own log, which is authoritative even if the upgrade
+    /// was canceled or superseded. Ignored if already recorded.
     NoteActivation {
         group: GroupId,
-        /// What came of it.
         record: ActivationRecord,
-        /// The settings in effect after it; none if the group was never reconfigured.
+        /// The settings in effect after the activation, or `None` if the group was never reconfigured.
         settings: Option<Arc<GroupSettings>>,
     },
-    /// An upgrade that is not in the group's log yet is given up.
+    /// Cancels an upgrade that has not reached the group's log yet.
     CancelUpgrade { name: GroupName },
-    /// Other nodes are to hold replicas of a group. The group's leader carries it out; until then the
-    /// group's record has the [`MembersChange`](crate::MembersChange). Asking for what is wanted already is
-    /// no change. From [`Level::PLACEMENT`] on, a change pins the group.
+    /// Requests a membership change. The group's record holds it as a [`MembersChange`](crate::MembersChange)
+    /// until the group's leader has carried it out. Requesting the already desired membership has no effect.
+    /// From [`Level::PLACEMENT`] on, a change pins the group.
     ChangeMembers {
         name: GroupName,
-        /// What is to be different.
         edit: MembersEdit,
     },
-    /// The group's leader has carried out a change of its members. Ignored when another was asked for
-    /// meanwhile.
+    /// Records that the group's leader has carried out a membership change. Ignored if a newer change has
+    /// been requested.
     CompleteMembersChange { group: GroupId, number: u64 },
-    /// A group, or the catalog itself (group 0), has been recovered after it had lost a majority of its
-    /// voters, and has these members alone: the others, and any change that was under way, are no more.
-    /// Ignored unless the epoch is more than is known.
+    /// Records that a group, or the catalog itself (group 0), was recovered from quorum loss. The survivors
+    /// become its only members, and any pending membership change is dropped. Ignored unless `epoch` is
+    /// higher than the recorded one.
     NoteRecovery {
         group: GroupId,
-        /// How many times it was recovered.
+        /// The group's epoch after the recovery.
         epoch: u64,
         survivors: Vec<Member>,
     },
-    /// Other nodes are to vote in the catalog's own group. Its leader carries it out.
-    /// From [`Level::PLACEMENT`] on, a change pins the voters.
+    /// Sets the desired voters of the catalog's own Raft group, for its leader to carry out. From
+    /// [`Level::PLACEMENT`] on, a change pins the voters.
     ChangeOwnVoters {
-        /// The nodes that vote from then on.
+        /// The complete new set of voters.
         voters: Vec<NodeId>,
-        /// How many such changes whoever asks knows of: refused when there were more.
+        /// The number of voter changes that the requester has seen. The change is refused if the catalog's
+        /// count differs.
         changes: u64,
     },
-    /// A replica is broken: its state is not that of the others, or what it has on disk is
-    /// damaged. Noted as an [`Alarm`](crate::Alarm) of its group. Ignored when it is not the replica of that
-    /// node any more.
+    /// Raises an [`Alarm`](crate::Alarm) for a replica that has diverged or whose data on disk is corrupt.
+    /// Ignored if the node no longer hosts that replica.
     NoteBroken {
         group: GroupId,
         node: NodeId,
         replica: ReplicaId,
-        /// What is wrong with it.
+        /// A description of the fault.
         what: String,
-        /// It is to be replaced by a new one on the same node, as [`Group::renewal`](crate::Group::renewal)
-        /// says. If not, a change of members that waits for it is taken back.
+        /// Whether to replace the replica with a new one on the same node, as
+        /// [`Group::replacement_plan`](crate::Group::replacement_plan) determines. If false, a membership
+        /// change that is waiting for the replica to join is reverted.
         renew: bool,
     },
-    /// A group is deleted, with all it holds.
+    /// Deletes a group and all its data immediately.
     DeleteGroup { name: GroupName },
-    /// A node that holds nothing is removed. Its number is never used again. Doing it again is no change.
+    /// Removes a node that hosts no replicas. Its ID is never reused. Idempotent.
     RemoveNode { node: NodeId },
-    /// All nodes read more than is made use of, which may be written from now on. Ignored when it is so
-    /// already, or a node is registered that is not among the readers.
+    /// Raises the cluster's protocol level, which enables newer formats. Ignored if the level is already that
+    /// high, or if a registered node is missing from `supported_by`.
     RaiseLevel {
-        /// What they read.
+        /// The new level.
         level: Level,
-        /// The id of the cluster, unless it has one.
+        /// The cluster ID to adopt if the catalog has none yet.
         cluster: ClusterId,
-        /// The nodes that read it.
+        /// The nodes that support the new level.
         readers: Vec<NodeId>,
         /// Whether the cluster was just bootstrapped, and so starts with the current defaults.
         is_new: bool,
         /// The placement driver's initial mode, if the cluster is new. An upgraded cluster starts in advise mode.
         placement_mode: PlacementMode,
     },
-    /// Others may do something, or more or less of it.
+    /// A change to tenants, tokens or the security setting.
     Access(AccessChange),
     /// A step in the import or the deletion of a group.
     Lifecycle(LifecycleChange),
@@ -151,8 +152,8 @@ pub enum Change {
 }
 
 impl Change {
-    /// What a node has to read to know this change. One that does not would make something else of it than
-    /// the others.
+    /// Returns the lowest protocol level that supports this change. A node below that level would interpret
+    /// the change differently, and diverge.
     #[must_use]
     pub fn level(&self) -> Level {
         match self {
@@ -176,25 +177,24 @@ impl Change {
     }
 }
 
-/// A group that is to be created.
+/// The parameters of a group to create.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewGroup {
-    /// Its name, which no other group has.
+    /// Must be unique in the cluster.
     pub name: GroupName,
     pub plugin: PluginReference,
-    /// The nodes that hold its voters with data, as placement chose them.
+    /// The nodes chosen for the voters that store data.
     pub nodes: Vec<NodeId>,
-    /// The nodes that hold its witnesses.
+    /// The nodes chosen for the witnesses.
     pub witnesses: Vec<NodeId>,
     /// Anything but the default requires [`Level::PLACEMENT`].
     pub placement: GroupPlacement,
     /// The rules under which the plugin runs.
     pub execution: ExecutionVersion,
-    /// What the plugin may use in it.
+    /// The resource limits for the group's plugin.
     pub limits: GroupLimits,
-    /// How its checkpoints are taken.
     pub checkpoints: CheckpointMode,
-    /// It freezes once so many commands have trapped in a row; 0: never.
+    /// The number of consecutive trapped commands after which the group freezes. 0 disables freezing.
     pub freeze_after_traps: u32,
 }
 
@@ -212,77 +212,72 @@ impl NewGroup {
     }
 }
 
-/// What is to be different about the members of a group.
+/// A requested change to a group's membership.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MembersEdit {
-    /// Some of them, compared with those that are wanted now.
+    /// Changes individual members, relative to the currently desired membership.
     Some {
-        /// Nodes that are to hold a replica of this role.
+        /// The nodes to add a replica to, with its role.
         add: Vec<(NodeId, MemberRole)>,
-        /// Nodes that are to hold none.
+        /// The nodes whose replicas to remove.
         remove: Vec<NodeId>,
-        /// Nodes that hold a learner, which is to become a voter. A witness never does.
+        /// The nodes whose learners to promote to voters. A witness cannot be promoted.
         promote: Vec<NodeId>,
     },
-    /// All of them.
+    /// Replaces the entire membership.
     All(Vec<(NodeId, MemberRole)>),
 }
 
-/// A version of a plugin that was checked and is to be published.
+/// A validated plugin version that is ready to be published.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PluginToPublish {
-    /// Its name and version.
+    /// The plugin's name and version.
     pub reference: PluginReference,
-    /// What its bytes are known by.
+    /// The hash of the plugin's file.
     pub digest: PluginDigest,
-    /// How many they are.
+    /// The size of the plugin's file.
     pub bytes: u64,
-    /// Where its machines keep their state.
+    /// Whether the plugin is a memory machine or a store machine.
     pub kind: MachineKind,
-    /// Whether it exports `lifecycle`.
+    /// Whether the plugin exports `lifecycle`.
     pub has_lifecycle: bool,
-    /// Whether it exports `timers`.
+    /// Whether the plugin exports `timers`.
     pub has_timers: bool,
-    /// The version of `quorate:machine` it was built against.
+    /// The version of `quorate:machine` that the plugin was built against.
     pub contract_version: String,
-    /// The nodes that hold the bytes.
+    /// The nodes that have stored the plugin's file.
     pub held_by: Vec<NodeId>,
 }
 
-/// What was done.
+/// The result of a successful catalog command.
 #[derive(Clone, Debug, PartialEq, Eq)]
-// One a change, taken apart at once.
+// There is one short-lived value per change.
 #[allow(clippy::large_enum_variant)]
 pub enum CatalogReply {
-    /// The node, as it is now.
+    /// The node's record after the change.
     Node(Node),
-    /// The plugin, as it is published.
+    /// The published plugin's record.
     Plugin(PublishedPlugin),
-    /// The plugin that is no longer published.
     PluginRemoved(PluginReference),
-    /// The group, as it was created.
+    /// The group's record after the change.
     Group(Group),
-    /// The group that was deleted.
     GroupDeleted(Tombstone),
-    /// Who is to vote in the catalog's own group.
+    /// The desired membership of the catalog's own Raft group.
     OwnMembers(OwnMembers),
-    /// The catalog itself, which was recovered.
+    /// The catalog's epoch after its own recovery.
     Recovered { epoch: u64 },
-    /// What all nodes can read.
+    /// The cluster's protocol level after the change.
     Level(Level),
-    /// The node that was removed.
     NodeRemoved(NodeId),
-    /// The tenant, as it is now.
+    /// The tenant's record after the change.
     Tenant(Tenant),
-    /// The tenant that was deleted.
     TenantDeleted(TenantName),
-    /// The group that was paused, or goes on.
+    /// The group that was paused or resumed.
     GroupPaused(GroupName),
-    /// The token that was made.
+    /// The token that was created or changed.
     Token(Token),
-    /// The token that was revoked.
     TokenRevoked(TokenId),
-    /// What is done with clients that show no token.
+    /// The policy for clients without a token, after the change.
     Security(Security),
     /// The change was made, and has no result.
     Acknowledged,
@@ -293,26 +288,26 @@ pub enum CatalogReply {
 }
 
 impl CatalogCommand {
-    /// The bytes to propose.
+    /// Encodes the command for the catalog's log.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         v1::Command::from(self).encode_to_vec().into()
     }
 
-    /// Reads what [`CatalogCommand::encode`] wrote.
+    /// Decodes the output of [`CatalogCommand::encode`].
     pub fn decode(bytes: &Bytes) -> Result<Self, CatalogError> {
         v1::Command::decode(bytes.clone()).map_err(wire::damaged)?.try_into()
     }
 }
 
 impl CatalogReply {
-    /// The bytes of the reply.
+    /// Encodes the reply as the payload of an `Outcome::Reply`.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         v1::Reply::from(self).encode_to_vec().into()
     }
 
-    /// Reads the outcome of a catalog command, as the machine answered it.
+    /// Decodes the outcome of a catalog command into its reply or its error.
     pub fn from_outcome(outcome: &Outcome) -> Result<Self, CatalogError> {
         match outcome {
             Outcome::Reply(bytes) => v1::Reply::decode(bytes.clone()).map_err(wire::damaged)?.try_into(),

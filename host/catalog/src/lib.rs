@@ -1,7 +1,9 @@
-//! The system state machine of group 0: nodes, plugins and groups.
+//! The catalog: the state machine of group 0, which records the cluster's nodes, plugins, groups, tenants and
+//! tokens.
 //!
-//! A [`CatalogCommand`] is proposed to group 0, whose replicas run [`CatalogPlugin`]; readers see what their
-//! node has applied through a [`CatalogHandle`]. [`reconcile()`] says what a node should do about it.
+//! A [`CatalogCommand`] is proposed to group 0, whose replicas run [`CatalogPlugin`]. Readers access the
+//! locally applied state through a [`CatalogHandle`]. [`reconcile()`] computes the steps that bring a node in
+//! line with that state.
 
 mod access;
 mod command;

@@ -1,79 +1,83 @@
-//! How much the catalog holds at most. Names are bounded by `quorate-types`.
+//! The catalog's capacity limits. The lengths of names are limited in `quorate-types`.
 
-/// Nodes of a cluster.
+/// The maximum number of nodes in a cluster.
 pub const NODES_MAX: usize = 1_000;
-/// Nodes that were removed. None of their numbers is ever forgotten.
+/// The maximum number of removed nodes. Their IDs are retained forever, to prevent reuse.
 pub const REMOVED_NODES_MAX: usize = 65_536;
-/// Published versions of plugins.
+/// The maximum number of published plugin versions.
 pub const PLUGINS_MAX: usize = 10_000;
-/// Groups.
+/// The maximum number of groups in a cluster.
 pub const GROUPS_MAX: usize = 100_000;
-/// Voters of a group.
+/// The maximum number of voters in a group, including witnesses.
 pub const GROUP_REPLICAS_MAX: usize = 7;
-/// Learners of a group.
+/// The maximum number of learners in a group.
 pub const GROUP_LEARNERS_MAX: usize = 8;
-/// Deleted groups that are remembered; older ones are forgotten.
+/// The maximum number of tombstones of deleted groups. The oldest are dropped first.
 pub const TOMBSTONES_MAX: usize = 10_000;
-/// Changes that the audit trail remembers of those that people had made, and as many of those that nodes made by
-/// themselves; older ones are forgotten.
+/// The maximum number of audit records, counted separately for changes by users and changes by nodes. The
+/// oldest are dropped first.
 pub const AUDIT_RECORDS_MAX: usize = 10_000;
-/// For how long it remembers them, in milliseconds: a year.
+/// The retention period of audit records, in milliseconds: one year.
 pub const AUDIT_KEPT_MS: u64 = 365 * 24 * 3_600 * 1_000;
-/// Tenants.
+/// The maximum number of tenants.
 pub const TENANTS_MAX: usize = 1_000;
-/// Tokens.
+/// The maximum number of tokens in a cluster.
 pub const TOKENS_MAX: usize = 10_000;
-/// Tokens of one tenant, so that others and the cluster can have some.
+/// The maximum number of tokens per tenant, so that one tenant cannot exhaust the cluster's limit.
 pub const TENANT_TOKENS_MAX: usize = 1_000;
-/// What people call a token, in bytes.
+/// The maximum length of a token's name.
 pub const TOKEN_NAME_BYTES_MAX: usize = 63;
-/// Upgrades that are remembered of each group; older ones are forgotten.
+/// The maximum number of upgrades in a group's history. The oldest are dropped first.
 pub const UPGRADES_MAX: usize = 64;
-/// Reconfigurations that are remembered of each group. Counted separately, so that they never displace a rollback target.
+/// The maximum number of reconfigurations in a group's history. Counted separately from upgrades, so that
+/// they never displace a rollback target.
 pub const RECONFIGURATIONS_MAX: usize = 16;
-/// Why an upgrade failed, in bytes; the rest of a longer text is cut.
+/// The maximum length of the failure message of an upgrade or resharding. Longer messages are truncated.
 pub const FAILURE_BYTES_MAX: usize = 1_024;
-/// A node's address, in bytes.
+/// The maximum length of a node's address.
 pub const ADDRESS_BYTES_MAX: usize = 255;
-/// An engine's fingerprint, in bytes.
+/// The maximum length of an engine fingerprint.
 pub const FINGERPRINT_BYTES_MAX: usize = 1_024;
-/// The name of who asked for a change, in bytes.
+/// The maximum length of the name of the actor that requested a change.
 pub const ACTOR_BYTES_MAX: usize = 255;
-/// A version of the contract with plugins, in bytes.
+/// The maximum length of a plugin's interface version.
 pub const CONTRACT_VERSION_BYTES_MAX: usize = 63;
-/// Alarms of a group that are kept.
+/// The maximum number of alarms retained per group.
 pub const GROUP_ALARMS_MAX: usize = 8;
-/// The longest text of an alarm; the rest of a longer one is cut.
+/// The maximum length of an alarm's description. Longer descriptions are truncated.
 pub const ALARM_BYTES_MAX: usize = 1024;
 /// The period for which a new cluster retains deleted groups, in milliseconds: one day.
 pub const DELETE_RETENTION_MS_DEFAULT: u64 = 24 * 3_600 * 1_000;
-/// The longest such period, in milliseconds: 30 days.
+/// The longest retention period for deleted groups, in milliseconds: 30 days.
 pub const DELETE_RETENTION_MS_MAX: u64 = 30 * DELETE_RETENTION_MS_DEFAULT;
-/// Deleted groups that are retained per tenant. A further deletion removes the one that would expire first.
+/// The maximum number of retained deleted groups per tenant. A further deletion purges the one that would
+/// expire first.
 pub const TENANT_DELETED_GROUPS_MAX: usize = 1_000;
 /// The time without progress after which an import is deleted, in milliseconds: one hour.
 pub const IMPORT_STALL_MS_MAX: u64 = 3_600 * 1_000;
-/// Unfinished imports per tenant.
+/// The maximum number of unfinished imports per tenant.
 pub const TENANT_IMPORTS_MAX: usize = 16;
 /// How far the source of an import may be ahead of the catalog's clock, in milliseconds: one day.
 pub const SOURCE_AHEAD_MS_MAX: u64 = 24 * 3_600 * 1_000;
-/// The text of a source's cluster ID, in bytes.
+/// The maximum length of the cluster ID of an import's source.
 pub const SOURCE_CLUSTER_BYTES_MAX: usize = 64;
-/// Placement decisions that the history retains.
+/// The maximum number of decisions in the placement history.
 pub const PLACEMENT_HISTORY_MAX: usize = 4_096;
-/// Placement decisions in one change. This exceeds what the largest settings allow in one plan.
+/// The maximum number of placement decisions in one change. This exceeds what the largest settings allow in
+/// one plan.
 pub const DECISIONS_PER_CHANGE_MAX: usize = 2_048;
-/// The reason for a placement decision, in bytes. A longer one is truncated.
+/// The maximum length of a placement decision's reason. Longer reasons are truncated.
 pub const DECISION_REASON_BYTES_MAX: usize = 512;
-/// Ranges of one sharded group, including retired ones.
+/// The maximum number of ranges in a sharded group, including retired ones.
 pub const RANGES_MAX: usize = 1_024;
-/// Splits and merges in flight in one sharded group.
+/// The maximum number of splits and merges in flight in one sharded group.
 pub const GROUP_RESHARDINGS_MAX: usize = 16;
-/// Splits and merges that the placement driver has in flight in the cluster, not counting stalled ones of other groups.
+/// The maximum number of splits and merges that the placement driver has in flight in the cluster, not
+/// counting stalled ones of other groups.
 pub const DRIVEN_RESHARDINGS_MAX: usize = 4;
-/// Ended splits and merges that are remembered per sharded group.
+/// The maximum number of finished splits and merges in a sharded group's history.
 pub const FINISHED_RESHARDINGS_MAX: usize = 64;
-/// Ranges that are upgraded at once, after the first has succeeded.
+/// The maximum number of ranges that are upgraded concurrently, after the first has succeeded.
 pub const ROLLOUT_RANGES_MAX: usize = 4;
 /// The lowest size threshold for splits, in bytes.
 pub const SPLIT_BYTES_MIN: u64 = 16 << 10;

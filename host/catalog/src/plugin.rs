@@ -1,3 +1,5 @@
+//! Runs the catalog as a native plugin, and publishes each applied state to readers.
+
 use crate::{CatalogCommand, CatalogError, CatalogState};
 use bytes::Bytes;
 use quorate_replica::{
@@ -13,10 +15,10 @@ use std::{
     sync::{Arc, PoisonError, RwLock},
 };
 
-/// The system group, as its replicas know it.
+/// Returns the ID and name of the catalog's own group.
 ///
 /// # Panics
-/// Never: the name is one.
+/// Never, because the hard-coded name is valid.
 #[must_use]
 pub fn catalog_group() -> GroupInfo {
     GroupInfo {
@@ -25,24 +27,24 @@ pub fn catalog_group() -> GroupInfo {
     }
 }
 
-/// What stands for the digest of the catalog's code in its snapshots. The format of its state has a version
-/// of its own.
+/// Returns the fixed value that serves as the plugin digest in the catalog's snapshots. The state format is
+/// versioned separately.
 #[must_use]
 pub fn catalog_digest() -> PluginDigest {
     PluginDigest::of(b"quorate catalog")
 }
 
-/// The catalog as this node's replica has applied it, for any number of readers.
+/// A shared handle for reading the catalog state that this node's replica has applied.
 #[derive(Clone, Debug, Default)]
 pub struct CatalogHandle {
     state: Arc<RwLock<Arc<CatalogState>>>,
 }
 
 impl CatalogHandle {
-    /// The state now. It stays as it is for as long as it is held.
+    /// Returns the current state as an immutable snapshot, which later changes do not affect.
     #[must_use]
     pub fn state(&self) -> Arc<CatalogState> {
-        // Nothing panics while it holds the lock, and a whole Arc stands in there at any time.
+        // Poisoning is harmless: the lock only guards the swap of an `Arc`, which cannot be left half done.
         self.state.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -51,17 +53,18 @@ impl CatalogHandle {
     }
 }
 
-/// The catalog as a memory machine in native code.
+/// The catalog, implemented as a memory machine in native code.
 ///
-/// Its apply instance publishes every change to the [`CatalogHandle`]: there must be one replica a handle,
-/// and no observer, which would publish what it replays. It answers no queries: readers use the handle.
+/// The apply instance publishes every change to the [`CatalogHandle`]. Each handle must therefore have
+/// exactly one replica and no observer, which would publish the old states that it replays. The plugin
+/// answers no queries, because readers use the handle.
 #[derive(Clone, Debug, Default)]
 pub struct CatalogPlugin {
     handle: CatalogHandle,
 }
 
 impl CatalogPlugin {
-    /// A catalog that publishes to this handle.
+    /// Creates a plugin that publishes its state to `handle`.
     #[must_use]
     pub fn new(handle: CatalogHandle) -> Self {
         Self { handle }
@@ -78,7 +81,8 @@ impl Plugin for CatalogPlugin {
     }
 
     fn start(&self, _group: &GroupInfo, _limits: &GroupLimits) -> Result<Box<dyn Instance>, HostFault> {
-        // Not published yet: at a checkpoint a fresh instance is empty for a moment before it loads.
+        // Do not publish the empty state: at a checkpoint, a fresh instance starts before it loads the
+        // snapshot.
         Ok(Box::new(CatalogInstance { handle: self.handle.clone(), state: Arc::default() }))
     }
 }
@@ -95,7 +99,8 @@ impl Instance for CatalogInstance {
         command: &Bytes,
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
-        // A clone is a handful of reference counts, and a refused change leaves the state alone.
+        // Cloning only bumps a few reference counts, and ensures that a refused change leaves the state
+        // untouched.
         let mut state = CatalogState::clone(&self.state);
         let done = CatalogCommand::decode(command).and_then(|command| state.apply(position, &command));
         let outcome = match done {

@@ -1,62 +1,66 @@
+//! Compares a node's local replicas and plugins with the catalog, and computes the steps that make them
+//! match.
+
 use crate::{CatalogState, Group};
 use quorate_types::{CodeId, GroupId, NodeId, PluginDigest, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a node has now.
+/// The replicas and plugins that a node currently has, and its engine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Hosted {
-    /// What its engine is and how it is set.
+    /// Identifies the node's WebAssembly engine and its configuration.
     pub engine_fingerprint: String,
-    /// The replicas it holds, without the catalog's own; those that are stopped by a fault are among them.
+    /// The node's replicas, including those stopped by a fault, but excluding the catalog's.
     pub replicas: BTreeMap<GroupId, ReplicaId>,
-    /// The plugins whose bytes it holds.
+    /// The plugins whose files the node has stored.
     pub plugins: BTreeSet<PluginDigest>,
 }
 
-/// What a node should do to become what the catalog says.
+/// A step that a node must take to match the catalog.
 #[derive(Clone, Debug, PartialEq, Eq)]
-// A node gets a handful at a time and takes them apart at once.
+// A node gets only a few at a time, and they are short-lived.
 #[allow(clippy::large_enum_variant)]
 pub enum Instruction {
-    /// Remove a replica, with its log and its state: it is no member any more. Comes before a
+    /// Remove a replica that is no longer a member, with its log and state. Precedes any
     /// [`Instruction::Create`] for the same group.
     Remove { group: GroupId, replica: ReplicaId },
-    /// Fetch the bytes of a plugin that a replica needs. Comes before the [`Instruction::Create`]s that need
-    /// it, which may be followed already: a replica is in its group, and votes, before it can apply.
+    /// Fetch a plugin that a replica needs. Precedes the [`Instruction::Create`]s that need it, but those do
+    /// not have to wait for it: a replica can join its group and vote before it can apply entries.
     Fetch {
         digest: PluginDigest,
-        /// The nodes that should have it, the likeliest first, without this one.
+        /// The other nodes to try, most likely source first.
         from: Vec<NodeId>,
     },
     /// Create a replica.
     Create {
-        /// Its group, as the catalog has it.
+        /// The catalog's record of the group.
         group: Group,
         replica: ReplicaId,
     },
-    /// Compile the plugin that a group with a replica here is to run, and tell the catalog. Comes behind the
-    /// [`Instruction::Fetch`] that it needs.
+    /// Compile the plugin that a local replica's group is upgrading to, and report the result to the catalog.
+    /// Follows the [`Instruction::Fetch`] for that plugin, if one is needed.
     Prepare {
         group: GroupId,
-        /// Which upgrade of it.
+        /// The upgrade's sequence number within the group.
         number: u64,
         code: CodeId,
     },
-    /// A replica of this node must not run, and is to be stopped if it does: the node's engine is not the one
-    /// its group runs on, so it could come to other results. Run the version of Quorate that the others run.
+    /// Stop a replica, or do not start it: the node's engine differs from the group's, so the replica could
+    /// diverge. The remedy is to run the same version of Quorate as the other nodes.
     Mismatch {
         group: GroupId,
         replica: ReplicaId,
-        /// The engine the group runs on.
+        /// The engine that the group requires.
         engine_fingerprint: String,
     },
 }
 
-/// What a node should do about these groups to match the catalog. `hosted` must list its replicas of them.
+/// Returns the steps that make a node match the catalog for `groups`. `inventory` must list the node's
+/// replicas of those groups.
 ///
-/// A state that is older than what the node holds (a catalog replica that is still applying its log after a
-/// restart) never removes a replica it has not heard of: group and replica numbers ascend, so it is known
-/// which are from later.
+/// `state` may be older than the node's replicas, for example while the catalog replays its log after a
+/// restart. Group and replica IDs only increase, so replicas that are newer than `state` are recognized, and
+/// never removed.
 #[must_use]
 pub fn reconcile(
     state: &CatalogState,
@@ -73,7 +77,7 @@ pub fn reconcile(
     let mut fetched = BTreeSet::new();
     for group in groups.into_iter().filter_map(|id| state.group(id)) {
         let Some(replica) = group.replica_on(node) else { continue };
-        // A witness runs nothing: any engine will do, and it needs no plugin.
+        // A witness runs no plugin, so it needs neither the plugin's file nor a matching engine.
         let is_witness = group.is_witness(replica);
         if !is_witness && !group.runs_on(&hosted.engine_fingerprint) {
             let engine_fingerprint = group.engine_fingerprint.clone();
@@ -94,7 +98,7 @@ pub fn reconcile(
             let (number, code) = (upgrade.number, group.wanted_code());
             instructions.push(Instruction::Prepare { group: group.id, number, code });
         }
-        // A higher number is a replica from later than this state.
+        // A local replica with a higher ID is newer than this catalog state, and must not be replaced.
         if hosted.replicas.get(&group.id).is_none_or(|held| *held < replica) {
             instructions.push(Instruction::Create { group: group.clone(), replica });
         }
@@ -109,8 +113,8 @@ fn is_gone(state: &CatalogState, node: NodeId, group: GroupId, replica: ReplicaI
     }
 }
 
-/// The nodes that may have the bytes of a plugin, the likeliest first: those that held them when they were published,
-/// those that run `group`, and then all others.
+/// Returns the other nodes that may have a plugin's file, most likely first: the nodes that stored it at
+/// publication, then the data replicas of `group`, then all the rest.
 #[must_use]
 pub fn holders(
     state: &CatalogState,
@@ -130,9 +134,10 @@ pub fn holders(
     holders
 }
 
-/// Those of these plugins that the catalog does not refer to: they are not published, and no group began with them or
-/// was ever to run them, as far as that is remembered. A replica that lags needs each version that its log names, also
-/// those that failed.
+/// Returns the subset of `plugins` that is neither published, nor a group's initial or current plugin, nor in
+/// a group's upgrade history.
+///
+/// A lagging replica needs every version that its log refers to, including those of failed upgrades.
 #[must_use]
 pub fn unneeded(state: &CatalogState, plugins: &BTreeSet<PluginDigest>) -> BTreeSet<PluginDigest> {
     let mut unneeded = plugins.clone();

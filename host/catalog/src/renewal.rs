@@ -1,23 +1,24 @@
-//! What is done about a replica that is broken.
+//! Decides whether and when a broken replica can be replaced.
 
 use crate::Group;
 use quorate_types::{Member, MemberRole, ReplicaId};
 
-/// What is done about a replica that is broken.
+/// The way to replace a broken replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Renewal {
-    /// Its group goes on without it, and then gets a new one in its place. A change of members that is under
-    /// way and could not come about without it is taken back.
+    /// Remove the member, and then add a new replica on the same node. A pending membership change that
+    /// cannot complete without the member is reverted.
     Member,
-    /// It was to become a member, and a change of members waits for it: another one is wanted in its place.
+    /// The replica is still joining, and a membership change is waiting for it. Substitute a new replica in
+    /// that change.
     Newcomer,
-    /// Nothing before the change of members that is under way has come about, which can do without it.
+    /// Wait for the pending membership change, which can complete without the replica.
     Later,
-    /// Nothing: without it there is no majority, or nobody that holds the data. An operator is needed.
+    /// Without the replica, the group has no quorum or no copy of the data. An operator must intervene.
     Never,
 }
 
-/// Whether the voters that are sound are a majority, and one of them holds the data.
+/// Whether the healthy voters form a majority, and at least one of them stores data.
 fn can_spare(members: &[Member], is_broken: impl Fn(ReplicaId) -> bool) -> bool {
     let voters = || members.iter().filter(|member| member.role.votes());
     let sound = || voters().filter(|voter| !is_broken(voter.replica));
@@ -25,13 +26,13 @@ fn can_spare(members: &[Member], is_broken: impl Fn(ReplicaId) -> bool) -> bool 
 }
 
 impl Group {
-    /// Whether this replica is known to be broken, and its node has no new one yet.
+    /// Whether this replica has an active alarm: it is known to be broken, and has not been replaced yet.
     #[must_use]
     pub fn has_alarm(&self, replica: ReplicaId) -> bool {
         self.alarms.iter().any(|alarm| (alarm.replica, alarm.ended_ms) == (replica, 0))
     }
 
-    /// What is to be done about this replica, which is broken.
+    /// Decides how to replace this broken replica.
     #[must_use]
     pub fn renewal(&self, replica: ReplicaId) -> Renewal {
         let is_broken = |other| other == replica || self.has_alarm(other);
@@ -45,9 +46,9 @@ impl Group {
             None => Renewal::Never,
             Some(change) => match (has(&self.members), has(&change.wanted)) {
                 (false, true) => Renewal::Newcomer,
-                // It goes.
+                // The pending change removes the replica anyway.
                 (_, false) => Renewal::Later,
-                // One that does not vote yet, and is to, is waited for.
+                // The change promotes the broken learner, so it would wait forever for it to catch up.
                 (true, true) if votes(&change.wanted) && !votes(&self.members) => Renewal::Member,
                 (true, true) if can_spare(&change.wanted, is_broken) => Renewal::Later,
                 (true, true) if may_go => Renewal::Member,

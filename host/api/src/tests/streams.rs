@@ -1,4 +1,4 @@
-//! Streams of commands, with a group that answers when and as the test says.
+//! Tests of `SubmitStream`, against a fake group whose replies and timing the test controls.
 
 use crate::{
     ApiError,
@@ -26,16 +26,16 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Status;
 use tonic_types::StatusExt;
 
-/// The group `acme/there`: keeps what it is given, and replies with it.
+/// A fake of the group `acme/there`, which records each command and echoes it.
 #[derive(Clone, Default)]
 struct Group {
     handed_on: Arc<Mutex<Vec<Bytes>>>,
-    /// How many commands came each time that some did.
+    /// The number of commands in each submitted batch.
     together: Arc<Mutex<Vec<usize>>>,
     gate: Arc<Notify>,
 }
 
-/// That group, as one stream has it.
+/// One stream's handle to the fake group.
 struct Found {
     group: Group,
     unanswered: FuturesUnordered<BoxFuture<'static, submit_stream::Outcome>>,
@@ -47,7 +47,7 @@ impl Submit for Found {
         let mut refused: Vec<submit_stream::Outcome> = Vec::new();
         for Placed { place, command, .. } in commands {
             let Command::Apply { bytes, .. } = command else { panic!("no test has a session") };
-            // A real one that is full takes none of them.
+            // Like a real group, refuse the rest of the batch once the inbox is full.
             let is_full = refused
                 .iter()
                 .any(|(_, outcome)| outcome.as_ref().is_err_and(|error| !error.is_the_requests_own()));
@@ -68,12 +68,12 @@ impl Submit for Found {
 }
 
 impl Group {
-    /// The commands that were handed on, in order.
+    /// Returns the commands that the group accepted, in order.
     fn handed_on(&self) -> MutexGuard<'_, Vec<Bytes>> {
         self.handed_on.lock().expect("no test panics with it")
     }
 
-    /// Answers the commands that are held.
+    /// Answers the pending `hold…` commands.
     fn open_the_gate(&self) {
         self.gate.notify_waiters();
     }
@@ -90,8 +90,8 @@ impl Group {
         })
     }
 
-    /// `hold…` is answered when the gate opens, `full` is refused at once, `…lost` fails later, `large` is
-    /// too large.
+    /// Runs a command according to its text: `hold…` waits for `release_held`, `full` and `large` are refused
+    /// immediately, and `…lost` is accepted but ends with an unknown outcome.
     async fn submit(&self, command: Bytes) -> Result<Submitted, RequestError> {
         let group = GroupId(7);
         match &command[..] {
@@ -102,7 +102,7 @@ impl Group {
         if command.starts_with(b"hold") {
             self.gate.notified().await;
         } else {
-            // As a real one: never answered within the poll that hands it on.
+            // Like a real group, never answer in the poll that submits the command.
             tokio::task::yield_now().await;
         }
         if command.ends_with(b"lost") {
@@ -145,7 +145,8 @@ impl Client {
         self.requests.as_ref().expect("open").send(Ok(request)).expect("the stream is read");
     }
 
-    /// The answers until the stream ends: sequence, and the reply or the reason of the failure.
+    /// Closes the request stream and reads the remaining responses. Returns the sequence number and the reply
+    /// or error reason of each, and the stream's final status.
     async fn rest(&mut self) -> (Vec<(u64, String)>, Result<(), Status>) {
         self.requests = None;
         let mut answers = Vec::new();
@@ -158,7 +159,7 @@ impl Client {
         }
     }
 
-    /// Lets everything run that can, until as many commands were handed on.
+    /// Yields until the group has accepted `count` commands, and checks that no more follow.
     async fn until_handed_on(&self, count: usize) {
         while self.group.handed_on().len() < count {
             tokio::task::yield_now().await;
@@ -295,7 +296,7 @@ async fn a_node_that_stops_answers_what_is_in_flight_and_says_so() {
 
 #[tokio::test]
 async fn who_reads_no_answers_keeps_no_stream_that_has_to_end() {
-    /// So many answers find room without anybody who reads.
+    /// The number of responses that a stream buffers while the client does not read.
     const ROOM: usize = 256;
     let mut client = Client::connect(10);
     (0..2 * ROOM).for_each(|_| client.send("a"));

@@ -1,3 +1,5 @@
+//! Tests of request validation and pagination.
+
 use crate::{ApiError, PAGE_SIZE_MAX, tenancy, validate, watch};
 use quorate_proto::{reason, v1};
 use quorate_runtime::Consistency;

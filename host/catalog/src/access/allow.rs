@@ -1,58 +1,59 @@
-//! The one place where rights are decided.
+//! Decides whether a caller may perform an action. All authorization goes through this module.
 
 use super::{Act, Grant, Needs};
 use crate::CatalogState;
 use quorate_types::{GroupName, PluginReference, Security, SecurityStep, TenantName, TokenId};
 use std::net::SocketAddr;
 
-/// Who asks.
+/// The authenticated identity behind a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Who {
-    /// Somebody who shows no token.
+    /// A client that presented no token.
     Anyone,
-    /// The holder of a token, whose secret was seen.
+    /// A client that presented this token's secret.
     Token(TokenId),
-    /// The user that the node runs as, on the node's own machine.
+    /// A local client that runs as the same operating system user as the node.
     Local,
 }
 
-/// Who asks, and from where.
+/// The identity and network address of a request's sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Caller {
     pub who: Who,
-    /// The address of the other end of the connection, which may be a load balancer's.
+    /// The remote address of the connection, which may be that of a load balancer.
     pub from: Option<SocketAddr>,
 }
 
-/// What a node knows beside the catalog when it decides.
+/// The inputs to an authorization decision that do not come from the catalog.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct At {
-    /// The time, in milliseconds since the Unix epoch.
+    /// The current time, in milliseconds since the Unix epoch.
     pub time_ms: u64,
-    /// What the node has on disk of the cluster's security. The catalog that it has read may be older.
+    /// The cluster's security setting as persisted on this node. It may be newer than the node's copy of the
+    /// catalog.
     pub kept: Security,
 }
 
-/// Whose something is.
+/// The owner of the resource that an action accesses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Of<'a> {
-    /// Nobody's in particular: whoever asks is shown what is its own.
+    /// No specific owner, as in a listing. The handler returns only what the caller may see.
     Anybody,
-    /// A tenant's.
+    /// The resource belongs to this tenant.
     Tenant(&'a str),
-    /// A group's.
+    /// The resource is this group, or belongs to it.
     Group(&'a GroupName),
-    /// The cluster's.
+    /// The resource belongs to the cluster as a whole.
     Cluster,
 }
 
-/// Something that an act can be about.
+/// A resource that an action can be authorized for.
 pub trait Named {
-    /// Whose it is.
+    /// Returns the resource's owner.
     fn of(&self) -> Of<'_>;
 }
 
-/// What lists are about.
+/// The placeholder resource for actions that name none, such as listings.
 #[derive(Clone, Copy, Debug)]
 pub struct Anything;
 
@@ -74,47 +75,47 @@ impl Named for PluginReference {
     }
 }
 
-/// None: of the cluster.
+/// `None` stands for the whole cluster.
 impl Named for Option<TenantName> {
     fn of(&self) -> Of<'_> {
         self.as_ref().map_or(Of::Cluster, |tenant| Of::Tenant(tenant.as_str()))
     }
 }
 
-/// Something that a caller may do an act to. Only [`CatalogState::allow`] makes one, so that nothing that
-/// takes it can be reached without having asked.
+/// A resource for which the caller has been authorized. Only [`CatalogState::allow`] creates this type, so a
+/// function that takes it cannot be called without an authorization check.
 #[derive(Clone, Debug)]
 pub struct Allowed<T>(T);
 
 impl<T> Allowed<T> {
-    /// What it is.
+    /// Returns the authorized resource.
     pub fn get(&self) -> &T {
         &self.0
     }
 }
 
-/// Why a caller may not.
+/// The reason why a request was denied.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Denied {
-    /// The cluster asks for tokens, and none was shown.
+    /// The cluster requires a token, and the request has none.
     #[error("this cluster requires a token")]
     TokenMissing,
-    /// The token that was shown is of no use.
+    /// The token is unknown, revoked or expired.
     #[error("the token is not valid: {why}")]
     TokenInvalid {
-        /// What is wrong with it.
         why: &'static str,
     },
-    /// The token's role is too weak, or another one.
+    /// The token's role does not permit the action.
     #[error("the token has the role {grant}, but this action requires {needs}")]
     Role { grant: Grant, needs: Needs },
-    /// The name is not one of the token's tenant, whether there is such a thing or not.
+    /// The resource is outside the token's tenant. This does not reveal whether the resource exists.
     #[error("the token belongs to tenant {own}, and cannot access resources outside it")]
     OtherTenant { own: TenantName },
-    /// The plugin is one of another tenant that does not share its own, whether there is such a plugin or not.
+    /// The plugin belongs to another tenant, which does not share its plugins. This does not reveal whether
+    /// the plugin exists.
     #[error("plugin {plugin} does not belong to the token's tenant and is not shared")]
     OtherPlugin { plugin: PluginReference },
-    /// It takes no commands and no queries.
+    /// The group or its tenant is paused, and accepts no commands or queries.
     #[error("group {name} or its tenant is paused")]
     Paused { name: GroupName },
 }
@@ -122,12 +123,12 @@ pub enum Denied {
 const REVOKED: Denied = Denied::TokenInvalid { why: "it was revoked" };
 
 impl CatalogState {
-    /// Whether a caller may do this to something now.
+    /// Checks that the caller may perform an action on a resource.
     pub fn allow<T: Named>(&self, caller: &Caller, act: Act, on: T, at: &At) -> Result<Allowed<T>, Denied> {
         self.allow_or_return(caller, act, on, at).map_err(|(denied, _)| denied)
     }
 
-    /// The same; what a caller may not do it to comes back with the reason.
+    /// Like `allow`, but a denial also gives the resource back.
     pub fn allow_or_return<T: Named>(
         &self,
         caller: &Caller,
@@ -141,13 +142,15 @@ impl CatalogState {
         }
     }
 
-    /// What the cluster does with clients that show no token, as far as this node knows.
+    /// Returns the policy for clients without a token: the newer of the catalog's and the one persisted on
+    /// this node.
     #[must_use]
     pub fn security(&self, at: &At) -> Security {
         self.access().security().max(at.kept)
     }
 
-    /// The token of a caller, while it is of use; none: of one who has none and may do everything.
+    /// Returns the grant of the caller's token, or an error if the token is missing, revoked or expired.
+    /// `None` means that the caller needs no token, and is unrestricted.
     pub fn grant(&self, caller: &Caller, at: &At) -> Result<Option<&Grant>, Denied> {
         match caller.who {
             Who::Local => Ok(None),
@@ -171,7 +174,8 @@ impl CatalogState {
         Ok(Some(quorate_types::Caller::new(tenant, &token.name, token.grant.role_name())))
     }
 
-    /// Whether a caller may have a group run this plugin: one of its own tenant, or of one that shares them.
+    /// Checks that the caller may run this plugin in a group: it must belong to the caller's tenant, or to a
+    /// tenant that shares its plugins.
     pub fn allow_plugin(&self, caller: &Caller, plugin: &PluginReference, at: &At) -> Result<(), Denied> {
         match self.grant(caller, at)?.and_then(Grant::tenant) {
             Some(own) if !self.shows_plugin(own, plugin) => {
@@ -181,7 +185,7 @@ impl CatalogState {
         }
     }
 
-    /// Whether groups of a tenant may run this plugin.
+    /// Whether the tenant's groups may run this plugin.
     #[must_use]
     pub fn shows_plugin(&self, tenant: &TenantName, plugin: &PluginReference) -> bool {
         let owner = plugin.name.tenant();
@@ -210,7 +214,7 @@ impl CatalogState {
         // The ranges of a sharded group are paused together.
         let first_range = || self.sharded_named(name).map(|sharded| sharded.ranges[0].group);
         let id = || self.group_named(name).map(|group| group.id).or_else(first_range);
-        // Few are: the group is looked up only then.
+        // Few groups are paused individually, so skip the lookup if none is.
         let is_alone =
             || !access.paused_groups.is_empty() && id().is_some_and(|id| access.paused_groups.contains(&id));
         access.tenant(name.tenant()).is_some_and(|tenant| tenant.paused)

@@ -1,20 +1,22 @@
+//! Defines the catalog changes to tenants, tokens and the security setting.
+
 use super::{Grant, Quotas, Token, Who};
 use quorate_types::{
     GroupLimits, GroupName, Level, NodeId, PerNode, Rates, SecretDigest, SecurityStep, TenantName, TokenId,
 };
 
-/// By whose right a change is asked for.
+/// The client on whose behalf a change is proposed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Requester {
-    /// The token; none: none was shown.
+    /// The client's token, if it presented one.
     pub token: Option<TokenId>,
-    /// The address that the call came from; empty, of somebody without a token: the node's own machine, and the
-    /// user that the node runs as.
+    /// The client's address. Without a token, an empty address means a local client that runs as the node's
+    /// user.
     pub from: String,
 }
 
 impl Requester {
-    /// Who that is.
+    /// Returns the identity to authorize the change for.
     #[must_use]
     pub fn who(&self) -> Who {
         match self.token {
@@ -25,38 +27,37 @@ impl Requester {
     }
 }
 
-/// What is to change about tenants, tokens and who is served.
+/// A change to tenants, tokens or the security setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AccessChange {
-    /// A tenant is to be there. Doing it again is no change.
+    /// Creates a tenant. Idempotent.
     CreateTenant { name: TenantName },
-    /// A tenant is changed. What is missing stays.
+    /// Updates a tenant. Fields that are `None` stay unchanged.
     ChangeTenant {
         name: TenantName,
         shares_plugins: Option<bool>,
         paused: Option<bool>,
         quotas: Option<Quotas>,
     },
-    /// A tenant without groups is deleted, with its plugins and tokens.
+    /// Deletes a tenant that has no groups, together with its plugins and tokens.
     DeleteTenant { name: TenantName },
-    /// A group takes no commands and no queries from now on, or takes them again.
+    /// Pauses or resumes a group. A paused group accepts no commands or queries.
     PauseGroup { name: GroupName, paused: bool },
-    /// A token is made.
     CreateToken(NewToken),
     /// Restores tokens, ordered by ID. Those that already exist with the same secret are skipped.
     ImportTokens(Vec<Token>),
-    /// A token may do something else where it is.
+    /// Changes a token's role. Its tenant cannot change.
     ChangeToken { token: TokenId, grant: Grant },
-    /// A token is of no use any more.
+    /// Revokes a token permanently.
     RevokeToken { token: TokenId },
-    /// The cluster does something else with clients that show no token.
+    /// Sets the policy for clients without a token.
     SetSecurity { step: SecurityStep },
-    /// A node has on its disk that clients may be asked for tokens.
+    /// Records that a node has persisted that clients may need tokens.
     NoteSecurityKept { node: NodeId },
 }
 
 impl AccessChange {
-    /// What a node has to read to know this change.
+    /// Returns the lowest protocol level that supports this change.
     #[must_use]
     pub fn level(&self) -> Level {
         let quotas = match self {
@@ -84,17 +85,17 @@ impl AccessChange {
     }
 }
 
-/// A token that is to be made.
+/// The parameters of a token to create.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewToken {
-    /// What people call it.
+    /// A human-readable label.
     pub name: String,
-    /// What it may do, and where.
+    /// The token's role and tenant.
     pub grant: Grant,
-    /// By this its secret is known.
+    /// The hash of the token's secret.
     pub secret: SecretDigest,
-    /// From when on it is of no use, in milliseconds since the Unix epoch.
+    /// The expiry time, in milliseconds since the Unix epoch.
     pub expires_ms: Option<u64>,
-    /// A token that is revoked by this.
+    /// A token to revoke in the same change.
     pub replaces: Option<TokenId>,
 }

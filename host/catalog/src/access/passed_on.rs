@@ -1,5 +1,7 @@
-//! Changes that another node passes on. The node that leads the catalog decides once more, by the right of
-//! whoever asked, and not by that of the node: that one may lag behind.
+//! Authorizes catalog changes that another node forwards.
+//!
+//! The forwarding node's permissions may be stale, so the catalog's leader repeats the check for the original
+//! requester.
 
 use super::{AccessChange, Act, At, Caller, Denied, Grant, Named, Of, Requester, Who};
 use crate::{
@@ -8,7 +10,7 @@ use crate::{
 };
 use quorate_types::{GroupName, TokenId};
 
-/// Where a grant holds.
+/// Returns the scope in which a grant applies.
 fn of_grant(grant: &Grant) -> Of<'_> {
     grant.tenant().map_or(Of::Cluster, |tenant| Of::Tenant(tenant.as_str()))
 }
@@ -64,11 +66,12 @@ fn act_of_ranges(change: &RangeChange) -> Option<(Act, Of<'_>)> {
 }
 
 impl CatalogState {
-    /// Whether whoever asks for a change may have it made.
+    /// Checks that the command's requester may make its change.
     pub fn allow_change(&self, command: &CatalogCommand, at: &At) -> Result<(), Denied> {
         let who = command.requester.as_ref().map_or(Who::Anyone, Requester::who);
         let asked = match &command.change {
-            // Nodes make it by themselves, too, and operators have it made.
+            // Nodes also propose these two on their own, so they need authorization only if they have a
+            // requester.
             Change::ChangeOwnVoters { .. } if command.requester.is_some() => {
                 Some((Act::ChangeMembers, Of::Cluster))
             }
@@ -95,7 +98,7 @@ impl CatalogState {
         }
     }
 
-    /// What asks for a change, and whose that is which it changes; none: nodes make it by themselves.
+    /// Returns the action and scope to authorize for a change, or `None` if only nodes propose it.
     fn act_of<'a>(&'a self, change: &'a Change) -> Option<(Act, Of<'a>)> {
         Some(match change {
             Change::SetNodeStatus { .. } => (Act::SetNodeUse, Of::Cluster),
@@ -113,7 +116,7 @@ impl CatalogState {
             Change::ChangeMembers { name, .. } => (Act::ChangeMembers, Of::Group(name)),
             Change::DeleteGroup { name } => (Act::DeleteGroup, Of::Group(name)),
             Change::Access(change) => return self.act_of_access(change),
-            // The last is made by nodes that are added to the configuration of a cluster as well.
+            // `ChangeOwnVoters` is also proposed by nodes that were added to the cluster's configuration.
             Change::RegisterNode { .. }
             | Change::NotePrepared { .. }
             | Change::NoteActivation { .. }
@@ -140,7 +143,7 @@ impl CatalogState {
         })
     }
 
-    /// Whose a token is.
+    /// Returns the scope of a token's grant. An unknown token counts as belonging to the cluster.
     fn of_token(&self, token: TokenId) -> Of<'_> {
         self.access().token(token).map_or(Of::Cluster, |token| of_grant(&token.grant))
     }
@@ -154,7 +157,7 @@ impl CatalogState {
         }
     }
 
-    /// The tenant that a change is about.
+    /// Returns the tenant that a change affects, or an empty string if there is none.
     pub(crate) fn tenant_of(&self, change: &Change) -> String {
         if let Change::Access(AccessChange::ChangeTenant { name, .. } | AccessChange::DeleteTenant { name }) =
             change

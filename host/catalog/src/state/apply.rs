@@ -1,3 +1,6 @@
+//! Dispatches catalog commands and writes their audit records. Also applies the changes to nodes and
+//! published plugins.
+
 use super::CatalogState;
 use crate::{
     AuditRecord, CatalogCommand, CatalogError, CatalogReply, Change, Group, LifecycleChange, Node,
@@ -10,18 +13,19 @@ use crate::{
 use quorate_types::{CheckpointMode, FolderId, GroupName, Level, NodeId, PluginReference, Position};
 use std::sync::Arc;
 
-/// What came of a change: the answer, and what the audit trail says unless nothing was changed.
+/// The reply to a change, and its audit log text, which is `None` if there is nothing to record.
 pub(super) type Changed = Result<(CatalogReply, Option<String>), CatalogError>;
 
 impl CatalogState {
-    /// Makes the change a command asks for, or refuses it and leaves everything as it was.
+    /// Applies a command. If it is refused, the state is unchanged.
     pub fn apply(
         &mut self,
         position: Position,
         command: &CatalogCommand,
     ) -> Result<CatalogReply, CatalogError> {
         check_text("the actor's name", &command.actor, ACTOR_BYTES_MAX)?;
-        // Before it is gone. Only what somebody asked for has it: older nodes do not write it.
+        // Look up the tenant first, because the change may delete the token that identifies it. Only commands
+        // with a requester record a tenant, because older nodes do not write the field.
         let requester = command.requester.clone();
         let tenant = requester.as_ref().map(|_| self.tenant_of(&command.change)).unwrap_or_default();
         let given = (self.last_group, self.last_replica);
@@ -76,7 +80,7 @@ impl CatalogState {
         {
             self.advance_rollout_of(group.id, position.time_ms);
         }
-        // A number is given out once: whoever had it may have left something on a disk.
+        // IDs must never be reused, because the previous owner may have left data on a disk.
         let is_kept = self.last_group >= given.0 && self.last_replica >= given.1;
         assert!(is_kept, "numbers up to {given:?} were given out, and would be again");
         if let Some(change) = change {
@@ -127,8 +131,8 @@ impl CatalogState {
         if self.was_removed(id) {
             return Err(CatalogError::NodeRemoved { node: id });
         }
-        // Nodes exchange their addresses, and one takes that of another that is gone: who is where, their
-        // folders tell.
+        // From `Level::NAMED` on, nodes may swap addresses or take over that of a dead node, because their
+        // data directories identify them.
         let is_taken = |node: &&Node| node.address == address && node.id != id;
         if let Some(other) = self.nodes().find(is_taken).filter(|_| self.level() < Level::NAMED) {
             return Err(CatalogError::AddressTaken { address: address.to_owned(), node: other.id });
@@ -226,7 +230,7 @@ impl CatalogState {
     }
 }
 
-/// The beginning of a text, of at most so many bytes.
+/// Truncates `text` to at most `bytes_max` bytes, at a character boundary.
 pub(super) fn cut(text: &str, bytes_max: usize) -> String {
     text[..text.floor_char_boundary(bytes_max)].to_owned()
 }
@@ -247,7 +251,7 @@ fn full(what: &str, max: usize) -> CatalogError {
     CatalogError::Full { what: what.to_owned(), max: u64::try_from(max).unwrap_or(u64::MAX) }
 }
 
-/// The number behind the last one given out.
+/// Returns the ID after `last`, or an error on overflow.
 pub(super) fn next(last: u64, what: &str) -> Result<u64, CatalogError> {
     last.checked_add(1).ok_or_else(|| full(what, usize::MAX))
 }

@@ -1,4 +1,4 @@
-//! Replicas that are broken: what is known of them, and what takes their place.
+//! Raises alarms for broken replicas, and starts their replacement.
 
 use super::{
     CatalogState,
@@ -13,7 +13,8 @@ use quorate_types::{GroupId, Member, NodeId, ReplicaId};
 use std::fmt::Write;
 
 impl CatalogState {
-    /// A replica is broken. `renew`: its node takes a new one.
+    /// Raises an alarm for a broken replica. If `replace` is set, also replaces it with a new replica on the
+    /// same node, where possible.
     pub(super) fn note_broken(
         &mut self,
         id: GroupId,
@@ -28,7 +29,8 @@ impl CatalogState {
         let renewal = group.renewal(replica);
         let is_due = match renewal {
             Renewal::Member => renew,
-            // It is waited for: whatever becomes of it, the change must go on, or be taken back.
+            // A membership change is waiting for this replica, so it must either get a substitute or be
+            // reverted.
             Renewal::Newcomer => true,
             Renewal::Later | Renewal::Never => false,
         };
@@ -66,8 +68,8 @@ impl CatalogState {
     }
 }
 
-/// The group is to go on without this member, and then get another one on its node. A change that is under
-/// way and could not come about without it is taken back.
+/// Requests the removal of a member, to be followed by a new replica on the same node. Reverts any pending
+/// membership change.
 fn take_out(group: &mut Group, replica: ReplicaId, time_ms: u64) {
     let renews = group.members.iter().find(|member| member.replica == replica);
     let renews = renews.map(|member| (member.node, member.role));
@@ -78,7 +80,8 @@ fn take_out(group: &mut Group, replica: ReplicaId, time_ms: u64) {
     }
 }
 
-/// The group is to have the members that it had, but for one that is being replaced.
+/// Reverts the pending membership change: the target becomes the current members, except for one that is
+/// being replaced.
 fn take_back(group: &mut Group, time_ms: u64) {
     let is_member = |member: &Member| group.members.iter().any(|known| known.replica == member.replica);
     let leaving = group.placed().filter(|member| !is_member(member)).copied().collect();
@@ -90,9 +93,10 @@ fn take_back(group: &mut Group, time_ms: u64) {
     group.change = Some(MembersChange { number, wanted, leaving, began_ms: time_ms, renews, driven: None });
 }
 
-/// Another replica is wanted in the place of this one, on the same node. It is another change, so that nobody
-/// completes the one before. What the first one had is destroyed at once: if it is among those that vote by
-/// now it never will again.
+/// Substitutes a new replica on the same node for one that is still joining.
+///
+/// The change gets a new number, so that a leader cannot complete the old one. The old replica is destroyed
+/// immediately, so it never votes again even if Raft already counts it as a voter.
 fn exchange(group: &mut Group, replica: ReplicaId, by: ReplicaId) {
     let Some(change) = &mut group.change else { return };
     group.changes = group.changes.saturating_add(1);

@@ -42,7 +42,8 @@ impl CatalogState {
         Ok((CatalogReply::Decided { accepted }, None))
     }
 
-    /// Returns the group's name and a description of the action. A rejected decision changes nothing.
+    /// Executes a decision, and returns the group's name and a description of the action. Returns `None`, and
+    /// changes nothing, if the decision is rejected.
     fn execute(&mut self, decision: &PlacementDecision, time_ms: u64) -> Option<(GroupName, String)> {
         let is_enabled = self.placement.settings.mode == PlacementMode::Act
             || decision.rule == PlacementRule::Drain
@@ -95,7 +96,7 @@ impl CatalogState {
         Some((group.name, action))
     }
 
-    /// The number of further groups whose number of replicas the driver may start to change.
+    /// Returns how many more groups the driver may start to resize, by adding or removing a replica.
     #[must_use]
     pub fn free_resizing_slots(&self) -> usize {
         let is_resizing =
@@ -104,7 +105,8 @@ impl CatalogState {
             .saturating_sub(self.changing_groups().filter(is_resizing).count())
     }
 
-    /// Changes the members of a steady group if it still has too few or too many replicas. Returns whether it did.
+    /// Changes the members of an active group that has no pending change, if it still has too few or too many
+    /// replicas. Returns whether it did.
     fn resize(&mut self, group: &Group, expected: Ordering, edit: &MembersEdit, time_ms: u64) -> bool {
         group.compare_replicas() == expected
             && group.change.is_none()
@@ -119,8 +121,8 @@ impl CatalogState {
         all.filter(|one| !one.is_manual && !one.is_stopping)
     }
 
-    /// The number of further splits and merges that the driver may start in a group. Only the driver knows which ones
-    /// are stalled, so since level 17 it enforces the limit across groups itself.
+    /// Returns how many more splits and merges the driver may start in a group. Only the driver knows which
+    /// ones are stalled, so from level 17 on it enforces the limit across groups itself.
     #[must_use]
     pub fn free_resharding_slots(&self, sharded: &ShardedGroup) -> usize {
         let counts =
@@ -156,8 +158,8 @@ impl CatalogState {
             return None;
         }
         let mut group = self.replace_member(group, from, to, time_ms)?;
-        // Replacing a newcomer adds no copy to an operator's change. It holds no slot, so that the change's other
-        // dead newcomers can be replaced too.
+        // Replacing a joining replica adds no extra copy to an operator's change. Such a move holds no slot,
+        // so that the change's other dead joining replicas can be replaced too.
         let replaces_member = group.members.iter().any(|member| member.node == from);
         if let Some(change) = group.change.as_mut().filter(|_| replaces_member) {
             change.driven = Some(driven);
@@ -167,7 +169,8 @@ impl CatalogState {
         Some(format!("move the replica on node {from} to node {to}"))
     }
 
-    /// The bounds apply to every rule alike, and count only the driver's moves. Precedence is the planner's job.
+    /// Whether the concurrency limits allow another move. They apply to all rules equally, and count only the
+    /// driver's moves. The planner decides which moves come first.
     fn has_slot(&self, new: DrivenMove) -> bool {
         let (mut all, mut incoming, mut outgoing) = (0, 0, 0);
         for other in self.changing_groups().filter_map(Group::driven_move) {

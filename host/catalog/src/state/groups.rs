@@ -1,4 +1,5 @@
-//! The catalog's groups and their indexes. The collections are persistent: a change copies only a small part.
+//! Stores the catalog's groups and their secondary indexes. The collections are persistent data structures,
+//! so a change copies only a small part.
 
 use super::CatalogState;
 use crate::Group;
@@ -26,7 +27,7 @@ pub(super) struct GroupTable {
     changing: RedBlackTreeSetSync<GroupId>,
     /// Deleted groups and imports, by expiry time.
     expiries: RedBlackTreeSetSync<(u64, GroupId)>,
-    /// The same, by tenant first.
+    /// Deleted groups and imports, by tenant and then by expiry time.
     detached: RedBlackTreeSetSync<(String, u64, GroupId)>,
 }
 
@@ -165,7 +166,8 @@ impl CatalogState {
         self.by_node(&self.groups.replicas)
     }
 
-    /// For every node, the number of groups whose first member it holds. That member leads a new group.
+    /// For every node, the number of groups whose first member it hosts. The first member is a new group's
+    /// initial leader.
     #[must_use]
     pub fn first_choices_by_node(&self) -> BTreeMap<NodeId, usize> {
         self.by_node(&self.groups.first_choices)

@@ -1,8 +1,9 @@
-//! A persistent queue of records: adding one does not copy the others.
+//! A queue of records that is cheap to clone: its copies share structure, so adding a record does not copy
+//! the others.
 
 use rpds::RedBlackTreeMapSync;
 
-/// Records in the order of their addition.
+/// A queue of records in insertion order.
 #[derive(Clone, Debug)]
 pub(super) struct Journal<T>(RedBlackTreeMapSync<u64, T>);
 
@@ -11,7 +12,7 @@ impl<T> Journal<T> {
         self.0.size()
     }
 
-    /// The records, the oldest first.
+    /// Iterates over the records, oldest first.
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &T> {
         self.0.values()
     }

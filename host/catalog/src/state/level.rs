@@ -1,23 +1,25 @@
-//! What all nodes can read, and which cluster they are.
+//! Tracks the cluster's protocol level and its ID.
 
 use super::{CatalogState, apply::Changed};
 use crate::{CatalogReply, limits::DELETE_RETENTION_MS_DEFAULT};
 use quorate_types::{ClusterId, Level, NodeId, PlacementMode};
 
 impl CatalogState {
-    /// What every node can read: what needs no more may be written.
+    /// Returns the protocol level that every node supports. Formats up to this level may be written.
     #[must_use]
     pub fn level(&self) -> Level {
         self.level
     }
 
-    /// The id of the cluster; none: it is older than ids are, and not all its nodes know of them yet.
+    /// Returns the cluster's ID, or `None` if the cluster predates IDs and not all its nodes support them
+    /// yet.
     #[must_use]
     pub fn cluster(&self) -> Option<ClusterId> {
         self.cluster
     }
 
-    /// A node that registered while this was on its way may be an older one.
+    /// Does nothing unless every node is in `supported_by`: a node that registered while this change was in
+    /// flight may run an older release.
     pub(super) fn raise_level(
         &mut self,
         level: Level,

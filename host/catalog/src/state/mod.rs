@@ -1,4 +1,4 @@
-//! What the catalog knows, and how a command changes it.
+//! Defines the catalog's state and its read accessors. The submodules apply the commands.
 
 mod access;
 mod apply;
@@ -37,14 +37,14 @@ use std::{
     sync::Arc,
 };
 
-/// Everything the catalog knows as of one entry.
+/// The complete state of the catalog as of one log entry.
 ///
-/// Cloning is cheap, and a change copies only what it touches: readers keep what they were given.
+/// Cloning is cheap. A change copies only the parts that it modifies, so readers' clones are unaffected.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CatalogState {
     last_group: u64,
     last_replica: u64,
-    /// How many times the catalog itself was recovered.
+    /// The number of times the catalog itself was recovered.
     epoch: u64,
     level: Level,
     delete_retention_ms: u64,
@@ -56,9 +56,10 @@ pub struct CatalogState {
     groups: GroupTable,
     names: RedBlackTreeMapSync<GroupName, GroupId>,
     tombstones: Journal<Tombstone>,
-    /// What people had changed.
+    /// The audit records of changes that clients requested.
     audit: Journal<AuditRecord>,
-    /// What nodes changed by themselves, which is more, and pushes out none of the former.
+    /// The audit records of changes that nodes made on their own. These are more frequent, and are kept
+    /// separately so that they do not evict `user_audit` records.
     own_audit: Journal<AuditRecord>,
     access: Arc<Access>,
     placement: PlacementState,
@@ -67,7 +68,7 @@ pub struct CatalogState {
 }
 
 impl CatalogState {
-    /// The nodes, by number.
+    /// Returns the nodes, sorted by ID.
     pub fn nodes(&self) -> impl Iterator<Item = &Node> {
         self.nodes.values().map(Arc::as_ref)
     }
@@ -77,24 +78,24 @@ impl CatalogState {
         self.nodes.get(&id).map(Arc::as_ref)
     }
 
-    /// The published plugins, by reference.
+    /// Returns the published plugins, sorted by reference.
     pub fn plugins(&self) -> impl Iterator<Item = &PublishedPlugin> {
         self.plugins.values().map(Arc::as_ref)
     }
 
-    /// One version of a plugin.
+    /// Looks up a published plugin version.
     #[must_use]
     pub fn plugin(&self, reference: &PluginReference) -> Option<&PublishedPlugin> {
         self.plugins.get(reference).map(Arc::as_ref)
     }
 
-    /// A published plugin with these bytes.
+    /// Returns any published plugin version with this digest.
     #[must_use]
     pub fn plugin_with_digest(&self, digest: PluginDigest) -> Option<&PublishedPlugin> {
         self.plugins().find(|plugin| plugin.digest == digest)
     }
 
-    /// The groups, by number.
+    /// Returns the groups, sorted by ID.
     pub fn groups(&self) -> impl Iterator<Item = &Group> {
         self.groups.iter()
     }
@@ -104,48 +105,49 @@ impl CatalogState {
         self.groups.get(id)
     }
 
-    /// The group of this name.
+    /// Looks up a group by name.
     #[must_use]
     pub fn group_named(&self, name: &GroupName) -> Option<&Group> {
         self.group(*self.names.get(name)?)
     }
 
-    /// Whether a group of this number was given out and is gone. Numbers ascend, so this is known for ever,
-    /// also when its tombstone is forgotten; and a state that is older than the group says no.
+    /// Whether this group ID was assigned and the group no longer exists. IDs only increase, so this works
+    /// even after the tombstone is dropped. Returns false for a group that is newer than this state.
     #[must_use]
     pub fn was_deleted(&self, id: GroupId) -> bool {
         id.0 <= self.last_group && !id.is_catalog() && self.group(id).is_none()
     }
 
-    /// Whether a replica of this number was given out.
+    /// Whether this replica ID had been assigned as of this state.
     #[must_use]
     pub fn knows_replica(&self, id: ReplicaId) -> bool {
         id.0 <= self.last_replica
     }
 
-    /// How many times the catalog itself was recovered after it had lost a majority of its voters.
+    /// Returns the number of times the catalog itself was recovered from quorum loss.
     #[must_use]
     pub fn epoch(&self) -> u64 {
         self.epoch
     }
 
-    /// How many recoveries of a group are known, or of the catalog itself; none: there is no such group.
+    /// Returns the recovery epoch of a group or of the catalog, or `None` if the group does not exist.
     #[must_use]
     pub fn epoch_of(&self, group: GroupId) -> Option<u64> {
         if group.is_catalog() { Some(self.epoch) } else { Some(self.group(group)?.epoch) }
     }
 
-    /// The groups deleted lately, the newest last.
+    /// Returns the tombstones of recently deleted groups, oldest first.
     pub fn tombstones(&self) -> impl DoubleEndedIterator<Item = &Tombstone> {
         self.tombstones.iter()
     }
 
-    /// The latest changes, the newest last.
+    /// Returns the retained audit records, oldest first.
     pub fn audit(&self) -> impl DoubleEndedIterator<Item = &AuditRecord> {
         self.audit_behind(None).into_iter()
     }
 
-    /// Those of them behind this index and ordinal of the catalog's log; none: all.
+    /// Returns the audit records after this index and ordinal of the catalog's log, oldest first. `None`
+    /// selects all records.
     #[must_use]
     pub fn audit_behind(&self, seen: Option<(u64, u32)>) -> Vec<&AuditRecord> {
         let place = |record: &AuditRecord| (record.position.index, record.position.ordinal);

@@ -1,4 +1,4 @@
-//! The placement driver's inputs: settings, pauses, labels, drains and preferences.
+//! Applies changes to the placement driver's inputs: settings, pauses, labels, drains and preferences.
 
 use super::{CatalogState, apply::Changed, journal::Journal, members::check_voters};
 use crate::{
@@ -42,7 +42,8 @@ impl CatalogState {
         self.placement.history.iter()
     }
 
-    /// Until this holds, every command must have the same effect as in the releases without a driver.
+    /// Whether the cluster's level enables placement. Until it does, every command must have the same effect
+    /// as in releases without a placement driver.
     pub(super) fn has_placement(&self) -> bool {
         self.level >= Level::PLACEMENT
     }
@@ -185,7 +186,7 @@ impl CatalogState {
         Ok((CatalogReply::Group(group), text))
     }
 
-    /// Likewise for the catalog's voters.
+    /// An operator's change pins the catalog's voters, so that the driver does not undo it.
     pub(super) fn change_own_voters_manually(&mut self, voters: &[NodeId], changes: u64) -> Changed {
         let (_, text) = self.change_own_voters(voters, changes)?;
         if text.is_some() && self.has_placement() {

@@ -1,5 +1,7 @@
-//! Nodes that are gone for good. The replica of the catalog on a node has the node's number: were that given
-//! to another data folder, a replica would have forgotten for whom it voted.
+//! Removes nodes permanently, and retains their IDs to prevent reuse.
+//!
+//! A node's catalog replica has the node's ID. If that ID were reused with another data directory, the
+//! replica would appear to have forgotten its Raft vote.
 
 use super::{
     CatalogState,
@@ -10,13 +12,13 @@ use quorate_types::{Level, NodeId};
 use std::sync::Arc;
 
 impl CatalogState {
-    /// Whether the node of this number was removed.
+    /// Whether this ID belongs to a removed node.
     #[must_use]
     pub fn was_removed(&self, node: NodeId) -> bool {
         self.removed_nodes.contains(&node)
     }
 
-    /// A group that has a replica on this node, or is to have one.
+    /// Returns any group that has a replica on this node, or has one planned there.
     #[must_use]
     pub fn group_on(&self, node: NodeId) -> Option<&Group> {
         let is_planned = |group: &Group| match &group.phase {
@@ -28,8 +30,8 @@ impl CatalogState {
         self.groups().find(|group| group.replica_on(node).is_some() || is_planned(group))
     }
 
-    /// Who votes in the catalog is known here only once somebody has said so. Of founders whoever asks for
-    /// this knows.
+    /// Refuses to remove a catalog voter or a node with replicas. The catalog records its voters only once
+    /// they have been changed, so until then the proposer must check that the node is not an initial voter.
     pub(super) fn remove_node(&mut self, id: NodeId) -> Changed {
         if self.was_removed(id) {
             return Ok((CatalogReply::NodeRemoved(id), None));

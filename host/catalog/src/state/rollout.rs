@@ -147,7 +147,8 @@ impl CatalogState {
     }
 }
 
-/// The record after its rollout. `index` is that of the activation in the lowest range.
+/// Returns the sharded group's record with the outcome of its rollout applied. `index` is that of the
+/// activation in the lowest range.
 fn ended(mut record: Group, failure: Option<&str>, index: Option<u64>, time_ms: u64) -> Group {
     let settings = record.settings();
     let Some(upgrade) = record.upgrades.last_mut() else { return record };

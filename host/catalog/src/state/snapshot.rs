@@ -1,3 +1,5 @@
+//! Encodes and decodes snapshots of the catalog's state.
+
 use super::CatalogState;
 use crate::{Access, CatalogError, wire};
 use prost::Message;
@@ -6,7 +8,7 @@ use quorate_types::{Level, NodeId};
 use std::sync::Arc;
 
 impl CatalogState {
-    /// The bytes a snapshot holds.
+    /// Encodes the state for a snapshot.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         v1::State {
@@ -37,7 +39,7 @@ impl CatalogState {
         .encode_to_vec()
     }
 
-    /// Reads what [`CatalogState::encode`] wrote.
+    /// Decodes the output of [`CatalogState::encode`].
     pub fn decode(bytes: &[u8]) -> Result<Self, CatalogError> {
         let state = v1::State::decode(bytes).map_err(wire::damaged)?;
         wire::check_format(state.format)?;

@@ -1,4 +1,4 @@
-//! Tenants, tokens, quotas, and who may do what.
+//! Tests of tenants, tokens, quotas and authorization.
 
 use super::{
     changes::refused,
@@ -59,7 +59,8 @@ fn caller(who: Who) -> Caller {
     Caller { who, from: None }
 }
 
-/// Two groups, two tenants, and a token of each kind: 1 to 4 of acme, 5 an operator, 6 an admin.
+/// Returns a catalog with two groups, two tenants and six tokens: IDs 1 to 4 have the roles of `acme` in
+/// ascending order, 5 is an operator, and 6 is a cluster admin.
 fn with_tokens() -> CatalogState {
     let mut state = furnished();
     must(&mut state, [create("acme/a", "acme/kv@1", &[1]), create("other/b", "acme/kv@1", &[1])]);
@@ -101,7 +102,8 @@ fn each_role_may_do_its_own_and_nothing_of_others() {
     let may = |token, act: Act, name: &str| {
         state.allow(&caller(Who::Token(TokenId(token))), act, group(name), &At::default()).is_ok()
     };
-    // By token: what the weakest of the tenant's roles that may is, and who of the cluster may.
+    // Each row has an action, the weakest tenant token that may perform it (9 for none), and whether an
+    // operator may.
     for (act, weakest, operator) in [
         (Act::Query, 1, false),
         (Act::Submit, 2, false),
@@ -128,7 +130,7 @@ fn a_tenants_admin_makes_no_token_of_the_cluster() {
     };
     assert_eq!(make(Some(tenant("acme"))), Ok(()));
     assert_eq!(make(Some(tenant("other"))), Err(Denied::OtherTenant { own: tenant("acme") }));
-    // By the same role in another place: the refusal must not ask for what the token has.
+    // The error must name the cluster admin role, not the tenant admin role that the token already has.
     assert!(matches!(make(None), Err(Denied::Role { needs: Needs::ClusterAdmin, .. })));
 }
 
@@ -145,7 +147,7 @@ fn a_token_is_of_no_use_once_it_has_expired_or_was_revoked() {
     assert_eq!(ask(&state, 0), Err(Denied::TokenInvalid { why: "it was revoked" }));
     let again = refused(&mut state, access(AccessChange::RevokeToken { token: TokenId(1) }));
     assert_eq!(again, CatalogError::TokenUnknown { token: TokenId(1) });
-    // Its number is never used again.
+    // The revoked token's ID is not reused.
     let made = change(&mut state, create_token(Grant::Operator));
     assert!(matches!(made, Ok(CatalogReply::Token(token)) if token.id == TokenId(7)));
 }
@@ -309,7 +311,7 @@ fn plugins_of_a_tenant_are_run_by_others_only_if_it_shares_them() {
     };
     assert_eq!((run(&state, 3), run(&state, 6)), (Ok(()), Ok(())));
     assert!(matches!(run(&state, 7), Err(Denied::OtherPlugin { .. })));
-    // A node that has yet to hear that they are shared no more passes these on.
+    // A node with stale permissions, which still sees the plugins as shared, would forward these changes.
     let passed_on = |state: &CatalogState| {
         let upgrade = Change::UpgradeGroup { name: group("other/b"), plugin: "acme/kv@1".parse().ok() };
         [create("other/new", "acme/kv@1", &[1]), upgrade].map(|change| {

@@ -1,3 +1,5 @@
+//! Tests of the basic changes to nodes, plugins and groups, and of the audit log.
+
 use super::fixtures::{
     ENGINE, change, checkpoints, create, delete, drain, furnished, group, ids, must, publish, register,
     register_as, remove_plugin, to_publish,
@@ -14,7 +16,7 @@ use quorate_types::{
     CheckpointMode, FolderId, GroupId, GroupPlacement, MachineKind, NodeId, PluginDigest, Position,
 };
 
-/// Makes a change that must be refused, and must not have changed anything.
+/// Applies a change, asserts that it is refused without modifying the state, and returns the error.
 #[track_caller]
 pub(super) fn refused(state: &mut CatalogState, refuse: Change) -> CatalogError {
     let before = state.clone();
@@ -135,7 +137,7 @@ fn a_plugin_is_removed_when_no_group_runs_it() {
     assert_eq!(state.plugins().count(), 0);
     let error = refused(&mut state, remove_plugin("acme/kv@1"));
     assert!(matches!(error, CatalogError::PluginUnknown { .. }), "{error}");
-    // Its bytes are not coming back under the same name by accident: they may be published again.
+    // A removed version can be published again, even with different content.
     must(&mut state, [publish("acme/kv@1", b"other bytes")]);
 }
 
@@ -152,7 +154,7 @@ fn numbers_are_given_out_in_order_and_never_again() {
     must(&mut state, [delete("acme/b"), create("acme/b", "acme/kv@1", &[4])]);
     let again = group(&state, "acme/b");
     assert_eq!((again.id, members(&again)), (GroupId(3), vec![(5, 4)]));
-    // A refused creation uses up no number.
+    // A refused creation consumes no ID.
     refused(&mut state, create("acme/c", "acme/kv@1", &[1, 9]));
     must(&mut state, [create("acme/c", "acme/kv@1", &[1])]);
     assert_eq!((group(&state, "acme/c").id, members(&group(&state, "acme/c"))), (GroupId(4), vec![(6, 1)]));

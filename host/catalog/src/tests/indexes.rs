@@ -1,10 +1,10 @@
-//! The indexes of the groups, compared with scans.
+//! Tests that compare the group table's indexes with full scans.
 
 use super::fixtures::{complete, create, delete, edit, furnished, must, voters};
 use crate::{CatalogState, Change, Group, LifecycleChange};
 use quorate_types::GroupId;
 
-/// Enough for several pages.
+/// Enough groups to fill several pages.
 const GROUPS: u64 = 260;
 
 fn check(state: &CatalogState, older: &CatalogState) {

@@ -1,3 +1,5 @@
+//! Tests of deleting, undeleting and importing groups, and of token imports and backup records.
+
 use super::fixtures::{
     cluster, complete, create, delete, furnished, group, ids, must, publish, raise, remove_plugin, rollback,
     set_members, voters,

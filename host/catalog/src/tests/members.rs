@@ -1,3 +1,5 @@
+//! Tests of membership changes and recoveries.
+
 use super::fixtures::{
     change, complete, create, drain, edit, furnished, group, learners, must, note_recovery, reconcile,
     register_as, set_members, voters,
@@ -5,7 +7,7 @@ use super::fixtures::{
 use crate::{CatalogError, CatalogState, Hosted, Instruction, MembersChange};
 use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
 
-/// The group `acme/a`, number 1, on nodes 1, 2, 3 of four as replicas 1, 2, 3.
+/// Returns a catalog of four nodes, with the group `acme/a` (ID 1) as replicas 1, 2, 3 on nodes 1, 2, 3.
 fn three_of_four() -> CatalogState {
     let mut state = furnished();
     must(&mut state, [create("acme/a", "acme/kv@1", &[1, 2, 3])]);
@@ -51,7 +53,7 @@ fn a_replica_that_is_removed_stays_until_the_leader_has_removed_it() {
     assert_eq!(on(&state, 3), Some(3));
     must(&mut state, [complete(1, 1)]);
     assert_eq!(on(&state, 3), None);
-    // It comes back under another number: its disk is empty by then.
+    // The node rejoins with a new replica ID, because its old data has been deleted.
     must(&mut state, [edit("acme/a", &learners(&[3]), &[], &[])]);
     assert_eq!(on(&state, 3), Some(4));
 }
@@ -61,7 +63,7 @@ fn a_replica_that_is_wanted_again_before_it_went_keeps_its_number() {
     let mut state = three_of_four();
     must(&mut state, [edit("acme/a", &[], &[3], &[]), edit("acme/a", &learners(&[3]), &[], &[])]);
     assert_eq!(under_way(&state).wanted[2], member(3, 3, MemberRole::Learner));
-    // And one that was only about to join.
+    // The same holds for a replica that was still joining.
     must(&mut state, [edit("acme/a", &voters(&[4]), &[], &[]), edit("acme/a", &[], &[4], &[])]);
     assert_eq!(under_way(&state).leaving, [voter(4, 4)]);
     assert_eq!(on(&state, 4), Some(4), "it may have become a member meanwhile");
@@ -75,7 +77,7 @@ fn a_change_that_is_taken_back_is_still_for_the_leader_to_complete() {
     must(&mut state, [edit("acme/a", &voters(&[4]), &[], &[]), edit("acme/a", &[], &[4], &[])]);
     let change = under_way(&state);
     assert_eq!((change.number, &change.wanted), (2, &group(&state, "acme/a").members));
-    // A leader that has not heard of it yet.
+    // A leader that has not seen the revert completes the old change.
     must(&mut state, [complete(1, 1)]);
     assert_eq!(under_way(&state), change);
     must(&mut state, [complete(1, 2)]);
@@ -174,7 +176,7 @@ fn a_group_that_was_recovered_has_its_survivors_and_nothing_else_is_wanted() {
     assert!(record.contains("lost are its replicas on 1, 2, 4"), "{record}");
     must(&mut state, [complete(1, 1), note_recovery(1, 1, &[voter(2, 2)])]);
     assert_eq!(group(&state, "acme/a"), after, "told twice, and late");
-    // A node comes back with a replica of its own.
+    // A returning node gets a new replica ID.
     must(&mut state, [edit("acme/a", &voters(&[2]), &[], &[])]);
     assert_eq!(on(&state, 2), Some(5));
     let stranger = change(&mut state, note_recovery(1, 2, &[voter(9, 1)]));

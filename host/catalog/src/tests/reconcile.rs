@@ -1,3 +1,5 @@
+//! Tests of the steps that bring a node in line with the catalog.
+
 use super::fixtures::{ENGINE, create, delete, furnished, group, ids, must, publish, reconcile};
 use crate::{CatalogState, Hosted, Instruction};
 use quorate_types::{GroupId, NodeId, PluginDigest, ReplicaId};
@@ -10,7 +12,8 @@ fn hosted(replicas: &[(u64, u64)], plugins: &[&[u8]]) -> Hosted {
     }
 }
 
-/// Group 1 on nodes 1, 2, 3 as replicas 1, 2, 3; group 2 on nodes 3, 4 as replicas 4, 5.
+/// Returns a catalog with group 1 as replicas 1, 2, 3 on nodes 1, 2, 3, and group 2 as replicas 4, 5 on nodes
+/// 3, 4.
 fn two_groups() -> CatalogState {
     let mut state = furnished();
     must(&mut state, [publish("acme/lock@1", b"lock")]);
@@ -66,13 +69,13 @@ fn replicas_of_deleted_groups_are_removed() {
 #[test]
 fn a_replica_that_is_no_member_makes_way_for_the_one_that_is() {
     let state = two_groups();
-    // As if replica 2 had been placed on node 3 before replica 3 was.
+    // Pretend that node 3 hosted replica 2 before it was assigned replica 3.
     let now = hosted(&[(1, 2), (2, 4)], &[b"kv 1", b"lock"]);
     let instructions = reconcile(&state, NodeId(3), &now);
     let remove = Instruction::Remove { group: GroupId(1), replica: ReplicaId(2) };
     let create = Instruction::Create { group: group(&state, "acme/a"), replica: ReplicaId(3) };
     assert_eq!(instructions, [remove, create]);
-    // On a node where the group is not at all, it only goes.
+    // On a node that is no longer in the group, the replica is only removed.
     let gone = reconcile(&state, NodeId(4), &hosted(&[(1, 2), (2, 5)], &[b"lock"]));
     assert_eq!(gone, [Instruction::Remove { group: GroupId(1), replica: ReplicaId(2) }]);
 }
@@ -82,14 +85,14 @@ fn a_state_older_than_the_node_removes_nothing() {
     let later = two_groups();
     let now = hosted(&[(1, 3), (2, 4)], &[b"kv 1", b"lock"]);
     assert_eq!(reconcile(&later, NodeId(3), &now), []);
-    // The catalog's replica on this node begins again from an early checkpoint.
+    // The node's catalog replica restarts from an early checkpoint.
     for early in [CatalogState::default(), furnished()] {
         assert_eq!(reconcile(&early, NodeId(3), &now), []);
     }
     let mut before_b = furnished();
     must(&mut before_b, [create("acme/a", "acme/kv@1", &[1, 2, 3])]);
     assert_eq!(reconcile(&before_b, NodeId(3), &now), []);
-    // A replica of a later membership of a group that is known.
+    // The group is known, but the replica comes from a later membership change.
     assert_eq!(reconcile(&before_b, NodeId(3), &hosted(&[(1, 7)], &[b"kv 1"])), []);
 }
 

@@ -1,3 +1,5 @@
+//! Tests of removing nodes from the cluster.
+
 use super::{
     changes::refused,
     fixtures::{change, create, delete, furnished, must, raise, register, remove_node},

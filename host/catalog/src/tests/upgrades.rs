@@ -1,4 +1,4 @@
-//! The version that a group is to run.
+//! Tests of plugin upgrades and rollbacks.
 
 use super::fixtures::{
     ENGINE, activated, cancel, change, create, delete, furnished, group, must, prepared, publish, reconcile,
@@ -8,7 +8,8 @@ use crate::{CatalogError, CatalogState, Change, Hosted, Instruction, Upgrade, li
 use quorate_types::{GroupId, MachineKind, NodeId, PluginDigest, ReplicaId};
 use std::collections::BTreeSet;
 
-/// The group `acme/a`, number 1, on nodes 1, 2, 3, which runs the first of three versions.
+/// Returns a catalog with three plugin versions, and the group `acme/a` (ID 1) running the first on nodes 1,
+/// 2, 3.
 fn three_versions() -> CatalogState {
     let mut state = furnished();
     must(&mut state, [publish("acme/kv@2", b"kv 2"), publish("acme/kv@3", b"kv 3")]);
@@ -60,7 +61,7 @@ fn a_group_runs_what_it_is_to_run_once_its_log_says_so() {
             "group acme/a is to run acme/kv@2 in place of acme/kv@1"
         ]
     );
-    // Told once more, by the next leader.
+    // The next leader reports the activation again.
     let before = state.clone();
     must(&mut state, [activated(1, 1, b"kv 2", None)]);
     assert_eq!(state, before);
@@ -102,7 +103,7 @@ fn what_is_asked_for_takes_the_place_of_what_is_under_way() {
     assert!(group.upgrades[0].outcome.as_ref().is_some_and(|outcome| outcome.index.is_none()));
     must(&mut state, [prepared(1, 1, 1)]);
     assert_eq!(last(&state).prepared, [], "that was of the one before");
-    // It had been on its way into the log when its place was taken.
+    // The first upgrade was already in flight to the group's log when it was superseded.
     must(&mut state, [activated(1, 1, b"kv 2", None)]);
     assert_eq!(runs(&state).0, "acme/kv@2");
     assert!(last(&state).outcome.is_none(), "the other one is still to come");
@@ -187,7 +188,7 @@ fn the_log_of_a_group_knows_better_than_a_catalog_that_lost_its_last_changes() {
 #[test]
 fn news_of_an_earlier_activation_that_comes_late_is_only_history() {
     let mut state = three_versions();
-    // Given up too late: it was in the group's log by then.
+    // The cancellation comes too late: the upgrade is already in the group's log.
     must(&mut state, [upgrade("acme/a", "acme/kv@2"), cancel("acme/a"), upgrade("acme/a", "acme/kv@3")]);
     must(&mut state, [activated(1, 2, b"kv 3", None), activated(1, 1, b"kv 2", None)]);
     assert_eq!(runs(&state), ("acme/kv@3".into(), PluginDigest::of(b"kv 3")));

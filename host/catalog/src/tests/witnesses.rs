@@ -1,3 +1,5 @@
+//! Tests of groups with witnesses.
+
 use super::changes::refused;
 use super::fixtures::{
     change, complete, create, drain, edit, furnished, group, ids, learners, must, reconcile, register_as,
@@ -21,7 +23,8 @@ fn create_with(data: &[u64], witnesses: &[u64]) -> Change {
     })
 }
 
-/// The group `acme/a` with data on nodes 1 and 2 and a witness on node 3, of four.
+/// Returns a catalog of four nodes, where the group `acme/a` has data on nodes 1 and 2, and a witness on node
+/// 3.
 fn with_witness() -> CatalogState {
     let mut state = furnished();
     must(&mut state, [create_with(&[1, 2], &[3])]);
@@ -71,7 +74,7 @@ fn a_witness_is_never_turned_into_another_kind_of_replica() {
     all = voters(&[1, 4]);
     all.extend(witnesses(&[2]));
     unfit(&mut state, set_members("acme/a", all), "another kind");
-    // Removed and gone it may come back as anything, under another number.
+    // Once the removal has completed, the node can rejoin in any role, with a new replica ID.
     must(&mut state, [edit("acme/a", &[], &[3], &[])]);
     unfit(&mut state, edit("acme/a", &voters(&[3]), &[], &[]), "another kind");
     must(&mut state, [complete(1, 1), edit("acme/a", &voters(&[3]), &[], &[])]);

@@ -1,4 +1,4 @@
-//! Tenants, tokens and what is changed about them.
+//! Protobuf conversions for tenants, tokens and access changes.
 
 use super::{malformed, parse};
 use crate::{

@@ -1,4 +1,4 @@
-//! New, imported and deleted groups.
+//! Protobuf conversions for creating, importing and deleting groups.
 
 use super::{checkpoints, execution, malformed, nodes, numbers, parse, placement, wire_checkpoints};
 use crate::{CatalogError, Import, LifecycleChange, NewGroup, NewImport, Origin, Phase, Source};

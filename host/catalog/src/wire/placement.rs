@@ -1,4 +1,4 @@
-//! The placement driver's changes and records.
+//! Protobuf conversions for the placement driver's changes and records.
 
 use super::{malformed, nodes, numbers, parse};
 use crate::{CatalogError, DrivenMove, PlacementChange, PlacementRecord};
@@ -33,7 +33,7 @@ fn lead(text: &str) -> Result<Option<Label>, CatalogError> {
     (!text.is_empty()).then(|| parse(text)).transpose()
 }
 
-/// Absent for the defaults, so that earlier releases encode the same bytes.
+/// Returns `None` for the defaults, so that the encoding matches that of earlier releases.
 pub(super) fn wire_preferences(placement: &GroupPlacement) -> Option<v1::GroupPlacement> {
     (*placement != GroupPlacement::default()).then(|| v1::GroupPlacement {
         spread: placement.spread.as_deref().map(wire_keys),

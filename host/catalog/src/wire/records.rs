@@ -1,4 +1,4 @@
-//! What the catalog holds.
+//! Protobuf conversions for the records of nodes, plugins, groups, tombstones and the audit log.
 
 use super::{
     checkpoints, digest, digest_bytes, execution, kind, lifecycle, malformed, members, nodes, numbers,

@@ -1,3 +1,5 @@
+//! Tests of how the catalog accepts or rejects the placement driver's decisions.
+
 use super::{Catalog, moving, pause, pin, request_drain, settings, transfer};
 use crate::{
     CatalogError, Change, DrivenMove, LifecycleChange, PlacementChange,

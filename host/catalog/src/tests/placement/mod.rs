@@ -1,3 +1,5 @@
+//! Tests of the catalog's placement support, and their shared fixtures.
+
 mod decisions;
 mod inputs;
 mod upgrade;
@@ -11,7 +13,7 @@ use quorate_types::{
     PlacementRule, PlacementSettingsEdit, Position,
 };
 
-/// Six nodes, and the groups `acme/1` to `acme/4` on the nodes 1 to 3.
+/// A test catalog with six nodes, and the groups `acme/1` to `acme/4` on nodes 1 to 3.
 struct Catalog {
     state: CatalogState,
     position: Position,
@@ -31,7 +33,7 @@ impl Catalog {
         catalog
     }
 
-    /// Also checks that everything survives encoding, and that a refusal changes nothing.
+    /// Applies a change. Also checks that everything survives encoding, and that a refusal changes nothing.
     fn apply(&mut self, change: Change) -> Result<CatalogReply, CatalogError> {
         let (before, command) = (self.state.clone(), command(change));
         assert_eq!(CatalogCommand::decode(&command.encode()).as_ref(), Ok(&command));
@@ -60,7 +62,7 @@ impl Catalog {
         self.group(id).wanted().iter().map(|member| member.node.0).collect()
     }
 
-    /// A decision that was planned on the current state.
+    /// Builds a decision that is based on the current state.
     fn plan(&self, id: u64, rule: PlacementRule, action: PlacementAction) -> PlacementDecision {
         let changes = if id == 0 { self.state.own_members().changes } else { self.group(id).changes };
         PlacementDecision { group: GroupId(id), changes, action, rule, reason: "figures".into() }

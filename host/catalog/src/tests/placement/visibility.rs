@@ -1,4 +1,4 @@
-//! Permissions, the audit log and the history.
+//! Tests of placement permissions, audit records and the decision history.
 
 use super::{Catalog, command, label, moving, pause, pin, request_drain, settings, spread, transfer};
 use crate::{
