@@ -1,3 +1,5 @@
+//! Receives a plugin upload, and checks it against the size and digest in its header.
+
 use super::{ApiError, UPLOAD_CHUNK_BYTES_MAX, validate};
 use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt};
@@ -7,8 +9,10 @@ use quorate_types::{PluginDigest, PluginReference};
 use std::pin::pin;
 use tonic::Status;
 
-/// Takes what an upload sends: its header, then as many bytes as that announced and no other. They are in memory
-/// until all have come: they are taken only if `admit` lets the plugin in, and what that gives is returned.
+/// Reads an upload: a header, followed by exactly the number of bytes that it declares.
+///
+/// The whole plugin is buffered in memory, so `admit` must accept it before any chunk is read. The value that
+/// `admit` returns is passed back with the plugin's reference and bytes.
 pub(super) async fn receive<T>(
     messages: impl Stream<Item = Result<v1::UploadPluginRequest, Status>>,
     bytes_max: usize,
@@ -56,7 +60,7 @@ pub(super) async fn receive<T>(
     let bytes = bytes.freeze();
     if let Some(announced) = digest {
         let hashed = bytes.clone();
-        // Takes a while for large ones, and other calls and nodes wait for this thread.
+        // Hashing a large plugin is slow, and would stall the client and peer connections on this thread.
         let arrived =
             quorate_runtime::spawn_blocking(move || PluginDigest::of(&hashed)).await.map_err(|error| {
                 ApiError::from(RequestError::Internal { why: format!("failed to hash the plugin: {error}") })

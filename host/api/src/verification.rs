@@ -6,14 +6,14 @@ use quorate_proto::v1;
 use quorate_runtime::{Verification, spawn_blocking};
 use quorate_schema::{BreakingChange, Description, ParseError, breaking_changes};
 
-/// Bounds the response. `groups.proto` documents the number.
+/// The maximum number of breaking changes in a response, as documented in `groups.proto`.
 const BREAKING_CHANGES_MAX: usize = 100;
 
 /// Builds the response for a verification whose probe was `$describe`.
 pub(super) async fn response(verified: Verification) -> v1::VerifyUpgradeResponse {
     let mut response = convert::shadow_report(verified.report);
     let [current, candidate] = verified.probe_replies;
-    // A description can have megabytes.
+    // Compare on a blocking thread, because a description can be several megabytes.
     let compared = spawn_blocking(move || compare(current, candidate)).await;
     match compared.unwrap_or_else(|error| Err(format!("the comparison task failed: {error}"))) {
         Ok(None) => {}

@@ -1,76 +1,77 @@
+//! Defines the errors with which the catalog refuses a change.
+
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::catalog::v1;
 use quorate_replica::ports::LimitError;
 use quorate_types::{GroupId, GroupName, NodeId, PluginDigest, PluginReference, TenantName, TokenId};
 
-/// Why the catalog refused a change. It is as it was before.
+/// The reason why the catalog refused a change. A refused change leaves the state unmodified.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CatalogError {
-    /// The command, or an answer, does not read or holds what it may not.
+    /// A command or reply cannot be decoded, or contains an invalid value.
     #[error("invalid catalog change: {cause}")]
     Malformed { cause: String },
-    /// No node has this number.
+    /// No node has this ID.
     #[error("there is no node {node}: `quorate node list` shows those there are")]
     NodeUnknown { node: NodeId },
-    /// The node is given no new replicas.
+    /// The node is draining, and accepts no new replicas.
     #[error("node {node} is draining and is given no new replicas: choose another, or make it active again")]
     NodeDraining { node: NodeId },
-    /// Another node has this address.
+    /// Another node is registered with this address.
     #[error("address {address} is already used by node {node}: each node needs a unique address")]
     AddressTaken {
         address: String,
-        /// Whose it is.
+        /// The node that uses the address.
         node: NodeId,
     },
-    /// These nodes cannot hold a group together.
+    /// The requested nodes and roles do not form a valid membership.
     #[error("the nodes do not fit: {cause}")]
     NodesUnfit {
-        /// Why.
         cause: String,
     },
     /// No plugin is published under this reference.
     #[error("plugin {reference} is not published: upload it, or choose one from `quorate plugin list`")]
     PluginUnknown { reference: PluginReference },
-    /// The version is published with other bytes.
+    /// The version is already published with a different digest.
     #[error(
         "{reference} is already published with digest {digest}: versions are immutable, so publish under a new \
         version"
     )]
     VersionTaken {
         reference: PluginReference,
-        /// What stands under it.
+        /// The digest of the published version.
         digest: PluginDigest,
     },
-    /// A group runs the plugin.
+    /// A group runs the plugin, or needs it for an upgrade or a rollback.
     #[error("{reference} is in use by group {group}: delete the groups that run it first")]
     PluginInUse {
         reference: PluginReference,
-        /// One of the groups.
+        /// One of the groups that need the plugin.
         group: GroupName,
     },
     /// No group has this name.
     #[error("there is no group {name}: run `quorate group list` to see the groups")]
     GroupUnknown { name: GroupName },
-    /// A group has this name.
+    /// Another group already has this name.
     #[error("group {name} already exists with ID {id}: choose another name, or delete that group first")]
     NameTaken {
         name: GroupName,
-        /// Whose it is.
+        /// The ID of the existing group.
         id: GroupId,
     },
-    /// The node holds no replica of the group, nor is it to.
+    /// The node is not in the group's desired membership.
     #[error(
         "node {node} has no replica of group {group}: run `quorate group members list` to see its replicas"
     )]
     MemberUnknown { group: GroupName, node: NodeId },
-    /// No group has this number any more, or yet.
+    /// No group has this ID: it was deleted, or has not been created yet.
     #[error("there is no group with ID {id}")]
     GroupGone { id: GroupId },
-    /// The group has run nothing before what it runs.
+    /// The group has no previous plugin version to roll back to.
     #[error("group {name} has no previous plugin version to roll back to")]
     NothingBefore { name: GroupName },
-    /// No upgrade of the group is under way.
+    /// The group has no upgrade in progress.
     #[error(
         "no upgrade of group {name} is in progress: run `quorate group history {name}` to see past upgrades"
     )]
@@ -78,52 +79,52 @@ pub enum CatalogError {
     /// A reconfiguration would overlap with another upgrade or reconfiguration.
     #[error("another upgrade or reconfiguration of group {name} is in progress")]
     ChangeInProgress { name: GroupName },
-    /// The plugin keeps its state elsewhere than the group's.
+    /// An upgrade would switch between a memory machine and a store machine.
     #[error(
         "{reference} is a different kind of machine than group {group} runs, and cannot use its state: create a \
         new group for this plugin"
     )]
     KindChanged { group: GroupName, reference: PluginReference },
-    /// A limit no group may have.
+    /// A limit is outside its valid range.
     #[error("the limit {name} is {value}, and must be from {min} to {max}")]
     LimitOutside {
         name: String,
-        /// What was asked for.
+        /// The requested value.
         value: u64,
-        /// The least it may be.
+        /// Inclusive.
         min: u64,
-        /// The most it may be.
+        /// Inclusive.
         max: u64,
     },
-    /// The node of that number lives in another data folder.
+    /// The node ID is registered with a different data directory.
     #[error(
         "node {node} is registered with a different data directory: start it with its original directory; a node \
         that lost its data has lost its Raft votes and log, and must not rejoin with the same ID"
     )]
     OtherFolder { node: NodeId },
-    /// The node of that number was removed.
+    /// The node ID belongs to a removed node, and cannot be reused.
     #[error("node {node} was removed, and its ID cannot be reused: choose a new node ID")]
     NodeRemoved { node: NodeId },
-    /// The node holds a replica.
+    /// The node cannot be removed, because it still hosts a replica.
     #[error(
         "node {node} still has a replica of group {group}: run `quorate node drain {node}` to move its replicas"
     )]
     NodeInUse { node: NodeId, group: GroupName },
-    /// There is no such tenant.
+    /// No tenant has this name.
     #[error("there is no tenant {tenant}: run `quorate tenant list` to see the tenants")]
     TenantUnknown { tenant: TenantName },
-    /// A group has the tenant's name, or runs one of its plugins.
+    /// The tenant still has a group, or another tenant's group needs one of its plugins.
     #[error("tenant {tenant} is in use by group {group}: delete the groups that depend on it first")]
     TenantInUse { tenant: TenantName, group: GroupName },
-    /// No token has this number any more, or yet.
+    /// No token has this ID: it was revoked, or has not been created yet.
     #[error("there is no token {token}: run `quorate token list` to see the tokens")]
     TokenUnknown { token: TokenId },
-    /// A tenant would have more than it may.
+    /// The change would exceed one of the tenant's quotas.
     #[error("tenant {tenant} would exceed its quota: {quota} would be {value}, and the limit is {max}")]
     QuotaExceeded {
         tenant: TenantName,
         quota: String,
-        /// What it would have.
+        /// The usage that the change would result in.
         value: u64,
         max: u64,
     },
@@ -147,23 +148,22 @@ pub enum CatalogError {
     /// The change applies to one range, and names a sharded group.
     #[error("group {name} is sharded: name one of the ranges that `quorate group ranges {name}` lists")]
     RangeRequired { name: GroupName },
-    /// The catalog holds as many of something as it may.
+    /// One of the catalog's fixed capacity limits has been reached.
     #[error("the catalog holds {max} {what}, which is as many as it may: remove some first")]
     Full {
         what: String,
-        /// How many it may hold.
         max: u64,
     },
 }
 
 impl CatalogError {
-    /// The bytes of the rejection.
+    /// Encodes the error as the payload of an `Outcome::Rejection`.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         v1::Refusal::from(self).encode_to_vec().into()
     }
 
-    /// Reads what [`CatalogError::encode`] wrote; bytes that do not read are [`CatalogError::Malformed`].
+    /// Decodes the output of [`CatalogError::encode`]. Returns [`CatalogError::Malformed`] for invalid bytes.
     #[must_use]
     pub fn decode(bytes: &Bytes) -> Self {
         match v1::Refusal::decode(bytes.clone()).map_err(crate::wire::damaged).and_then(Self::try_from) {

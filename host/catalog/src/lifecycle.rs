@@ -58,7 +58,7 @@ impl Phase {
 /// An unfinished import.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Import {
-    /// The time at which it counts as stalled, in milliseconds since the Unix epoch.
+    /// The time at which the import counts as stalled, in milliseconds since the Unix epoch.
     pub expires_ms: u64,
     /// Whether the first replica has the state on disk.
     pub has_state: bool,
@@ -75,7 +75,7 @@ impl Import {
     }
 }
 
-/// A point in another group's history, as the importing client states it.
+/// The point in another group's history that an import starts from, as reported by the importing client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Source {
     /// The ID of the source cluster, as text.
@@ -91,26 +91,26 @@ pub struct Source {
     pub previous_plugins: Vec<PluginReference>,
 }
 
-/// The beginning of an imported group.
+/// The starting point of an imported group's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin {
     pub source: Source,
     /// The index after which the group's log begins.
     pub index: u64,
-    /// The term at that index.
+    /// The term of the entry at `index`.
     pub term: u64,
-    /// How far that index, read as a time in microseconds, was ahead of the catalog's clock.
+    /// How far `index`, interpreted as a time in microseconds, was ahead of the catalog's clock.
     pub lead_ms: u64,
     /// The group that is deleted when this one gets its name.
     pub replaces: Option<GroupId>,
 }
 
-/// An import that is to begin.
+/// The parameters of an import to begin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewImport {
     pub group: NewGroup,
     pub source: Source,
-    /// Whether it may replace the group that now has the name.
+    /// Whether the import may replace the group that currently has the name.
     pub replace: bool,
     /// Whether the group stays paused afterwards.
     pub paused: bool,
@@ -121,7 +121,7 @@ pub struct NewImport {
 pub enum LifecycleChange {
     /// Deletes a group, and retains its data if it is in service and the cluster has a retention period.
     SoftDelete(GroupName),
-    /// Returns a deleted group to service. It may be called by its former name.
+    /// Returns a deleted group to service. The group may be identified by its former name.
     Undelete(GroupName),
     /// Sets the retention period for future deletions.
     SetRetention { retention_ms: u64 },

@@ -17,7 +17,8 @@ pub enum PlacementChange {
     EditLabels { node: NodeId, set: Labels, remove: Vec<LabelKey> },
     /// Changes the driver's settings.
     EditSettings(PlacementSettingsEdit),
-    /// Rejects all decisions for this long, in log time. Replaces any current pause. Moves in flight continue.
+    /// Rejects all placement decisions for `duration_ms` of log time. Replaces any current pause. Moves in
+    /// flight continue.
     Pause { duration_ms: u64 },
     /// Ends the current pause, if any.
     Resume,
@@ -35,7 +36,7 @@ pub enum PlacementChange {
 /// An operator's request to empty a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Drain {
-    /// The drain starts no move while this many are in flight from the node.
+    /// The maximum number of concurrent moves off the node.
     pub at_once: u32,
 }
 
@@ -47,12 +48,12 @@ pub struct DrivenMove {
     pub rule: PlacementRule,
 }
 
-/// An accepted decision.
+/// An accepted placement decision, as recorded in the history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlacementRecord {
     /// The log time, in milliseconds since the Unix epoch.
     pub time_ms: u64,
-    /// The group's name at that time.
+    /// The group's name at the time of the decision.
     pub name: GroupName,
     pub decision: PlacementDecision,
 }

@@ -7,24 +7,25 @@ use bytes::Bytes;
 use quorate_types::{Bounds, GroupId, GroupName, Location, MachineKind, NodeId, Partitioning};
 use std::fmt;
 
-/// A name whose keys are divided among ranges, each of which is a [`Group`] named `tenant/name:ID`.
+/// A logical group whose keys are divided among ranges, each of which is a [`Group`] named `tenant/name:ID`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShardedGroup {
-    /// The name, phase, settings and upgrades of the whole. It has no members, and the ID of the first range that it had.
+    /// The name, phase, settings and upgrades of the sharded group as a whole. This record has no members,
+    /// and shares the ID of the group's original first range.
     pub record: Group,
     pub partitioning: Partitioning,
     pub policy: RangePolicy,
-    /// Rises whenever a range is added or removed, or its bounds change.
+    /// Increases whenever a range is added or removed, or its bounds change.
     pub version: u64,
-    /// The map, by position. It covers every position exactly once.
+    /// The range map, sorted by position. It covers every position exactly once.
     pub ranges: Vec<Range>,
-    /// The splits and merges in flight. A range takes part in at most one.
+    /// The splits and merges in flight. A range is involved in at most one.
     pub reshardings: Vec<Resharding>,
     /// The ranges that own no keys, and are kept for their sessions and events.
     pub retired: Vec<Retired>,
     /// The number of ranges that were deleted or replaced.
     pub removed: u64,
-    /// The most recent reshardings that ended, the oldest first.
+    /// The most recently finished reshardings, oldest first.
     pub finished: Vec<Finished>,
 }
 
@@ -46,7 +47,7 @@ impl ShardedGroup {
         &self.ranges[above.saturating_sub(1)]
     }
 
-    /// A range's entry in the map; none for a retired range, and for the target of a split in flight.
+    /// Returns a range's entry in the map, or `None` for a retired range or the target of a split in flight.
     #[must_use]
     pub fn range(&self, group: GroupId) -> Option<&Range> {
         self.ranges.iter().find(|range| range.group == group)
@@ -100,7 +101,7 @@ pub struct Range {
     pub group: GroupId,
     /// Never empty.
     pub bounds: Bounds,
-    /// Rises whenever the bounds change, and is comparable with the generation in a redirect.
+    /// Increases whenever the bounds change, and is comparable with the generation in a redirect.
     pub generation: u64,
     /// An operator chose the start, so the placement driver never merges across it.
     pub is_manual: bool,
@@ -109,19 +110,20 @@ pub struct Range {
 /// The immutable facts that make a [`Group`] a range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RangeOrigin {
-    /// The ID of its sharded group.
+    /// The ID of the sharded group that the range belongs to.
     pub sharded: GroupId,
     pub partitioning: Partitioning,
-    /// The bounds with which its log begins; none if it began as an unsharded group.
+    /// The bounds at the start of the range's log, or `None` if it began as an unsharded group.
     pub initial: Option<Bounds>,
 }
 
-/// When the placement driver splits and merges ranges. A threshold of 0 selects the default.
+/// The thresholds at which the placement driver splits and merges ranges. A threshold of 0 selects the
+/// default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RangePolicy {
     /// Ranges are split and merged only on request.
     pub is_fixed: bool,
-    /// A larger range is split.
+    /// The size above which a range is split.
     pub split_bytes: u64,
     /// A range that uses more CPU time for `split_after_ms` is split. In microseconds per second.
     pub split_load: u64,
@@ -179,16 +181,16 @@ impl RangePolicyEdit {
 /// A split or a merge: the source moves its highest keys to the target, slice by slice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Resharding {
-    /// Unique in the cluster, and ascending.
+    /// A cluster-wide, increasing sequence number.
     pub number: u64,
     pub source: GroupId,
     pub target: GroupId,
     pub goal: Goal,
-    /// An operator requested it.
+    /// Whether an operator requested the resharding, rather than the placement driver.
     pub is_manual: bool,
-    /// It ends after the slice in flight.
+    /// Whether the resharding ends after the slice in flight.
     pub is_stopping: bool,
-    /// In milliseconds since the Unix epoch.
+    /// The start time, in milliseconds since the Unix epoch.
     pub began_ms: u64,
 }
 
@@ -203,11 +205,11 @@ impl Resharding {
 /// The keys that a resharding moves.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Goal {
-    /// Those at and above this position, to a new range.
+    /// Moves the keys at and above this position to a new range.
     At(Bytes),
-    /// About this many bytes, to a new range.
+    /// Moves about this many bytes to a new range.
     Bytes(u64),
-    /// All, to the upper neighbor.
+    /// Moves all keys to the upper neighbor.
     Merge,
 }
 
@@ -215,7 +217,7 @@ pub enum Goal {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retired {
     pub group: GroupId,
-    /// In milliseconds since the Unix epoch.
+    /// The time of retirement, in milliseconds since the Unix epoch.
     pub since_ms: u64,
 }
 
@@ -223,7 +225,7 @@ pub struct Retired {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finished {
     pub resharding: Resharding,
-    /// In milliseconds since the Unix epoch.
+    /// The end time, in milliseconds since the Unix epoch.
     pub ended_ms: u64,
     pub moved_bytes: u64,
     pub failure: Option<FailureRecord>,
@@ -236,34 +238,34 @@ pub struct FailureRecord {
     pub why: String,
 }
 
-/// A sharded group that is to be created.
+/// The parameters of a sharded group to create.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewSharded {
     pub partitioning: Partitioning,
     pub policy: RangePolicy,
-    /// By position, followed by those without bounds. They get consecutive IDs, and the whole gets the first one's
-    /// settings.
+    /// Sorted by position, with retired ranges last. The ranges get consecutive IDs, and the sharded group
+    /// takes the first range's settings.
     pub ranges: Vec<NewRange>,
 }
 
 /// A range of a [`NewSharded`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewRange {
-    /// Its name is that of the sharded group.
+    /// The range's parameters. The name is that of the sharded group.
     pub group: NewGroup,
-    /// None for a retired range.
+    /// `None` for a retired range.
     pub bounds: Option<Bounds>,
     pub generation: u64,
     pub is_manual: bool,
 }
 
-/// A sharded group that is to be imported.
+/// The parameters of a sharded group to import.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewShardedImport {
     pub sharded: NewSharded,
-    /// One for each range.
+    /// One source per range, in the same order.
     pub sources: Vec<Source>,
-    /// Whether it may replace the group that now has the name.
+    /// Whether the import may replace the group that currently has the name.
     pub replace: bool,
     /// Whether the group stays paused afterwards.
     pub paused: bool,
@@ -272,7 +274,7 @@ pub struct NewShardedImport {
 /// The nodes of a new range.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RangeNodes {
-    /// The voters with data. The first is to lead.
+    /// The voters that store data. The first is the intended leader.
     pub voters: Vec<NodeId>,
     pub witnesses: Vec<NodeId>,
 }
@@ -283,9 +285,9 @@ pub struct ReshardingEnd {
     pub source: GroupId,
     /// The number of the resharding.
     pub number: u64,
-    /// The lowest position that the target owns; none if it owns none.
+    /// The lowest position that the target owns, or `None` if it owns no keys.
     pub border: Option<Bytes>,
-    /// The generation of that border.
+    /// The generation of `border`.
     pub generation: u64,
     pub moved_bytes: u64,
     pub failure: Option<FailureRecord>,
@@ -296,10 +298,12 @@ pub struct ReshardingEnd {
 pub enum RangeChange {
     /// Creates a sharded group and all its ranges. Replies with its record.
     Create(NewSharded),
-    /// Likewise, but detached, and with ranges that wait for their states.
-    /// [`FinishImport`](crate::LifecycleChange::FinishImport) of the record's name publishes all of them at once.
+    /// Like `Create`, but the group is detached, and its ranges wait for their states. A
+    /// [`FinishImport`](crate::LifecycleChange::FinishImport) with the record's name publishes all ranges
+    /// atomically.
     BeginImport(Box<NewShardedImport>),
-    /// Makes a group one ordered range unless it is sharded already, and updates its policy.
+    /// Converts an unsharded group to a sharded group with one ordered range, and updates the sharding
+    /// policy.
     Shard { name: GroupName, edit: RangePolicyEdit },
     /// Starts a split or a merge, unless the range's entry in the map has another generation. A merge needs no nodes.
     Begin { range: GroupName, generation: u64, goal: Goal, nodes: RangeNodes },
@@ -311,6 +315,6 @@ pub enum RangeChange {
     RestoreBorder { source: GroupId, target: GroupId, border: Bytes, generation: u64 },
     /// Deletes a retired range.
     Remove(GroupId),
-    /// Gives up a range with all its data, and puts an empty one in its place.
+    /// Discards a range with all its data, and replaces it with an empty one.
     Replace { range: GroupName, nodes: RangeNodes },
 }

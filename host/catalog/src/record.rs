@@ -1,3 +1,5 @@
+//! The catalog's records of nodes, plugins, groups, upgrades and audit events.
+
 use crate::{Drain, DrivenMove, Origin, Phase, RangeOrigin, Requester};
 use quorate_replica::ports::{GroupInfo, GroupLimits};
 use quorate_types::{
@@ -7,19 +9,20 @@ use quorate_types::{
 };
 use std::{cmp::Ordering, sync::Arc};
 
-/// A node.
+/// The catalog's record of a registered node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
     pub id: NodeId,
-    /// Where it is reached, by clients and peers.
+    /// The address at which clients and peers reach the node.
     pub address: String,
-    /// What its engine is and how it is set: groups run only where it is the same.
+    /// Identifies the node's WebAssembly engine and its configuration. On execution version 1, all data
+    /// replicas of a group need the same fingerprint.
     pub engine_fingerprint: String,
-    /// What it is to be used for.
+    /// Whether the node accepts new replicas.
     pub status: NodeStatus,
-    /// The data folder it lives in.
+    /// The ID of the node's data directory.
     pub folder: FolderId,
-    /// The labels in its configuration.
+    /// The labels in the node's configuration.
     pub configured_labels: Labels,
     /// The labels that an operator set.
     pub assigned_labels: Labels,
@@ -35,81 +38,82 @@ impl Node {
     }
 }
 
-/// What a node is to be used for. Whether it lives is not the catalog's to say.
+/// Whether a node accepts new replicas. The catalog does not track liveness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum NodeStatus {
-    /// New replicas may be placed on it.
+    /// The node accepts new replicas.
     Active,
-    /// It is given no new replicas, and keeps its own unless [`Node::drain`] is set.
+    /// The node accepts no new replicas, but keeps its existing ones unless [`Node::drain`] is set.
     Draining,
 }
 
 /// A published version of a plugin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublishedPlugin {
-    /// Its name and version.
+    /// The plugin's name and version.
     pub reference: PluginReference,
-    /// What its bytes are known by.
+    /// The hash of the plugin's file.
     pub digest: PluginDigest,
-    /// How many they are.
+    /// The size of the plugin's file.
     pub bytes: u64,
-    /// Where its machines keep their state.
+    /// Whether the plugin is a memory machine or a store machine.
     pub kind: MachineKind,
-    /// Whether it exports `lifecycle`.
+    /// Whether the plugin exports `lifecycle`.
     pub has_lifecycle: bool,
-    /// Whether it exports `timers`.
+    /// Whether the plugin exports `timers`.
     pub has_timers: bool,
-    /// The version of `quorate:machine` it was built against.
+    /// The version of `quorate:machine` that the plugin was built against.
     pub contract_version: String,
-    /// The nodes that held the bytes when it was published, in order.
+    /// The nodes that had stored the plugin's file at publication, sorted by ID.
     pub held_by: Vec<NodeId>,
-    /// When it was published, in milliseconds since the Unix epoch.
+    /// The publication time, in milliseconds since the Unix epoch.
     pub published_ms: u64,
 }
 
-/// A group.
+/// The catalog's record of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Group {
-    /// Its number, never used again.
+    /// Never reused.
     pub id: GroupId,
-    /// Its name, which has the form `tenant/name~ID` unless the phase is [`Phase::Active`].
+    /// The group's name, which has the form `tenant/name~ID` unless the phase is [`Phase::Active`].
     pub name: GroupName,
     pub plugin: PluginReference,
-    /// The digest of what it runs.
+    /// The digest of the current plugin.
     pub digest: PluginDigest,
-    /// Where its machine keeps its state.
+    /// Whether the plugin is a memory machine or a store machine.
     pub kind: MachineKind,
-    /// The engine that its replicas need on execution version 1.
+    /// The engine that the group's data replicas need on execution version 1.
     pub engine_fingerprint: String,
-    /// With whom its log begins.
+    /// The membership at the start of the group's log.
     pub founders: Vec<Member>,
-    /// Its replicas, in order, as of the last change that was carried out.
+    /// The membership as of the last completed change.
     pub members: Vec<Member>,
-    /// How many changes of its members were asked for.
+    /// The number of membership changes requested so far, which is also the sequence number of the latest.
     pub changes: u64,
-    /// The last of them, until it is carried out.
+    /// The latest membership change, until it completes.
     pub change: Option<MembersChange>,
-    /// How many times it was recovered after it had lost a majority of its voters.
+    /// The number of times the group was recovered from quorum loss.
     pub epoch: u64,
-    /// The digest of what it began to run.
+    /// The digest of the plugin that the group was created with.
     pub initial_plugin: PluginDigest,
-    /// How many upgrades were asked for.
+    /// The number of upgrades and reconfigurations requested so far, which is also the sequence number of the
+    /// latest.
     pub upgrades_asked: u64,
-    /// The last of them, the newest last; only that one may be under way.
+    /// The most recent upgrades and reconfigurations, oldest first. Only the last can be in progress.
     pub upgrades: Vec<Upgrade>,
-    /// Replicas that were found to be broken, the newest last; bounded.
+    /// The most recent alarms about broken replicas, oldest first.
     pub alarms: Vec<Alarm>,
     /// The execution version, as of the last reconfiguration that the group's log has reported.
     pub execution: ExecutionVersion,
-    /// The limits, likewise.
+    /// The limits, as of the last reconfiguration that the group's log has reported.
     pub limits: GroupLimits,
-    /// The settings that it was created with; none until it is reconfigured. See [`Group::initial_settings()`].
+    /// The settings that the group was created with, or `None` until it is reconfigured. See
+    /// [`Group::initial_settings()`].
     pub initial_settings: Option<Arc<GroupSettings>>,
-    /// How it began: it freezes once so many commands have trapped in a row; 0: never.
+    /// The initial number of consecutive trapped commands after which the group freezes. 0 disables freezing.
     pub freeze_after_traps: u32,
-    /// How its checkpoints are taken.
     pub checkpoints: CheckpointMode,
-    /// When it was created or its import finished, in milliseconds since the Unix epoch.
+    /// When the group was created or its import finished, in milliseconds since the Unix epoch.
     pub created_ms: u64,
     pub phase: Phase,
     /// Set if the group was restored or forked.
@@ -117,7 +121,7 @@ pub struct Group {
     pub placement: GroupPlacement,
     /// When a move by the placement driver last started or finished, in milliseconds since the Unix epoch; 0 if never.
     pub moved_ms: u64,
-    /// Set if it is a range of a sharded group.
+    /// Set if the group is a range of a sharded group.
     pub range: Option<Arc<RangeOrigin>>,
 }
 
@@ -128,25 +132,26 @@ impl Group {
         self.members.is_empty()
     }
 
-    /// The range state with which its log begins.
+    /// The range state at the start of the group's log.
     #[must_use]
     pub fn initial_range(&self) -> Option<Arc<RangeState>> {
         let origin = self.range.as_ref()?;
         Some(Arc::new(RangeState::new(origin.partitioning, origin.initial.clone()?)))
     }
 
-    /// The members it should have.
+    /// The target of the pending membership change, or the current members if there is none.
     #[must_use]
     pub fn wanted(&self) -> &[Member] {
         self.change.as_ref().map_or(&self.members, |change| &change.wanted)
     }
 
-    /// The nodes of the wanted members that have this role.
+    /// The nodes of the desired members that have this role.
     pub fn wanted_nodes(&self, role: MemberRole) -> impl Iterator<Item = NodeId> + Clone {
         self.wanted().iter().filter(move |member| member.role == role).map(|member| member.node)
     }
 
-    /// Compares the number of its wanted voters with [`GroupPlacement::replicas`]; equal if that is not set.
+    /// Compares the number of desired voters with [`GroupPlacement::replicas`]. Returns `Equal` if that is
+    /// not set.
     #[must_use]
     pub fn compare_replicas(&self) -> Ordering {
         let count = |replicas: u32| self.wanted_nodes(MemberRole::Voter).count().cmp(&(replicas as usize));
@@ -159,8 +164,8 @@ impl Group {
         self.change.as_ref()?.driven
     }
 
-    /// Every replica that has to be on a node now: its members, those that are to become members, and those
-    /// that may have become members and are to go. A node holds at most one of them.
+    /// Returns every replica that must currently exist: the members, the joining replicas, and the leaving
+    /// replicas that may have joined in an earlier change. A node hosts at most one of them.
     pub fn placed(&self) -> impl Iterator<Item = &Member> {
         let change = self.change.iter();
         let others = change.flat_map(|change| change.wanted.iter().chain(&change.leaving));
@@ -180,13 +185,14 @@ impl Group {
         self.initial_settings.clone().unwrap_or_else(|| Arc::new(self.settings()))
     }
 
-    /// The code that it runs.
+    /// The plugin and execution version that the group currently runs.
     #[must_use]
     pub fn code(&self) -> CodeId {
         CodeId { plugin: self.digest, execution: self.execution }
     }
 
-    /// The code that it runs once the pending upgrade or reconfiguration, if any, has succeeded.
+    /// The plugin and execution version that the group will run once the pending upgrade or reconfiguration,
+    /// if any, has succeeded.
     #[must_use]
     pub fn wanted_code(&self) -> CodeId {
         let Some(upgrade) = self.upgrade() else { return self.code() };
@@ -194,14 +200,14 @@ impl Group {
         CodeId { plugin: upgrade.digest, execution }
     }
 
-    /// The engine fingerprint that a node needs to hold a replica with data; none if any node can.
+    /// The engine fingerprint that a node needs to host a data replica, or `None` if any node can.
     #[must_use]
     pub fn required_engine(&self) -> Option<&str> {
         let is_bound = self.execution.depends_on_engine() || self.wanted_code().execution.depends_on_engine();
         is_bound.then_some(&self.engine_fingerprint)
     }
 
-    /// Whether a node with this engine fingerprint can hold a replica with data.
+    /// Whether a node with this engine fingerprint can host a data replica.
     #[must_use]
     pub fn runs_on(&self, engine_fingerprint: &str) -> bool {
         self.required_engine().is_none_or(|required| required == engine_fingerprint)
@@ -213,8 +219,7 @@ impl Group {
         self.upgrades.last().filter(|upgrade| upgrade.outcome.is_none())
     }
 
-    /// What it ran before the last upgrade that was not rolled back; none: nothing, or what is no longer
-    /// remembered.
+    /// Returns the version that a rollback would return to, or `None` if the retained history has none.
     #[must_use]
     pub fn before(&self) -> Option<&PluginReference> {
         self.previous_plugins().pop()
@@ -235,8 +240,11 @@ impl Group {
         before
     }
 
-    /// Whether a plugin must stay published, because the group runs it, is to run it, or may be rolled back to it.
-    /// A deleted group releases its own tenant's plugins. Another tenant must not be able to prevent an undelete.
+    /// Whether a plugin must stay published, because the group runs it, is upgrading to it, or may be rolled
+    /// back to it.
+    ///
+    /// A deleted group releases its own tenant's plugins, but not shared ones: another tenant must not be
+    /// able to prevent an undelete.
     #[must_use]
     pub fn needs(&self, plugin: &PluginReference) -> bool {
         let wanted = self.upgrade().map(|upgrade| &upgrade.to);
@@ -244,19 +252,20 @@ impl Group {
         !is_released && (self.plugin == *plugin || wanted == Some(plugin) || self.before() == Some(plugin))
     }
 
-    /// Its replica on a node.
+    /// Returns the group's replica on a node, including one that is joining or leaving.
     #[must_use]
     pub fn replica_on(&self, node: NodeId) -> Option<ReplicaId> {
         self.placed().find(|member| member.node == node).map(|member| member.replica)
     }
 
-    /// Whether this replica holds no commands and no state.
+    /// Whether this replica is a witness, which stores no commands and no state.
     #[must_use]
     pub fn is_witness(&self, replica: ReplicaId) -> bool {
         self.placed().any(|member| member.replica == replica && member.role.is_witness())
     }
 
-    /// Whether its log begins with this replica as a member. Any other joins when the group runs already.
+    /// Whether this replica is a member at the start of the group's log. All other replicas join a running
+    /// group.
     #[must_use]
     pub fn is_founder(&self, replica: ReplicaId) -> bool {
         self.founders.iter().any(|member| member.replica == replica)
@@ -268,52 +277,54 @@ impl Group {
         self.origin.as_ref().map_or(0, |origin| origin.lead_ms)
     }
 
-    /// What its plugin is told of it.
+    /// Returns the group's ID and name as its plugin sees them.
     #[must_use]
     pub fn info(&self) -> GroupInfo {
         GroupInfo { id: self.id, name: self.name.logical() }
     }
 }
 
-/// A change of a group's members that is under way.
+/// A membership change in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MembersChange {
-    /// Which change of this group.
+    /// The change's sequence number within the group.
     pub number: u64,
-    /// The members from then on, by node.
+    /// The target membership.
     pub wanted: Vec<Member>,
-    /// Replicas of an earlier change that may have become members and are to go.
+    /// Replicas added by a superseded change, which may already have joined and must be removed.
     pub leaving: Vec<Member>,
-    /// When it was asked for, in milliseconds since the Unix epoch.
+    /// The time of the request, in milliseconds since the Unix epoch.
     pub began_ms: u64,
-    /// What is to be added, as a new replica, when this is carried out: in place of one that was broken.
+    /// The node and role of a new replica to add once this change completes, as the replacement for a broken
+    /// one.
     pub renews: Option<(NodeId, MemberRole)>,
     /// Set if this is a move by the placement driver. A change that supersedes the move does not inherit it.
     pub driven: Option<DrivenMove>,
 }
 
-/// A replica was found to be broken.
+/// The record of a broken replica: one that has diverged, or whose data is corrupt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Alarm {
     pub node: NodeId,
     pub replica: ReplicaId,
-    /// What is wrong with it.
+    /// A description of the fault.
     pub what: String,
-    /// When that was noted, in milliseconds since the Unix epoch.
+    /// When the alarm was raised, in milliseconds since the Unix epoch.
     pub raised_ms: u64,
-    /// When the node had a new replica; 0: it has none yet.
+    /// When the replica was replaced or removed, in milliseconds since the Unix epoch. 0 while the alarm is
+    /// active.
     pub ended_ms: u64,
 }
 
-/// Who is to vote in the catalog's own group. Every other registered node follows it, but for those that are
-/// lost.
+/// The desired membership of the catalog's own Raft group. Every registered node that is neither a voter nor
+/// lost is a learner.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OwnMembers {
-    /// The nodes, in order. Empty: as it began, with those that founded the cluster.
+    /// Sorted by ID. Empty while the voters are still the cluster's initial nodes.
     pub voters: Vec<NodeId>,
-    /// How often that was changed.
+    /// The number of times the voters were changed.
     pub changes: u64,
-    /// Nodes that the catalog was recovered without: what they hold of it is void.
+    /// The nodes that a recovery of the catalog excluded. Their catalog replicas are invalid.
     pub lost: Vec<NodeId>,
     /// An operator chose the voters, so the placement driver changes them only for repair or a drain.
     pub is_pinned: bool,
@@ -322,30 +333,30 @@ pub struct OwnMembers {
 /// One change of a group's plugin version or settings, requested or done.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Upgrade {
-    /// Which one of this group.
+    /// The upgrade's sequence number within the group.
     pub number: u64,
-    /// What the group ran when it was asked for.
+    /// The version that the group ran at the time of the request.
     pub from: PluginReference,
-    /// What it was to run.
+    /// The target version.
     pub to: PluginReference,
-    /// The digest of that.
+    /// The digest of the target version.
     pub digest: PluginDigest,
-    /// Whether it goes back to what ran before.
+    /// Whether the upgrade returns to the previous version.
     pub is_rollback: bool,
     /// The settings that change, if this is a reconfiguration. `from` and `to` are then the same.
     pub edit: Option<SettingsEdit>,
-    /// Who asked for it.
+    /// The name of the requester.
     pub actor: String,
-    /// When, in milliseconds since the Unix epoch.
+    /// The time of the request, in milliseconds since the Unix epoch.
     pub asked_ms: u64,
-    /// The nodes that have compiled it, in order.
+    /// The nodes that have compiled the target version, sorted by ID.
     pub prepared: Vec<NodeId>,
-    /// What came of it; none: it is under way.
+    /// `None` while the upgrade is in progress.
     pub outcome: Option<UpgradeOutcome>,
 }
 
 impl Upgrade {
-    /// The group's next upgrade, which so far changes nothing.
+    /// Creates the record of the group's next upgrade, initially with the current plugin as its target.
     pub(crate) fn next(group: &Group, actor: &str, asked_ms: u64) -> Self {
         Self {
             number: group.upgrades_asked.saturating_add(1),
@@ -361,53 +372,56 @@ impl Upgrade {
         }
     }
 
-    /// The plugin version or the settings that it leads to, as text.
+    /// Describes the target plugin version, or the changed settings.
     #[must_use]
     pub fn target(&self) -> String {
         self.edit.as_ref().map_or_else(|| self.to.to_string(), ToString::to_string)
     }
 
-    /// Whether the group ran the new version from there on.
+    /// Whether the upgrade was activated successfully.
     #[must_use]
     pub fn is_done(&self) -> bool {
         self.outcome.as_ref().is_some_and(|outcome| outcome.failure.is_none())
     }
 }
 
-/// What came of an upgrade.
+/// The result of a finished upgrade.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UpgradeOutcome {
-    /// Where the activation stands in the group's log; none: it never got there.
+    /// The index of the activation in the group's log, or `None` if the upgrade was abandoned before that.
     pub index: Option<u64>,
-    /// The stamp of that entry, or when it was given up, in milliseconds since the Unix epoch.
+    /// The log time of the activation, or the time at which the upgrade was abandoned, in milliseconds since
+    /// the Unix epoch.
     pub time_ms: u64,
-    /// Why the group went on with what it ran; none: it runs the new version from there on.
+    /// The reason why the group kept its previous version, or `None` if the upgrade succeeded.
     pub failure: Option<String>,
 }
 
-/// A group that was.
+/// The record of a purged group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tombstone {
     pub id: GroupId,
     pub name: GroupName,
-    /// When it was deleted, in milliseconds since the Unix epoch.
+    /// The deletion time, in milliseconds since the Unix epoch.
     pub deleted_ms: u64,
-    /// The group's [`Group::lead_ms`].
+    /// The group's [`Group::clock_lead_ms`].
     pub lead_ms: u64,
 }
 
-/// One line of the audit trail: a change that was made.
+/// An audit log record of one catalog change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditRecord {
-    /// Where its command stands in the log of the catalog. Unique: each placement decision takes an ordinal, which
-    /// shifts the later records of its entry.
+    /// The position of the command in the catalog's log. Positions are unique: each placement decision takes
+    /// an ordinal, which shifts the later records of its entry.
     pub position: Position,
-    /// Who asked for it.
+    /// The name of the client or node that requested the change.
     pub actor: String,
-    /// What was changed, in words.
+    /// A human-readable description of the change.
     pub change: String,
-    /// By whose right; none: a node did it by itself, or somebody without a token.
+    /// The client on whose behalf the change was made. `None` if a node acted on its own, or for a client
+    /// without a token while the cluster was below `Level::NOTED`.
     pub requester: Option<Requester>,
-    /// The tenant that it is about; empty: none, or neither a token nor the placement driver asked.
+    /// The affected tenant. Empty if there is none, or if the change has no requester and is not a placement
+    /// decision.
     pub tenant: String,
 }

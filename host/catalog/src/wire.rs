@@ -1,4 +1,4 @@
-//! Between the catalog's own values and the messages that stand in its log, its answers and its snapshots.
+//! Converts between the catalog's types and the protobuf messages in its log, replies and snapshots.
 
 mod access;
 mod errors;
@@ -17,7 +17,7 @@ use quorate_types::{
 };
 use std::{fmt::Display, str::FromStr};
 
-/// The format of commands and of the state.
+/// The format version of commands and snapshots.
 pub(crate) const FORMAT: u32 = 1;
 
 pub(crate) fn damaged(error: prost::DecodeError) -> CatalogError {
@@ -39,7 +39,7 @@ pub(crate) fn parse<T: FromStr<Err: Display>>(text: &str) -> Result<T, CatalogEr
     text.parse().map_err(malformed)
 }
 
-/// Reads an optional message.
+/// Decodes an optional message.
 fn optional<Wire, T: TryFrom<Wire, Error: Display>>(
     message: Option<Wire>,
 ) -> Result<Option<T>, CatalogError> {

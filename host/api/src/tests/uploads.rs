@@ -1,3 +1,5 @@
+//! Tests of receiving and validating plugin uploads.
+
 use crate::{UPLOAD_CHUNK_BYTES_MAX, upload};
 use bytes::Bytes;
 use quorate_proto::{
@@ -68,7 +70,7 @@ async fn a_large_plugin_is_not_hashed_where_others_wait() {
     let parts = iter::once(begin).chain(iter::repeat_n(Part::Chunk(one), CHUNKS));
     let messages = parts.map(|part| Ok(UploadPluginRequest { part: Some(part) }));
     let mut receiving = pin!(upload::receive(futures::stream::iter(messages), plugin.len(), |_| Ok(())));
-    // All has come: only the digest is to be waited for.
+    // All chunks are available, so only the hashing can still be pending.
     assert!(futures::poll!(receiving.as_mut()).is_pending());
     receiving.await.expect("good");
 }

@@ -1,4 +1,4 @@
-//! Streams of events, from the group's own buffer.
+//! Tests of watch streams that are served from a group's in-memory event buffer.
 
 use crate::{gate::Gate, watch};
 use bytes::Bytes;
@@ -24,7 +24,7 @@ fn started() -> Message {
     Message::Started(WatchStarted { cursor: "0.0.0".to_owned(), retained: false })
 }
 
-/// A watch of somebody who has missed nothing.
+/// Starts a live watch that has no earlier events to catch up on.
 fn start(events: EventReceiver, topics: Topics, gate: Gate, held: impl Send + 'static) -> watch::Responses {
     let tasks = ConnectionTasks::on(Handle::current());
     let spec = WatchSpec { topics, ..WatchSpec::default() };
@@ -55,7 +55,7 @@ async fn a_watcher_gets_the_events_of_its_topics_and_is_told_what_it_missed() {
     let Some(Message::Event(event)) = next().await else { panic!("not an event") };
     assert_eq!((event.topic.as_str(), event.position.expect("a position").index), ("wanted", 2));
 
-    // Eight at once, before anybody can run: more than the buffer of four holds.
+    // Emit eight events before the watch task can run, which overflows the buffer of four.
     for index in 3..11 {
         emit("wanted", index);
     }
@@ -96,7 +96,7 @@ async fn who_reads_nothing_keeps_no_watch_that_has_to_end() {
     let (events, receiver) = channel(EVENTS);
     let ((held, released), (revoke, revoked)) = (oneshot::channel::<()>(), oneshot::channel::<()>());
     let gate = Gate::default().until(async {
-        // Its end says it.
+        // Dropping the sender is the signal.
         let _ = revoked.await;
         RequestError::ShuttingDown.into()
     });
@@ -105,7 +105,7 @@ async fn who_reads_nothing_keeps_no_watch_that_has_to_end() {
         let event = event(Position::default(), "x");
         events.send(WatchItem::Event(event)).expect("somebody watches");
     }
-    // The watch waits for room.
+    // Let the watch block on its full channel.
     tokio::time::sleep(Duration::from_millis(50)).await;
     drop(revoke);
     let ended = timeout(PATIENCE, released).await.expect("what it holds is given back");

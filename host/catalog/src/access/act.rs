@@ -1,26 +1,25 @@
-//! What can be asked of a cluster, and which roles may.
+//! Lists every API action, and the roles that may perform it.
 //!
-//! A method of gRPC without a row here is refused, and turns a test red. A row alone does not let anybody
-//! in: whoever serves the method asks [`CatalogState::allow`](crate::CatalogState::allow) for what it is
-//! about.
+//! A gRPC method without a row here is refused, and fails a test. A row alone grants nothing: the method's
+//! handler must call [`CatalogState::allow`](crate::CatalogState::allow) for the resource that it accesses.
 
 use super::TenantRole::{self, Admin, Publish, Read, Write};
 use std::fmt;
 
-/// What a caller needs for an act.
+/// The authorization that an action requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Needs {
-    /// Nothing: load balancers have no tokens.
+    /// No token, because load balancers have none.
     Nothing,
-    /// Any token.
+    /// Any valid token.
     Token,
-    /// At least this role in the tenant that it is about.
+    /// At least this role in the resource's tenant.
     Role(TenantRole),
-    /// The same, or the role of an operator.
+    /// At least this role in the resource's tenant, or the cluster operator role.
     RoleOrOperator(TenantRole),
-    /// The role of an operator.
+    /// The cluster operator role.
     Operator,
-    /// The role of an admin of the cluster, who may do all else as well.
+    /// The cluster admin role, which also permits every other action.
     ClusterAdmin,
 }
 
@@ -39,7 +38,7 @@ impl fmt::Display for Needs {
     }
 }
 
-/// How a tenant's management call is charged when it is paced.
+/// How a tenant's management call is charged against its rate limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ManagementKind {
     /// The node that receives the call does the work before it responds.
@@ -50,23 +49,23 @@ pub enum ManagementKind {
 
 macro_rules! acts {
     ($($act:ident = $method:literal, $needs:expr;)+) => {
-        /// Something that can be asked of a cluster: one method of gRPC, or what only HTTP has.
+        /// An operation that is subject to authorization: a gRPC method, or an HTTP-only endpoint.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum Act {
             $(#[doc = concat!("`", $method, "`")] $act,)+
         }
 
         impl Act {
-            /// All of them, in the order of the services.
+            /// All actions, grouped by service.
             pub const ALL: &[Self] = &[$(Self::$act),+];
 
-            /// The method, as `package.Service/Method`, or its path over HTTP.
+            /// The gRPC method as `package.Service/Method`, or the path of an HTTP-only endpoint.
             #[must_use]
             pub fn method(self) -> &'static str {
                 match self { $(Self::$act => $method,)+ }
             }
 
-            /// Who may.
+            /// The authorization that this action requires.
             #[must_use]
             pub fn needs(self) -> Needs {
                 match self { $(Self::$act => $needs,)+ }
@@ -83,7 +82,7 @@ acts! {
 
     Submit = "quorate.v1.Commands/Submit", Needs::Role(Write);
     SubmitStream = "quorate.v1.Commands/SubmitStream", Needs::Role(Write);
-    // Each command in it is a `Submit`, and each query a `Query`.
+    // Each command in a batch is also authorized as `Submit`, and each query as `Query`.
     Batch = "quorate.v1.Commands/Batch", Needs::Role(Read);
     OpenSession = "quorate.v1.Commands/OpenSession", Needs::Role(Write);
     KeepSession = "quorate.v1.Commands/KeepSession", Needs::Role(Write);
@@ -192,14 +191,14 @@ acts! {
 }
 
 impl Act {
-    /// The act of a method, by its path in a request: `/package.Service/Method`.
+    /// Returns the action for a request path of the form `/package.Service/Method`.
     #[must_use]
     pub fn of_path(path: &str) -> Option<Self> {
         let method = path.strip_prefix('/')?;
         Self::ALL.iter().copied().find(|act| act.method() == method)
     }
 
-    /// Classifies the calls that are paced. Returns `None` for calls that are never delayed.
+    /// Classifies the calls that are rate limited. Returns `None` for calls that are never delayed.
     #[must_use]
     pub fn management_kind(self) -> Option<ManagementKind> {
         match self {
@@ -219,7 +218,7 @@ impl Act {
             | Self::UploadPlugin => None,
             // A flood from a leaked token must not delay its revocation.
             Self::RevokeToken => None,
-            // These wait for other calls, which are paced. Holding a permit meanwhile could deadlock.
+            // These wait for other calls, which are rate limited. Holding a permit meanwhile could deadlock.
             Self::ForkGroup
             | Self::ListProblems
             | Self::MonitorNodes
@@ -252,7 +251,7 @@ impl Act {
         }
     }
 
-    /// Whether the backup role permits it, in addition to the roles of [`Act::needs`].
+    /// Whether the backup role permits this action, in addition to the roles of [`Action::requirement`].
     #[must_use]
     pub fn is_for_backups(self) -> bool {
         matches!(
@@ -277,7 +276,8 @@ impl Act {
         )
     }
 
-    /// The names of the roles that permit it. `admin` is a tenant's, and `cluster-admin` the cluster's.
+    /// The names of the roles that permit this action. `admin` is the tenant role, and `cluster-admin` the
+    /// cluster role.
     pub fn roles(self) -> impl Iterator<Item = &'static str> {
         let (least, operator, backup) = match self.needs() {
             Needs::Nothing | Needs::Token => (Some(Read), true, true),
@@ -292,7 +292,7 @@ impl Act {
         of_tenant.map(TenantRole::name).chain(others.into_iter().flatten())
     }
 
-    /// Whether a group that is paused refuses it. Its sessions live on.
+    /// Whether a paused group refuses this action. Existing sessions can still be kept alive and closed.
     pub(super) fn waits_for_pause(self) -> bool {
         matches!(self, Self::Submit | Self::SubmitStream | Self::OpenSession | Self::Query)
     }

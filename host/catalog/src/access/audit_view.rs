@@ -50,7 +50,7 @@ impl CatalogState {
 }
 
 impl AuditView<'_> {
-    /// Whether the caller may read this catalog change.
+    /// Whether the caller may read this record of a catalog change.
     #[must_use]
     pub fn shows(&self, record: &AuditRecord) -> bool {
         let Scope::Tenant { tenant, created, .. } = self.0 else {

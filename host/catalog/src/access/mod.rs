@@ -1,7 +1,7 @@
-//! Who may do what, and how much: tenants, tokens, roles, and one function that decides.
+//! Access control: tenants, tokens, roles, quotas and the authorization check.
 //!
-//! Rights are decided before a change or a command is proposed, never while it is applied: replicas that
-//! know different rights for a while would come to different states.
+//! Permissions are checked before a change or command is proposed, never when it is applied. Nodes learn of
+//! permission changes at different times, so checking during apply would make replicas diverge.
 
 mod act;
 mod allow;

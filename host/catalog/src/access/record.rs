@@ -1,4 +1,4 @@
-//! What the catalog keeps of tenants and tokens.
+//! The catalog's records of tenants and tokens.
 
 use quorate_types::{GroupId, NodeId, PerNode, Rates, SecretDigest, Security, TenantName, TokenId};
 use std::{
@@ -6,37 +6,35 @@ use std::{
     fmt,
 };
 
-/// The role of a token in its tenant. Each may do what the one before it may.
+/// A token's role within its tenant. Each role includes the permissions of the previous ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TenantRole {
-    /// Queries, watches and lists.
+    /// Can query, watch and list.
     Read,
-    /// Submits commands.
+    /// Can also submit commands.
     Write,
-    /// Uploads plugins; creates, upgrades, pauses and deletes groups.
+    /// Can also upload plugins, and create, upgrade, pause and delete groups.
     Publish,
-    /// Makes and revokes the tenant's tokens, and sees what was changed.
+    /// Can also create and revoke the tenant's tokens, and read its audit log.
     Admin,
 }
 
-/// What a token may do, and where.
+/// A token's role, and the scope in which it applies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Grant {
-    /// It has a role in one tenant, and knows no other.
+    /// A role in one tenant, with no access to other tenants.
     Tenant {
-        /// The tenant.
         tenant: TenantName,
-        /// The role.
         role: TenantRole,
     },
-    /// It tends nodes, members, leaders and snapshots, and sees no tenant's data.
+    /// Can manage nodes, membership, leadership and snapshots, but cannot read tenant data.
     Operator,
-    /// It lists and exports groups and plugins, and changes nothing.
+    /// Can list and export groups and plugins, and record backups, but cannot change any data.
     Backup {
         /// The tenant; `None` for all tenants.
         tenant: Option<TenantName>,
     },
-    /// It may do everything.
+    /// The cluster admin, who can perform every action.
     Admin,
 }
 
@@ -62,7 +60,7 @@ impl Grant {
         }
     }
 
-    /// The tenant outside of which it may do nothing.
+    /// The tenant to which the grant is restricted, or `None` if it is cluster-wide.
     #[must_use]
     pub fn tenant(&self) -> Option<&TenantName> {
         match self {
@@ -91,60 +89,60 @@ impl fmt::Display for Grant {
     }
 }
 
-/// How much a tenant may have. What is missing is not limited.
+/// A tenant's resource limits. `None` means unlimited.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Quotas {
-    /// Groups.
+    /// The maximum number of groups.
     pub groups_max: Option<u64>,
-    /// Bytes of all versions of its plugins together.
+    /// The maximum total size of all the tenant's plugin versions.
     pub plugin_bytes_max: Option<u64>,
-    /// The largest limits that its groups may ask for, by name.
+    /// Upper bounds for the limits of the tenant's groups, by limit name.
     pub limits_max: BTreeMap<String, u64>,
-    /// Bytes that its groups store.
+    /// The maximum total size of the data that the tenant's groups store.
     pub stored_bytes_max: Option<u64>,
-    /// What it may use in a second on all nodes together.
+    /// The per-second rate limits, across all nodes.
     pub rates_max: Rates<Option<u64>>,
-    /// Its share of a busy node beside those of others, of which 100 is the weight if nothing is said.
+    /// The tenant's relative share of a busy node. The default is 100.
     pub weight: Option<u32>,
-    /// What it may hold on each node.
+    /// The resource limits that apply on each node separately.
     pub per_node_max: PerNode<Option<u64>>,
 }
 
-/// A team with groups, plugins and tokens of its own, whose names begin with its own.
+/// A namespace with its own groups, plugins and tokens. Its name is the prefix of its group and plugin names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tenant {
     pub name: TenantName,
-    /// Whether groups of all tenants may run its plugins.
+    /// Whether other tenants' groups may run this tenant's plugins.
     pub shares_plugins: bool,
-    /// Whether its groups take no commands and no queries.
+    /// Whether all the tenant's groups refuse commands and queries.
     pub paused: bool,
     pub quotas: Quotas,
-    /// When it was created, in milliseconds since the Unix epoch.
+    /// The creation time, in milliseconds since the Unix epoch.
     pub created_ms: u64,
 }
 
-/// A token, by which clients say who they are.
+/// A credential that authenticates a client and carries its role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Token {
-    /// Its number, never used again.
+    /// Never reused.
     pub id: TokenId,
-    /// What people call it.
+    /// A human-readable label.
     pub name: String,
-    /// What it may do, and where.
+    /// The token's role and tenant.
     pub grant: Grant,
-    /// By this its secret is known.
+    /// The hash of the token's secret.
     pub secret: SecretDigest,
-    /// From when on it is of no use, in milliseconds since the Unix epoch.
+    /// The expiry time, in milliseconds since the Unix epoch.
     pub expires_ms: Option<u64>,
-    /// When it was made, in milliseconds since the Unix epoch.
+    /// The creation time, in milliseconds since the Unix epoch.
     pub created_ms: u64,
-    /// Who had it made.
+    /// The actor that created the token.
     pub created_by: String,
-    /// Where the catalog's log says that there is such a token.
+    /// The index of the catalog log entry that created or imported the token.
     pub index: u64,
 }
 
-/// Tenants, tokens, and whether clients have to show one.
+/// The catalog's access control state: tenants, tokens, paused groups, and whether clients need a token.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Access {
     pub(crate) last_token: u64,
@@ -156,7 +154,8 @@ pub struct Access {
 }
 
 impl Access {
-    /// The tenants, by name. Names of groups may begin otherwise, too.
+    /// Returns the tenants, sorted by name. A group's name may also have a prefix that is not a registered
+    /// tenant.
     pub fn tenants(&self) -> impl Iterator<Item = &Tenant> {
         self.tenants.values()
     }
@@ -166,7 +165,7 @@ impl Access {
         self.tenants.get(name)
     }
 
-    /// The tokens, by number.
+    /// Returns the tokens, sorted by ID.
     pub fn tokens(&self) -> impl Iterator<Item = &Token> {
         self.tokens.values()
     }
@@ -176,20 +175,20 @@ impl Access {
         self.tokens.get(&id)
     }
 
-    /// What the cluster does with clients that show no token.
+    /// Returns the policy for clients without a token.
     #[must_use]
     pub fn security(&self) -> Security {
         self.security
     }
 
-    /// Whether a node has on its disk that clients may be asked for tokens. It never again takes its cluster for
-    /// one that has not come to that.
+    /// Whether a node has persisted that clients may need tokens. Such a node never again assumes that its
+    /// cluster has always been open.
     #[must_use]
     pub fn is_security_kept_by(&self, node: NodeId) -> bool {
         self.security_kept_by.contains(&node)
     }
 
-    /// The groups that are paused by themselves, rather than only through their tenant.
+    /// The groups that are paused individually, rather than only through their tenant.
     #[must_use]
     pub fn paused_groups(&self) -> &BTreeSet<GroupId> {
         &self.paused_groups

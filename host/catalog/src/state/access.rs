@@ -1,4 +1,4 @@
-//! Changes of tenants, tokens and who is served.
+//! Applies changes to tenants, tokens and the security setting, and checks tenant quotas.
 
 use super::{
     CatalogState,
@@ -16,7 +16,7 @@ use quorate_types::{
 };
 use std::sync::Arc;
 
-/// The part of names that the cluster's own groups have.
+/// The tenant name that is reserved for the cluster's built-in groups.
 const OWN_TENANT: &str = "quorate";
 
 const TOKEN_NAME: &str = "the name of a token";
@@ -25,7 +25,8 @@ const TOKEN_NAME: &str = "the name of a token";
 pub(super) const RETENTION_BYTES: &str = "event_retention_bytes_max";
 
 impl NewToken {
-    /// Validates a name before it is proposed. A command that the catalog rejects still stays in the Raft log.
+    /// Validates a token name before the change is proposed. A secret in the name would otherwise stay in the
+    /// Raft log, even if the catalog rejected the command.
     pub fn check_name(name: &str) -> Result<(), CatalogError> {
         if mask_tokens(name) != name {
             return Err(CatalogError::Malformed { cause: format!("{TOKEN_NAME} must not contain a token") });
@@ -35,13 +36,13 @@ impl NewToken {
 }
 
 impl CatalogState {
-    /// Tenants, tokens, and whether clients have to show one.
+    /// Returns the access control state: tenants, tokens and the security setting.
     #[must_use]
     pub fn access(&self) -> &Access {
         &self.access
     }
 
-    /// How many groups a tenant has, and how many bytes all its plugins have together.
+    /// Returns a tenant's number of groups, and the total size of its plugins in bytes.
     #[must_use]
     pub fn usage(&self, tenant: &str) -> (u64, u64) {
         let plugins = self.plugins().filter(|plugin| plugin.reference.name.tenant() == tenant);
@@ -54,7 +55,7 @@ impl CatalogState {
     }
 
     pub(super) fn groups_of<'a>(&'a self, tenant: &'a str) -> impl Iterator<Item = &'a Group> {
-        // Names are in order, and no name begins with less than this.
+        // The map is sorted by name, and this is the tenant's lowest possible name.
         let first = format!("{tenant}/0").parse::<GroupName>().ok();
         let names = first.into_iter().flat_map(move |first| self.names.range(first..));
         names.take_while(move |(name, _)| name.tenant() == tenant).filter_map(|(_, id)| self.group(*id))
@@ -138,7 +139,8 @@ impl CatalogState {
         Ok((CatalogReply::Tenant(tenant), change))
     }
 
-    /// Its plugins and deleted groups go, too, so that nobody who takes the name later has them.
+    /// Also removes the tenant's plugins, tokens and retained groups, so that a later tenant with the same
+    /// name does not inherit them.
     fn delete_tenant(&mut self, name: &TenantName, time_ms: u64) -> Changed {
         self.tenant(name)?;
         let is_own = |plugin: &PluginReference| plugin.name.tenant() == name.as_str();
@@ -147,7 +149,8 @@ impl CatalogState {
         let needs = |group: &&Group| {
             group.name.tenant() != name.as_str() && own.iter().any(|plugin| group.needs(plugin))
         };
-        // Those of others are named first: while there is one, it is of no use to delete the tenant's own.
+        // Report other tenants' groups first: while one exists, deleting the tenant's own groups would not
+        // help.
         let foreign = self.groups().find(needs);
         if let Some(group) = foreign.or_else(|| self.live_groups_of(name.as_str()).next()) {
             return Err(CatalogError::TenantInUse { tenant: name.clone(), group: group.name.clone() });
@@ -179,7 +182,7 @@ impl CatalogState {
         Ok((done, Some(format!("group {name} {what}"))))
     }
 
-    /// It stays paused for nobody.
+    /// Removes a purged group from the set of paused groups.
     pub(super) fn forget_pause(&mut self, group: GroupId) {
         if self.access.paused_groups.contains(&group) {
             Arc::make_mut(&mut self.access).paused_groups.remove(&group);
@@ -247,7 +250,7 @@ impl CatalogState {
         Ok((CatalogReply::Security(*security), Some(change)))
     }
 
-    /// Nobody has asked for that, and so it is not in the audit trail.
+    /// This is internal bookkeeping, so it writes no audit record.
     fn note_security_kept(&mut self, node: NodeId) -> Changed {
         self.known_node(node)?;
         if !self.access.is_security_kept_by(node) {
@@ -256,7 +259,7 @@ impl CatalogState {
         Ok((CatalogReply::Security(self.access.security), None))
     }
 
-    /// A node that is gone keeps nothing.
+    /// Drops a removed node from the nodes that have persisted the security setting.
     pub(super) fn forget_security_kept(&mut self, node: NodeId) {
         if self.access.is_security_kept_by(node) {
             Arc::make_mut(&mut self.access).security_kept_by.remove(&node);
@@ -272,14 +275,15 @@ impl CatalogState {
         self.access.token(id).ok_or(CatalogError::TokenUnknown { token: id })
     }
 
-    /// Whether a tenant may have one more token. Asked before that is proposed, and never when it is applied: older
-    /// nodes would apply it.
+    /// Checks that a tenant may have one more token. This runs only before the change is proposed: older
+    /// nodes lack the check, so running it during apply would make replicas diverge.
     pub fn check_tokens_of(&self, tenant: &TenantName) -> Result<(), CatalogError> {
         let own = self.access.tokens().filter(|token| token.grant.tenant() == Some(tenant));
         check_room(&format!("tokens of the tenant {tenant}"), own.count(), TENANT_TOKENS_MAX)
     }
 
-    /// Whether a tenant may have one more group, with these limits, in place of `replaced` others.
+    /// Checks that the tenant's quotas allow one more group with these limits, which replaces `replaced`
+    /// existing groups.
     pub(super) fn check_group_quotas(
         &self,
         name: &GroupName,
@@ -296,7 +300,8 @@ impl CatalogState {
         Ok(())
     }
 
-    /// Whether a tenant may have `added` more groups or ranges, in place of `replaced` others.
+    /// Checks that the tenant's quota allows `added` more groups or ranges, which replace `replaced` existing
+    /// ones.
     pub(super) fn check_group_count(
         &self,
         name: &str,
@@ -323,7 +328,7 @@ impl CatalogState {
         Ok(())
     }
 
-    /// Whether a tenant may have one more plugin of so many bytes.
+    /// Checks that the tenant's quota allows one more plugin of this size.
     pub(super) fn check_plugin_quota(
         &self,
         reference: &PluginReference,

@@ -6,7 +6,8 @@ use quorate_proto::catalog::v1;
 use quorate_types::{GroupName, NameError, TenantName};
 use std::{fmt, str::FromStr, sync::Arc};
 
-/// The part of the cluster that a backup covers. Its text is a group name, a tenant name, or empty.
+/// The part of the cluster that a backup covers. Its string form is a group name, a tenant name, or empty for
+/// the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum BackupScope {
     Cluster,

@@ -1,4 +1,4 @@
-//! New groups, and the names that lead to groups.
+//! Creates groups, and maintains the mapping from names to groups.
 
 use super::{
     CatalogState,
@@ -31,8 +31,8 @@ impl CatalogState {
         }
     }
 
-    /// Validates a new group, and returns its record. It takes the place of `replaced` others in its tenant's quota;
-    /// `None` exempts it from the quotas.
+    /// Validates a new group, and returns its record without storing it. `replaced` is the number of groups
+    /// that it replaces in its tenant's quota; `None` exempts it from the quotas.
     pub(super) fn plan_group(
         &self,
         new: &NewGroup,
@@ -68,7 +68,7 @@ impl CatalogState {
         Ok(Group {
             id,
             name: name.clone(),
-            // The names in it are shared with all other groups that run it.
+            // Clone the published reference, so that all groups that run the plugin share its strings.
             plugin: published.reference.clone(),
             digest: published.digest,
             kind: published.kind,
@@ -131,7 +131,7 @@ impl CatalogState {
         }
     }
 
-    /// The deleted groups and the imports of a name.
+    /// Returns the deleted groups and unfinished imports that have this base name.
     pub(super) fn detached_from(&self, name: &GroupName) -> impl Iterator<Item = &Group> + use<'_> {
         let (base, first) = (name.base(), name.detached(GroupId(0)));
         let has_name = move |group: &&Group| group.name.base() == base;
@@ -140,7 +140,8 @@ impl CatalogState {
         plain.take_while(has_name.clone()).chain(sharded.take_while(has_name))
     }
 
-    /// The engine of the first of these nodes, if they can hold a group on this execution version together.
+    /// Checks that these nodes can host a group's data replicas on this execution version, and returns the
+    /// first node's engine fingerprint.
     fn fingerprint_of(&self, nodes: &[NodeId], execution: ExecutionVersion) -> Result<String, CatalogError> {
         let mut first: Option<&Node> = None;
         for (place, id) in nodes.iter().enumerate() {
@@ -163,8 +164,8 @@ impl CatalogState {
             .ok_or_else(|| unfit("a group has at least one replica"))
     }
 
-    /// Whether a new group with data on these nodes can have these witnesses. They run nothing, so any engine
-    /// will do.
+    /// Checks the witness nodes of a new group whose data replicas are on `nodes`. Witnesses run no plugin,
+    /// so their engine does not matter.
     fn check_witnesses(&self, nodes: &[NodeId], witnesses: &[NodeId]) -> Result<(), CatalogError> {
         for (place, id) in witnesses.iter().enumerate() {
             self.active_node(*id)?;

@@ -1,4 +1,4 @@
-//! Deleting groups, retaining their data for a while, and undeleting them.
+//! Deletes groups, retains their data for the retention period, and undeletes them.
 
 use super::{CatalogState, apply::Changed, known::check_is_no_range};
 use crate::{
@@ -8,7 +8,7 @@ use crate::{
 use quorate_types::{GroupId, GroupName};
 use std::collections::BTreeSet;
 
-/// The number of removed groups that one audit record names.
+/// The maximum number of purged groups that one audit record lists by name.
 const NAMES_IN_RECORD_MAX: usize = 10;
 
 impl CatalogState {
@@ -31,7 +31,7 @@ impl CatalogState {
         self.whole_names(deleted)
     }
 
-    /// The groups' names in their order, with the name of each sharded group once in place of its ranges.
+    /// Returns the groups' names in order, with each sharded group listed once instead of its ranges.
     pub(super) fn whole_names<'a>(&'a self, groups: impl Iterator<Item = &'a Group>) -> Vec<GroupName> {
         let mut seen = BTreeSet::new();
         let wholes = groups.map(|group| self.whole_of(group)).filter(|whole| seen.insert(whole.id));
@@ -54,7 +54,7 @@ impl CatalogState {
         Ok((CatalogReply::Acknowledged, change))
     }
 
-    /// Purges the group of this name, or else the deleted group that had it last.
+    /// Purges the group with this name, or else the deleted group that last had it.
     pub(super) fn delete_group(&mut self, name: &GroupName, time_ms: u64) -> Changed {
         check_is_no_range(name)?;
         let retained = self.undeletable(name).filter(|_| name.detached_id().is_none());
@@ -80,7 +80,7 @@ impl CatalogState {
         Ok((CatalogReply::Group(group), Some(change)))
     }
 
-    /// The deleted group that was the last to have this name.
+    /// Returns the deleted group that last had this name, unless the name has been used since.
     pub(super) fn undeletable(&self, name: &GroupName) -> Option<&Group> {
         self.detached_from(name)
             .find(|group| matches!(group.phase, Phase::Deleted { is_superseded: false, .. }))
@@ -131,7 +131,8 @@ impl CatalogState {
         ))
     }
 
-    /// Purges deleted groups until they fit into the unused part of the tenant's quota of groups.
+    /// Purges deleted groups until the rest fit into the unused part of the tenant's group quota. Returns a
+    /// clause for the audit record.
     pub(super) fn evict_for_group_quota(&mut self, tenant: &str, time_ms: u64) -> String {
         let Some(max) = self.access.tenant(tenant).and_then(|tenant| tenant.quotas.groups_max) else {
             return String::new();

@@ -1,7 +1,8 @@
-//! Groups and tokens that come from a backup.
+//! Imports groups and tokens from a backup.
 //!
-//! An imported group starts with one replica, whose log begins after a snapshot that a client uploads. An ordinary
-//! membership change adds the others. Only then does the group get its name, so a name never leads to a partial group.
+//! An imported group starts with one replica, whose log begins after a snapshot that a client uploads. An
+//! ordinary membership change adds the others. Only then does the group get its name, so a name never refers
+//! to an incomplete group.
 
 use super::{
     CatalogState,
@@ -19,23 +20,23 @@ use crate::{
 use quorate_types::{GroupId, GroupName, Level, MemberRole, Position};
 use std::sync::Arc;
 
-/// No group commits more entries per millisecond, on average over its life.
+/// An upper bound on the entries that a group commits per millisecond, averaged over its life.
 const INDEXES_PER_MS: u64 = 1_000;
 
 /// The other ranges of an import are renewed only once their expiry lags by this much, to keep a renewal cheap.
 const RENEWAL_LAG_MS_MAX: u64 = 60_000;
 
-/// The terms on which an import may begin.
+/// The result of validating a new import: the groups that it displaces, and its start time.
 struct Admission {
     replaces: Option<GroupId>,
-    /// Earlier imports to the same name.
+    /// Unfinished imports with the same name, which this one aborts.
     aborted: Vec<GroupName>,
-    /// The number of groups in the tenant's quota whose place the import takes.
+    /// The number of groups that the import replaces in the tenant's quota.
     replaced: usize,
     /// See [`CatalogState::start_ms`].
     start_ms: u64,
     time_ms: u64,
-    /// Whether every replica reads [`Source::previous_plugins`]. Those of release 0.3.0 ignore the field.
+    /// Whether every replica reads [`ImportSource::previous_plugins`]. Release 0.3.0 ignores the field.
     keeps_previous_plugins: bool,
 }
 
@@ -152,10 +153,11 @@ impl CatalogState {
         Ok((CatalogReply::Group(group), Some(change)))
     }
 
-    /// The time from which the first index and term of an imported group derive.
+    /// Returns the time from which an imported group's first index and term are derived.
     ///
-    /// Clients may have seen entries that no backup has, so the source's position is not enough. A clock outruns every
-    /// history, also a lost one. It is the catalog's, unless the source or an earlier import of the name is ahead.
+    /// Clients may have seen entries that no backup contains, so the source's index is not high enough. An
+    /// index derived from the clock exceeds that of any history, including a lost one. The catalog's clock is
+    /// used, unless the source or an earlier import of the name is ahead of it.
     fn start_ms(&self, name: &GroupName, sources: &[Source], time_ms: u64) -> Result<u64, CatalogError> {
         let clock = |source: &Source| source.time_ms.max(source.index.max(source.term) / INDEXES_PER_MS);
         let of_source = sources.iter().map(clock).fold(0, u64::max);

@@ -1,4 +1,5 @@
-//! What a command names and must be there; if it is not, the command is refused with the error that says so.
+//! Looks up the nodes, groups and plugins that a command refers to, and returns the matching error if they do
+//! not exist.
 
 use super::CatalogState;
 use crate::{CatalogError, Group, Node, NodeStatus, PublishedPlugin};
@@ -9,7 +10,7 @@ impl CatalogState {
         self.node(id).ok_or(CatalogError::NodeUnknown { node: id })
     }
 
-    /// A node that takes new replicas.
+    /// Looks up a node that accepts new replicas.
     pub(super) fn active_node(&self, id: NodeId) -> Result<&Node, CatalogError> {
         let node = self.known_node(id)?;
         if node.status == NodeStatus::Draining {
@@ -18,7 +19,7 @@ impl CatalogState {
         Ok(node)
     }
 
-    /// A group that a node tells of by its number, which may have been deleted meanwhile.
+    /// Looks up a group by the ID in a node's report. The group may have been deleted since.
     pub(super) fn known_group(&self, id: GroupId) -> Result<&Group, CatalogError> {
         self.group(id).ok_or(CatalogError::GroupGone { id })
     }
@@ -28,12 +29,12 @@ impl CatalogState {
         group.ok_or_else(|| CatalogError::RangeRequired { name: name.clone() })
     }
 
-    /// A group, a range, or the record of a sharded group.
+    /// Looks up a group, a range, or the record of a sharded group.
     pub(super) fn known_record(&self, name: &GroupName) -> Result<&Group, CatalogError> {
         self.record_named(name).ok_or_else(|| CatalogError::GroupUnknown { name: name.clone() })
     }
 
-    /// An unsharded group, or the record of a sharded one.
+    /// Looks up an unsharded group or the record of a sharded group, and refuses the name of a range.
     pub(super) fn known_whole(&self, name: &GroupName) -> Result<&Group, CatalogError> {
         check_is_no_range(name)?;
         self.known_record(name)

@@ -1,4 +1,5 @@
-//! Changes of a group's members: what is wanted, until the group's leader says that it is so.
+//! Applies membership changes and recoveries. A group's desired membership is pending until its leader
+//! reports that it is in effect.
 
 use super::{
     CatalogState,
@@ -11,11 +12,11 @@ use crate::{
 use quorate_types::{GroupId, GroupName, Level, Member, MemberRole, NodeId, ReplicaId};
 use std::{collections::BTreeMap, fmt::Write};
 
-/// Numbers of groups and replicas that are not given out when the catalog was recovered: more than can have
-/// been given out and be lost with it.
+/// The number of group, replica and resharding IDs to skip after a recovery of the catalog. It exceeds the
+/// number that the lost log entries could have assigned.
 const RECOVERY_NUMBERS_SKIPPED: u64 = 1 << 32;
 
-/// What each node is to hold.
+/// The role of each node's replica in a group.
 type Roles = BTreeMap<NodeId, MemberRole>;
 
 fn roles(members: &[Member]) -> Roles {
@@ -27,8 +28,8 @@ pub(super) fn unfit(cause: impl Into<String>) -> CatalogError {
 }
 
 impl CatalogState {
-    /// Returns the group, and the audit text if it changed. The `promised` nodes may get a replica even while they
-    /// drain.
+    /// Requests a membership change. Returns the group, and the audit text if it changed. The nodes in
+    /// `draining_allowed` may get a replica even if they are draining.
     pub(super) fn change_members(
         &mut self,
         name: &GroupName,
@@ -58,7 +59,8 @@ impl CatalogState {
         let mut last_replica = self.last_replica;
         let mut wanted = Vec::with_capacity(after.len());
         for (node, role) in &after {
-            // A replica that is there, or is about to go, keeps its number: it has not been removed yet.
+            // An existing replica keeps its ID even if it was about to leave, because it has not been removed
+            // yet.
             let replica = match group.replica_on(*node) {
                 Some(replica) => replica,
                 None => {
@@ -76,7 +78,8 @@ impl CatalogState {
         let number = group.changes.saturating_add(1);
         let mut group = group.clone();
         group.changes = number;
-        // A replica that was removed to be replaced is still to be, unless somebody says who all are to be.
+        // A pending replacement of a broken replica carries over, unless the edit sets the full membership or
+        // adds that node itself.
         let renews = group.change.take().and_then(|change| change.renews);
         let renews =
             renews.filter(|(node, _)| matches!(edit, MembersEdit::Some { .. }) && !after.contains_key(node));
@@ -88,7 +91,7 @@ impl CatalogState {
         Ok((group, Some(change)))
     }
 
-    /// Whether a group can have such members.
+    /// Checks that `roles` is a valid membership for the group.
     fn check_roles(&self, group: &Group, roles: &Roles, promised: &[NodeId]) -> Result<(), CatalogError> {
         let count = |role| roles.values().filter(|held| **held == role).count();
         let learners = count(MemberRole::Learner);
@@ -98,7 +101,7 @@ impl CatalogState {
         }
         for (id, role) in roles.iter().filter(|(node, _)| group.replica_on(**node).is_none()) {
             let node = if promised.contains(id) { self.known_node(*id) } else { self.active_node(*id) }?;
-            // A witness runs nothing.
+            // A witness runs no plugin, so its engine does not matter.
             if !group.runs_on(&node.engine_fingerprint) && !role.is_witness() {
                 return Err(unfit(format!(
                     "node {id} runs another engine ({}) than the group ({}), on which its plugin may behave \
@@ -113,7 +116,7 @@ impl CatalogState {
     pub(super) fn complete_members_change(&mut self, id: GroupId, number: u64, time_ms: u64) -> Changed {
         let group = self.known_group(id)?;
         let mut group = group.clone();
-        // Told twice, or of a change that another has taken the place of.
+        // Ignore a duplicate report, or one for a superseded change.
         let Some(change) = group.change.take_if(|change| change.number == number) else {
             return Ok((CatalogReply::Group(group), None));
         };
@@ -123,7 +126,7 @@ impl CatalogState {
             group.moved_ms = time_ms;
         }
         for alarm in group.alarms.iter_mut().filter(|alarm| alarm.ended_ms == 0) {
-            // Its node has another replica by now, or is to have none.
+            // End the alarm once the broken replica has left, unless its replacement has yet to be added.
             if !group.members.iter().any(|member| member.replica == alarm.replica) && change.renews.is_none()
             {
                 alarm.ended_ms = time_ms.max(1);
@@ -134,7 +137,7 @@ impl CatalogState {
             let edit = MembersEdit::Some { add: vec![renewed], remove: Vec::new(), promote: Vec::new() };
             // The driver moves replicas but never adds one, so a draining node must take its replica back first.
             let node = self.has_placement().then_some(renewed.0);
-            // If the node cannot take it, the group goes on without it.
+            // If the node cannot host the replacement, the group continues without it.
             text = match self.change_members(&group.name, &edit, node.as_slice(), time_ms) {
                 Ok((_, Some(more))) => format!("{text}; {more}"),
                 Ok((_, None)) => text,
@@ -145,8 +148,8 @@ impl CatalogState {
         Ok((CatalogReply::Group(group), Some(text)))
     }
 
-    /// The catalog itself was recovered. What it had given out last may be lost with those who knew it, and
-    /// be somewhere still: those numbers must not be given out again.
+    /// Records a recovery of the catalog itself. The most recently assigned IDs may have been lost with the
+    /// log, yet still be in use, so a large block of IDs is skipped.
     fn note_own_recovery(&mut self, epoch: u64, survivors: &[Member]) -> Changed {
         if epoch <= self.epoch {
             return Ok((CatalogReply::Recovered { epoch: self.epoch }, None));
@@ -162,7 +165,8 @@ impl CatalogState {
         Ok((CatalogReply::Recovered { epoch }, Some(text)))
     }
 
-    /// What the group's own log says of its members counts, whatever was wanted.
+    /// Records a recovery from quorum loss. The membership in the group's own log is authoritative, and
+    /// overrides any pending change.
     pub(super) fn note_recovery(&mut self, id: GroupId, epoch: u64, survivors: &[Member]) -> Changed {
         if id.is_catalog() {
             return self.note_own_recovery(epoch, survivors);
@@ -189,7 +193,7 @@ impl CatalogState {
         }
         group.members = survivors.to_vec();
         group.members.sort_unstable_by_key(|member| member.node);
-        // Another change, so that nobody completes the one that was under way.
+        // Advance the change number, so that a leader cannot complete the change that was pending.
         group.changes = group.changes.saturating_add(1);
         group.change = None;
         group.epoch = epoch;
@@ -213,9 +217,10 @@ impl CatalogState {
     }
 }
 
-/// Whether a group can have so many voters with data, and so many witnesses.
+/// Checks the numbers of data voters and witnesses in a group.
 ///
-/// More of them must hold data than not: else a majority could be of those that hold none, but for one.
+/// Data voters must outnumber witnesses. Otherwise, a majority could be made up of all the witnesses and at
+/// most one data replica.
 pub(super) fn check_voters(data: usize, witnesses: usize) -> Result<(), CatalogError> {
     if data == 0 {
         return Err(unfit("a group has at least one voter that holds data"));
@@ -232,7 +237,7 @@ pub(super) fn check_voters(data: usize, witnesses: usize) -> Result<(), CatalogE
     Ok(())
 }
 
-/// What the nodes are to hold, with what is to be different.
+/// Returns the roles that result from applying `edit` to `before`.
 fn edited(name: &GroupName, before: &Roles, edit: &MembersEdit) -> Result<Roles, CatalogError> {
     let mut after = Roles::new();
     match edit {
@@ -279,7 +284,7 @@ fn edited(name: &GroupName, before: &Roles, edit: &MembersEdit) -> Result<Roles,
     Ok(after)
 }
 
-/// `voters on nodes 1, 2 and learners on node 3`, for the audit trail.
+/// Describes a membership for the audit log, listing the nodes of each role.
 pub(super) fn members_text(members: &[Member]) -> String {
     let mut text = String::new();
     let plurals = [
@@ -295,7 +300,7 @@ pub(super) fn members_text(members: &[Member]) -> String {
             .collect();
         if !nodes.is_empty() {
             let and = if text.is_empty() { "" } else { " and " };
-            // A string takes all.
+            // Writing to a `String` cannot fail.
             let _ = write!(text, "{and}{plural} on {}", nodes.join(", "));
         }
     }

@@ -1,5 +1,7 @@
-//! Who votes in the catalog's own group. Every registered node follows it; the catalog says which of them
-//! vote, and its leader brings that about.
+//! Tracks the desired membership of the catalog's own Raft group.
+//!
+//! Every registered node has a replica. The catalog records which nodes should vote, and its leader changes
+//! the Raft configuration to match.
 
 use super::{CatalogState, apply::Changed, members::unfit};
 use crate::{CatalogReply, OwnMembers, limits::GROUP_REPLICAS_MAX};
@@ -7,7 +9,8 @@ use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
 use std::{collections::BTreeSet, sync::Arc};
 
 impl CatalogState {
-    /// Says who is to vote. Refused when another change came first: `changes` is how many there were.
+    /// Sets the desired voters. `changes` is the number of changes that the requester has seen, so a request
+    /// that lost a race is refused.
     pub(super) fn change_own_voters(&mut self, voters: &[NodeId], changes: u64) -> Changed {
         if changes != self.own.changes {
             return Err(unfit("the members of the catalog were changed by somebody else just now"));
@@ -41,7 +44,7 @@ impl CatalogState {
         Ok((CatalogReply::OwnMembers(self.own.as_ref().clone()), Some(text)))
     }
 
-    /// The catalog goes on with these alone: whoever else was registered is lost for it.
+    /// Makes the survivors of a recovery the only voters, and marks all other registered nodes as lost.
     pub(super) fn keep_own_survivors(&mut self, survivors: &[Member]) {
         let mut kept: Vec<NodeId> = survivors.iter().map(|member| member.node).collect();
         kept.sort_unstable();
@@ -54,18 +57,20 @@ impl CatalogState {
         own.changes = own.changes.saturating_add(1);
     }
 
-    /// Who is to vote in the catalog's own group, and which nodes are lost for it.
+    /// Returns the catalog's desired voters, and the nodes that a recovery excluded.
     #[must_use]
     pub fn own_members(&self) -> &OwnMembers {
         &self.own
     }
 
-    /// The members that the catalog's own group is to have, where these are the ones it has: its replicas
-    /// carry the numbers of their nodes, none of which is ever given to another data folder.
+    /// Returns the desired members of the catalog's Raft group, given its `current` members.
+    ///
+    /// A catalog replica's ID equals its node's ID. This is safe because a node ID is never reused with
+    /// another data directory.
     #[must_use]
     pub fn own_wanted(&self, now: &[Member]) -> Vec<Member> {
         let OwnMembers { voters, lost, .. } = self.own_members();
-        // Founders that have not registered yet are members all the same.
+        // Initial nodes are members even if they have not registered yet.
         let founding = now.iter().filter(|member| voters.is_empty() && member.role.votes());
         let founding = founding.map(|member| member.node);
         let voters: BTreeSet<NodeId> = voters.iter().copied().chain(founding).collect();

@@ -22,7 +22,8 @@ impl CatalogState {
         let edit = edit.relative_to(&group.settings());
         match group.upgrade() {
             Some(pending) if pending.edit.as_ref() == Some(&edit) => return unchanged(group),
-            // It may already be on its way into the group's log, so a later request cannot safely replace it.
+            // The pending request may already be in flight to the group's log, so a later one cannot safely
+            // replace it.
             Some(pending) if pending.edit.is_some() || !edit.is_empty() => {
                 return Err(CatalogError::ChangeInProgress { name: name.clone() });
             }

@@ -109,7 +109,7 @@ impl CatalogState {
         Ok((CatalogReply::Reshardings(vec![resharding]), Some(change)))
     }
 
-    /// Adds an empty range with the plugin, the settings and the learners of `model`.
+    /// Adds an empty range with the plugin, the settings and the learners of `template`.
     fn add_range(
         &mut self,
         sharded: &mut ShardedGroup,
@@ -237,7 +237,8 @@ impl CatalogState {
         Ok((CatalogReply::Acknowledged, Some(format!("empty range {} deleted", range.name))))
     }
 
-    /// The new range starts without bounds, and fits itself to the map like a recovered one.
+    /// Replaces a lost range with an empty one. The new range starts without bounds, and adopts those in the
+    /// map, as a recovered range does.
     pub(super) fn replace_range(&mut self, name: &GroupName, nodes: &RangeNodes, time_ms: u64) -> Changed {
         let lost = self.known_group_named(name)?.clone();
         let mut sharded = self.known_sharded_of(&lost)?.clone();

@@ -69,18 +69,18 @@ impl CatalogState {
         self.group_named(name).or_else(|| self.sharded_named(name).map(|sharded| &sharded.record))
     }
 
-    /// The highest number that a resharding has had.
+    /// The highest sequence number assigned to a resharding so far.
     #[must_use]
     pub fn last_resharding(&self) -> u64 {
         self.sharded.last_resharding
     }
 
-    /// The record of a range's sharded group, and any other record itself.
+    /// Returns the sharded group's record if `group` is a range, and otherwise `group` itself.
     pub(super) fn whole_of<'a>(&'a self, group: &'a Group) -> &'a Group {
         self.sharded_of(group).map_or(group, |sharded| &sharded.record)
     }
 
-    /// Copies of all ranges if the record is that of a sharded group, and otherwise none.
+    /// Returns copies of a sharded group's ranges, or an empty list for any other record.
     pub(super) fn ranges_of(&self, record: &Group) -> Vec<Group> {
         let sharded = self.sharded(record.id).filter(|_| record.is_sharded());
         sharded
@@ -111,7 +111,7 @@ impl CatalogState {
         Ok((self.known_record(name)?.clone(), !changed.is_empty()))
     }
 
-    /// Makes a change of several steps, or none of them.
+    /// Runs a multi-step change, and restores the previous state if it fails.
     pub(super) fn atomically(&mut self, change: impl FnOnce(&mut Self) -> Changed) -> Changed {
         let before = self.clone();
         change(self).inspect_err(|_| *self = before)
@@ -154,7 +154,8 @@ impl CatalogState {
         Ok((CatalogReply::Group(record), Some(change)))
     }
 
-    /// Adds a valid group in place of `replaced` others, and returns its record. `adapt` gets each range and its place.
+    /// Adds a validated sharded group that replaces `replaced` groups in the tenant's quota, and returns its
+    /// record. `adapt` is called with each range's index and record.
     pub(super) fn add_sharded(
         &mut self,
         new: &NewSharded,
@@ -183,7 +184,8 @@ impl CatalogState {
             retired,
             ..around(self.known_group(id)?)
         };
-        // The source may have been in a rollout, which begins with the first range. One that differs was not reached.
+        // The source may have been in the middle of a rollout, which begins with the first range. A range
+        // that differs from the first had not been upgraded yet.
         let record = &mut sharded.record;
         let mut ranges = sharded.ranges.iter().filter_map(|range| self.group(range.group));
         let unreached =
@@ -255,7 +257,7 @@ pub(super) fn into_range(group: Group, origin: RangeOrigin) -> Group {
     Group { name: group.name.range(group.id), range: Some(Arc::new(origin)), ..group }
 }
 
-/// An ordered group that has `first` as its only range.
+/// Builds an ordered sharded group whose only range is `first`.
 fn around(first: &Group) -> ShardedGroup {
     let name = first.name.logical();
     ShardedGroup {

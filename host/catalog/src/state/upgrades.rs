@@ -1,4 +1,4 @@
-//! Which version a group is to run, until its own log says what came of that.
+//! Tracks plugin upgrades, from the request until the group's own log reports the outcome.
 
 use super::{
     CatalogState,
@@ -12,9 +12,9 @@ use crate::{
 use quorate_replica::ports::ActivationRecord;
 use quorate_types::{GroupId, GroupName, GroupSettings, Level, NodeId, PluginReference};
 
-/// What is said of an upgrade whose place another has taken.
+/// The failure message of an upgrade that a newer request replaced.
 const OVERTAKEN: &str = "another version was asked for before it was activated";
-/// What is said of an upgrade that was given up.
+/// The failure message of a canceled upgrade.
 const CANCELLED: &str = "it was given up before it was activated";
 
 impl CatalogState {
@@ -55,7 +55,7 @@ impl CatalogState {
         Ok((CatalogReply::Group(group), Some(change)))
     }
 
-    /// A published plugin that can take over the group's state.
+    /// Looks up a published plugin, and checks that it is the same kind of machine as the group's.
     pub(super) fn plugin_for(
         &self,
         group: &Group,
@@ -118,8 +118,10 @@ impl CatalogState {
         group.range.is_some() || self.level() >= Level::RELEASE_0_4
     }
 
-    /// The group's own log says what it runs: whatever was wanted, or given up, meanwhile. What it says of an
-    /// earlier entry may come late, from a leader of then, and is only history.
+    /// Records the outcome of an activation. The group's own log is authoritative, even if the upgrade was
+    /// canceled or superseded in the meantime.
+    ///
+    /// A former leader's report of an earlier activation may arrive late, and then only updates the history.
     pub(super) fn note_activation(
         &mut self,
         id: GroupId,
@@ -144,7 +146,7 @@ impl CatalogState {
             upgrade.outcome = Some(outcome);
             (upgrade.to.clone(), upgrade.digest)
         } else {
-            // Asked for in a time that the catalog has lost.
+            // The request was lost in a recovery of the catalog, so reconstruct it.
             let published = self.plugin_with_digest(record.plugin);
             let Some(published) = published.filter(|_| record.number > group.upgrades_asked) else {
                 return Ok((CatalogReply::Group(group), None));
@@ -161,12 +163,13 @@ impl CatalogState {
             request(&mut group, upgrade);
             of
         };
-        // Also after a plugin upgrade: a cancelled reconfiguration before it may have been applied unreported.
+        // Do this after a plugin upgrade too: an earlier canceled reconfiguration may have been applied
+        // without being reported.
         if let Some(settings) = settings.filter(|_| !is_late) {
             adopt_settings(&mut group, settings);
         }
         if let Some(edit) = &record.edit {
-            // Likewise, a cancelled plugin upgrade before it.
+            // An earlier canceled plugin upgrade may also have been applied without being reported.
             let running = group.upgrades.iter().rfind(|upgrade| upgrade.digest == record.plugin);
             if let Some(running) = running.filter(|_| !is_late && record.plugin != group.digest) {
                 (group.plugin, group.digest) = (running.to.clone(), running.digest);
@@ -203,13 +206,13 @@ impl CatalogState {
     }
 }
 
-/// Ends an upgrade that is under way, without it.
+/// Marks an upgrade as failed before activation, unless it already has an outcome.
 pub(super) fn give_up(upgrade: &mut Upgrade, why: &str, time_ms: u64) {
     let failure = Some(cut(why, FAILURE_BYTES_MAX));
     upgrade.outcome.get_or_insert(UpgradeOutcome { index: None, time_ms, failure });
 }
 
-/// Records an upgrade as the group's newest, and forgets the oldest of its kind if there are too many.
+/// Records an upgrade as the group's newest. Drops the oldest of its kind if the history is full.
 pub(super) fn request(group: &mut Group, upgrade: Upgrade) {
     let reconfigures = upgrade.edit.is_some();
     let is_of_kind = |other: &Upgrade| other.edit.is_some() == reconfigures;

@@ -1,4 +1,4 @@
-//! Replicas that are broken, and what takes their place.
+//! Tests of alarms for broken replicas, and of their replacement.
 
 use super::fixtures::{
     complete, create, drain, edit, furnished, group, must, note_broken, set_members, voters,
@@ -6,7 +6,7 @@ use super::fixtures::{
 use crate::{CatalogState, limits::GROUP_ALARMS_MAX};
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
 
-/// The group `acme/a`, number 1, on nodes 1, 2, 3 of four as replicas 1, 2, 3.
+/// Returns a catalog of four nodes, with the group `acme/a` (ID 1) as replicas 1, 2, 3 on nodes 1, 2, 3.
 fn three_of_four() -> CatalogState {
     let mut state = furnished();
     must(&mut state, [create("acme/a", "acme/kv@1", &[1, 2, 3])]);
@@ -31,7 +31,7 @@ fn a_broken_replica_is_removed_and_then_added_again_under_a_new_number() {
     assert_eq!((alarm.what.as_str(), alarm.raised_ms), ("it is wrong", 1_234));
     let read = CatalogState::decode(&state.encode()).expect("just written");
     assert_eq!(group(&read, "acme/a"), group(&state, "acme/a"), "what is to be added as well");
-    // Told again, as after a restart of its node.
+    // A duplicate report, as after a restart of the replica's node.
     must(&mut state, [note_broken(3, 3, true), complete(1, 1)]);
     let read = CatalogState::decode(&state.encode()).expect("just written");
     assert_eq!(read.encode(), state.encode());
@@ -40,7 +40,7 @@ fn a_broken_replica_is_removed_and_then_added_again_under_a_new_number() {
     assert_eq!(between.members, [voter(1, 1), voter(2, 2)]);
     assert_eq!(wanted(&state), [voter(1, 1), voter(2, 2), voter(4, 3)]);
     assert_eq!(between.alarms[0].ended_ms, 0, "its node has none yet");
-    // The leader tells of the first once more: it is another change by now.
+    // The leader reports change 1 again, which must not complete change 2.
     must(&mut state, [complete(1, 1), complete(1, 2)]);
     let after = group(&state, "acme/a");
     assert_eq!((after.members, after.change), (vec![voter(1, 1), voter(2, 2), voter(4, 3)], None));
@@ -108,7 +108,7 @@ fn one_that_is_to_become_a_member_is_exchanged_at_once() {
     );
     must(&mut state, [note_broken(4, 4, true)]);
     assert_eq!(wanted(&state), [voter(1, 1), voter(2, 2), voter(5, 4)], "once");
-    // A leader that has not heard of it believes the change to have come about with the first one.
+    // A leader that has not seen the substitution reports the old change as complete.
     must(&mut state, [complete(1, 1)]);
     assert_eq!(group(&state, "acme/a").members, [voter(1, 1), voter(2, 2), voter(3, 3)]);
     must(&mut state, [complete(1, 2)]);

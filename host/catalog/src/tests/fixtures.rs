@@ -1,4 +1,4 @@
-//! A catalog to change, and short words for changes.
+//! Test fixtures: a sample catalog, and constructors for changes.
 
 use crate::{
     CatalogCommand, CatalogError, CatalogReply, CatalogState, Change, Group, MembersEdit, NewGroup,
@@ -127,7 +127,7 @@ pub(super) fn prepared(group: u64, number: u64, node: u64) -> Change {
     Change::NotePrepared { group: GroupId(group), number, node: NodeId(node), failure: None }
 }
 
-/// What came of an activation, at entry 100 and its number.
+/// Reports the outcome of upgrade `number`, activated at index 100 + `number`.
 pub(super) fn activated(group: u64, number: u64, bytes: &[u8], failure: Option<&str>) -> Change {
     let (plugin, failure) = (PluginDigest::of(bytes), failure.map(str::to_owned));
     let record =
@@ -139,7 +139,7 @@ pub(super) fn remove_node(node: u64) -> Change {
     Change::RemoveNode { node: NodeId(node) }
 }
 
-/// These nodes read what this version does.
+/// Raises the level to the highest that this release supports, on behalf of these nodes.
 pub(super) fn raise(readers: &[u64]) -> Change {
     Change::RaiseLevel {
         level: Level::READ,
@@ -150,12 +150,12 @@ pub(super) fn raise(readers: &[u64]) -> Change {
     }
 }
 
-/// The cluster that a node with this folder has founded.
+/// Returns the ID of a cluster that was bootstrapped by one node with this data directory ID.
 pub(super) fn cluster(folder: u64) -> ClusterId {
     ClusterId::of("test", &[(NodeId(1), FolderId(folder))].into())
 }
 
-/// One change, by somebody, at index 9.
+/// Applies a change at index 9, with the actor `ada` and no requester.
 pub(super) fn change(state: &mut CatalogState, change: Change) -> Result<CatalogReply, CatalogError> {
     let position = Position { index: 9, ordinal: 1, time_ms: 1_234 };
     state.apply(position, &CatalogCommand { actor: "ada".into(), change, requester: None })
@@ -173,14 +173,14 @@ pub(super) fn group(state: &CatalogState, name: &str) -> Group {
     state.group_named(&name.parse().expect("a name")).expect("it was created").clone()
 }
 
-/// Four nodes and a plugin.
+/// Returns a catalog with four nodes and the plugin `acme/kv@1`.
 pub(super) fn furnished() -> CatalogState {
     let mut state = CatalogState::default();
     must(&mut state, [register(1), register(2), register(3), register(4), publish("acme/kv@1", b"kv 1")]);
     state
 }
 
-/// What a node should do about all groups.
+/// Reconciles a node against all groups in the catalog.
 pub(super) fn reconcile(
     state: &CatalogState,
     node: NodeId,

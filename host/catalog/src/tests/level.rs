@@ -1,3 +1,5 @@
+//! Tests of raising the cluster's protocol level.
+
 use super::{
     changes::refused,
     fixtures::{ENGINE, change, cluster, must, raise, register, register_as},

@@ -1,4 +1,4 @@
-//! The catalog as a machine: under a real replica, over restarts and checkpoints.
+//! Tests of the catalog plugin running in a real replica, across restarts and checkpoints.
 
 use super::fixtures::{create, publish, register};
 use crate::{
@@ -31,7 +31,7 @@ impl Host {
         Self { handle, memory: memory.expect("what is on its disk is its own") }
     }
 
-    /// Opens it again from its disk, with a handle that knows nothing.
+    /// Reopens the replica from its disk, with a new, empty handle.
     fn restarted(&self) -> Self {
         let mut host = Self::open(self.memory.disk.clone());
         host.memory.catch_up().expect("no fault");

@@ -1,3 +1,5 @@
+//! Unit tests of the catalog.
+
 mod access;
 mod broken;
 mod changes;

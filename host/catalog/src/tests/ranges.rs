@@ -1,4 +1,4 @@
-//! Sharded groups. The group `acme/s` starts with the ranges 2, 3 and so on.
+//! Tests of sharded groups. The ranges of `acme/s` have IDs starting at 2.
 
 use super::{
     fixtures::{activated, cancel, create, delete, ids, publish, remove_plugin, rollback, upgrade},

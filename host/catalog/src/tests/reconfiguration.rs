@@ -1,4 +1,4 @@
-//! Requests for another execution version or other limits.
+//! Tests of changing a group's execution version or limits.
 
 use super::{
     changes::refused,
@@ -27,7 +27,7 @@ fn reconfigure(execution: Option<ExecutionVersion>, limits: &[(&str, u64)]) -> C
     Change::ReconfigureGroup { name: "acme/a".parse().unwrap(), edit }
 }
 
-/// The report of the group's leader on the last request.
+/// Builds the leader's report on the outcome of the latest request.
 fn outcome(state: &CatalogState, failure: Option<&str>) -> Change {
     let group = group(state, "acme/a");
     let last = group.upgrades.last().unwrap();
@@ -92,7 +92,7 @@ fn a_failed_or_cancelled_request_changes_no_setting() {
     let after = group(&state, "acme/a");
     assert_eq!((after.settings(), after.upgrade()), (GroupSettings::default(), None));
 
-    // The cancelled request was already on its way into the group's log.
+    // The canceled request was already in flight to the group's log.
     let report = outcome(&state, None);
     must(&mut state, [report]);
     assert_eq!(group(&state, "acme/a").limits.fuel_per_command, 30_000);

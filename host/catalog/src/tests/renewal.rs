@@ -1,4 +1,4 @@
-//! What is done about a replica that is broken.
+//! Tests of the decision whether and when to replace a broken replica.
 
 use super::fixtures::{complete, create, edit, furnished, group, must, note_broken, set_members, voters};
 use crate::{Group, Renewal};

@@ -1,3 +1,5 @@
+//! Tests of encoding and decoding the catalog's commands, replies, errors and snapshots.
+
 use super::fixtures::{
     activated, cancel, checkpoints, complete, create, delete, drain, edit, furnished, group, learners, must,
     note_broken, note_recovery, prepared, publish, raise, register, remove_node, remove_plugin, rollback,
@@ -95,7 +97,7 @@ fn every_limit_of_a_group_is_carried() {
         panic!("it creates a group")
     };
     let defaults = create.limits.expect("limits");
-    // Were one left out, it would be 0, which none of these limits is.
+    // An omitted limit would be 0, and none of these limits is 0.
     for field in format!("{defaults:?}").split(',') {
         assert!(!field.trim_end_matches([' ', '}']).ends_with(": 0"), "{field}");
     }
@@ -147,7 +149,7 @@ fn a_state_reads_back_as_it_was_written() {
     assert_eq!((change.wanted.len(), change.leaving.len()), (1, 1));
     let mut read = CatalogState::decode(&state.encode()).expect("just written");
     assert_eq!(read, state);
-    // What is not visible is there as well: the numbers go on.
+    // The private ID counters are restored too.
     for state in [&mut state, &mut read] {
         must(state, [create("acme/c", "acme/kv@1", &[1])]);
     }

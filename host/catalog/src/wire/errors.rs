@@ -1,4 +1,4 @@
-//! Why a change was refused.
+//! Protobuf conversions for `CatalogError`.
 
 use super::{digest, digest_bytes, malformed, parse};
 use crate::CatalogError;

@@ -1,4 +1,4 @@
-//! Members of groups, and changes of them.
+//! Protobuf conversions for group members, membership changes and alarms.
 
 use super::{malformed, nodes, numbers, parse};
 use crate::{Alarm, CatalogError, Change, MembersChange, MembersEdit};
@@ -16,7 +16,7 @@ fn wire_role(role: MemberRole) -> i32 {
 
 fn role(member: &v1::Member) -> MemberRole {
     match member.role() {
-        // As members were written when there were no learners.
+        // Records that predate learners have no role.
         v1::MemberRole::Voter | v1::MemberRole::Unspecified => MemberRole::Voter,
         v1::MemberRole::Learner => MemberRole::Learner,
         v1::MemberRole::Witness => MemberRole::Witness,

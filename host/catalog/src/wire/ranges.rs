@@ -1,4 +1,4 @@
-//! Sharded groups and their changes.
+//! Protobuf conversions for sharded groups and their changes.
 
 use super::{malformed, nodes, numbers, parse};
 use crate::{

@@ -1,4 +1,4 @@
-//! Changes of the version that a group runs.
+//! Protobuf conversions for upgrades and their activations.
 
 use super::{digest, digest_bytes, nodes, numbers, optional, parse};
 use crate::{CatalogError, Change, Upgrade, UpgradeOutcome};
@@ -7,7 +7,7 @@ use quorate_replica::ports::ActivationRecord;
 use quorate_types::{GroupId, GroupSettings};
 use std::sync::Arc;
 
-/// A text that is missing when it is empty.
+/// Maps an empty string to `None`.
 pub(super) fn text(text: String) -> Option<String> {
     Some(text).filter(|text| !text.is_empty())
 }

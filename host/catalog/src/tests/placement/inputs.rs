@@ -1,3 +1,5 @@
+//! Tests of the placement driver's inputs: settings, labels, drains and group preferences.
+
 use super::{Catalog, label, moving, pause, prefer, request_drain, settings, spread};
 use crate::{
     CatalogError, Change, Drain, LifecycleChange, NewImport, PlacementChange, Source,

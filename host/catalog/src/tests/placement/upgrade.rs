@@ -1,3 +1,5 @@
+//! Tests of upgrading a cluster to the protocol level that enables placement.
+
 use super::{Catalog, pause, raise};
 use crate::{
     Change,
