@@ -23,7 +23,7 @@ use std::{
 pub fn catalog_group() -> GroupInfo {
     GroupInfo {
         id: GroupId::CATALOG,
-        name: "quorate/catalog".parse().expect("two parts of lower-case letters are a name"),
+        name: "quorate/catalog".parse().expect("the catalog's name is valid"),
     }
 }
 

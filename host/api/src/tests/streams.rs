@@ -43,10 +43,10 @@ struct Found {
 
 impl Submit for Found {
     fn hand_on(&mut self, commands: Vec<Placed>) -> Vec<submit_stream::Outcome> {
-        self.group.together.lock().expect("no test panics with it").push(commands.len());
+        self.group.together.lock().expect("the lock is not poisoned").push(commands.len());
         let mut refused: Vec<submit_stream::Outcome> = Vec::new();
         for Placed { place, command, .. } in commands {
-            let Command::Apply { bytes, .. } = command else { panic!("no test has a session") };
+            let Command::Apply { bytes, .. } = command else { panic!("these tests use no sessions") };
             // Like a real group, refuse the rest of the batch once the inbox is full.
             let is_full = refused
                 .iter()
@@ -70,7 +70,7 @@ impl Submit for Found {
 impl Group {
     /// Returns the commands that the group accepted, in order.
     fn handed_on(&self) -> MutexGuard<'_, Vec<Bytes>> {
-        self.handed_on.lock().expect("no test panics with it")
+        self.handed_on.lock().expect("the lock is not poisoned")
     }
 
     /// Answers the pending `hold…` commands.
@@ -199,7 +199,7 @@ async fn commands_are_handed_on_and_answered_in_order_without_waiting_for_each_o
     assert!(end.is_ok());
     assert_eq!(answers, expected(&[(1, "hold a"), (2, "b"), (3, "c")]));
     assert_eq!(*client.group.handed_on(), ["hold a", "b", "c"]);
-    assert_eq!(*client.group.together.lock().expect("no panic"), [3], "what has come goes on together");
+    assert_eq!(*client.group.together.lock().expect("the lock is not poisoned"), [3], "queued commands are submitted as one batch");
 }
 
 #[tokio::test]
@@ -260,7 +260,7 @@ async fn a_stream_of_an_unknown_group_ends_with_the_reason() {
     client.send_to("acme/nowhere", "a");
     let (answers, end) = client.rest().await;
     assert!(answers.is_empty());
-    let info = end.expect_err("an end").get_details_error_info().expect("an ErrorInfo");
+    let info = end.expect_err("the stream fails").get_details_error_info().expect("an ErrorInfo");
     assert_eq!(info.reason, reason::GROUP_NOT_FOUND);
 }
 
@@ -288,7 +288,7 @@ async fn a_node_that_stops_answers_what_is_in_flight_and_says_so() {
     let (answers, end) = client.rest().await;
     drop(requests);
     assert_eq!(answers, expected(&[(1, "hold a")]));
-    let info = end.expect_err("an end").get_details_error_info().expect("an ErrorInfo");
+    let info = end.expect_err("the stream fails").get_details_error_info().expect("an ErrorInfo");
     assert_eq!(info.reason, reason::SHUTTING_DOWN);
     assert!(client.gate.empty(Duration::from_secs(60)).await);
     assert!(client.gate.enter().is_err());
@@ -304,7 +304,7 @@ async fn who_reads_no_answers_keeps_no_stream_that_has_to_end() {
         tokio::task::yield_now().await;
     }
     client.gate.close();
-    assert!(client.gate.empty(Duration::from_secs(60)).await, "it waits for room");
+    assert!(client.gate.empty(Duration::from_secs(60)).await, "the stream is still blocked on its full response buffer");
 }
 
 #[tokio::test]

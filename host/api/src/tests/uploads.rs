@@ -36,9 +36,9 @@ async fn refused(parts: Vec<Part>) -> (String, String) {
 async fn chunks_are_put_together_in_order() {
     let digest = PluginDigest::of(b"abcdef");
     let bytes =
-        receive(vec![header(6, digest.as_bytes()), chunk(b"abc"), chunk(b"def")]).await.expect("good");
+        receive(vec![header(6, digest.as_bytes()), chunk(b"abc"), chunk(b"def")]).await.expect("a valid upload");
     assert_eq!(bytes, "abcdef");
-    assert_eq!(receive(vec![header(0, b"")]).await.expect("empty is not the upload's fault"), "");
+    assert_eq!(receive(vec![header(0, b"")]).await.expect("an empty upload is well-formed"), "");
 }
 
 #[tokio::test]
@@ -65,14 +65,14 @@ async fn a_large_plugin_is_not_hashed_where_others_wait() {
     const CHUNKS: usize = 8;
     let one = Bytes::from(vec![7; UPLOAD_CHUNK_BYTES_MAX]);
     let plugin = one.repeat(CHUNKS);
-    let size_bytes = u64::try_from(plugin.len()).expect("it fits");
+    let size_bytes = u64::try_from(plugin.len()).expect("the size fits in u64");
     let begin = header(size_bytes, PluginDigest::of(&plugin).as_bytes());
     let parts = iter::once(begin).chain(iter::repeat_n(Part::Chunk(one), CHUNKS));
     let messages = parts.map(|part| Ok(UploadPluginRequest { part: Some(part) }));
     let mut receiving = pin!(upload::receive(futures::stream::iter(messages), plugin.len(), |_| Ok(())));
     // All chunks are available, so only the hashing can still be pending.
     assert!(futures::poll!(receiving.as_mut()).is_pending());
-    receiving.await.expect("good");
+    receiving.await.expect("a valid upload");
 }
 
 #[tokio::test]

@@ -21,13 +21,13 @@ fn refused(request: &v1::CreateGroupRequest) -> (&'static str, String) {
 
 #[test]
 fn a_group_is_created_with_defaults_for_what_is_not_said() {
-    let group = validate::create_group(&create()).expect("good");
+    let group = validate::create_group(&create()).expect("a valid request");
     assert_eq!((group.replicas, group.nodes.len()), (None, 0));
     assert_eq!(group.limits, quorate_replica::ports::GroupLimits::default());
 
     let limits = v1::GroupLimits { events_per_command_max: Some(0), ..v1::GroupLimits::default() };
     let request = v1::CreateGroupRequest { nodes: vec![3, 1], limits: Some(limits), ..create() };
-    let group = validate::create_group(&request).expect("good");
+    let group = validate::create_group(&request).expect("a valid request");
     assert_eq!((group.replicas, group.nodes), (Some(2), vec![NodeId(1), NodeId(3)]));
     assert_eq!(group.limits.events_per_command_max, 0);
 }
@@ -61,13 +61,13 @@ fn a_group_that_cannot_be_is_refused_with_the_field_named() {
 fn pages_follow_each_other_without_gap_or_repetition() {
     let all = || vec!["c", "a", "e", "b", "d"];
     let name = |item: &&str| (*item).to_owned();
-    let (first, token) = validate::page(all(), name, 2, "").expect("good");
+    let (first, token) = validate::page(all(), name, 2, "").expect("a valid page");
     assert_eq!((first, token.as_str()), (vec!["a", "b"], "b"));
-    let (second, token) = validate::page(all(), name, 2, &token).expect("good");
+    let (second, token) = validate::page(all(), name, 2, &token).expect("a valid page");
     assert_eq!((second, token.as_str()), (vec!["c", "d"], "d"));
-    let (last, token) = validate::page(all(), name, 2, &token).expect("good");
+    let (last, token) = validate::page(all(), name, 2, &token).expect("a valid page");
     assert_eq!((last, token.as_str()), (vec!["e"], ""));
-    let (exact, token) = validate::page(all(), name, 5, "").expect("good");
+    let (exact, token) = validate::page(all(), name, 5, "").expect("a valid page");
     assert_eq!((exact.len(), token.as_str()), (5, ""));
     let size = u32::try_from(PAGE_SIZE_MAX).expect("small") + 1;
     assert!(validate::page(all(), name, size, "").is_err());
@@ -75,8 +75,8 @@ fn pages_follow_each_other_without_gap_or_repetition() {
 
 #[test]
 fn a_tenant_is_checked_like_a_part_of_a_name() {
-    assert_eq!(validate::tenant("").expect("none"), None);
-    assert_eq!(validate::tenant("acme").expect("one"), Some("acme"));
+    assert_eq!(validate::tenant("").expect("an empty filter is valid"), None);
+    assert_eq!(validate::tenant("acme").expect("a valid tenant"), Some("acme"));
     assert!(matches!(validate::tenant("a/b"), Err(ApiError::Name { field: "tenant", .. })));
 }
 
@@ -88,12 +88,12 @@ fn a_quota_leaves_groups_the_least_that_they_can_have() {
     };
     let refused = tenancy::quotas(quotas(65_535)).expect_err("no group could be created").to_string();
     assert!(refused.contains("65535 is too low for memory_bytes_max: the minimum is 65536"), "{refused}");
-    assert_eq!(tenancy::quotas(quotas(65_536)).expect("good").limits_max["memory_bytes_max"], 65_536);
+    assert_eq!(tenancy::quotas(quotas(65_536)).expect("a valid quota").limits_max["memory_bytes_max"], 65_536);
 }
 
 #[test]
 fn a_watcher_names_a_bounded_number_of_topics() {
-    assert!(watch::topics(Vec::new()).expect("all").matches("any"));
+    assert!(watch::topics(Vec::new()).expect("an empty filter is valid").matches("any"));
     assert!(watch::topics(vec!["t".to_owned(); 64]).is_ok());
     assert!(watch::topics(vec!["t".to_owned(); 65]).is_err());
 }
@@ -109,7 +109,7 @@ fn how_fresh_a_query_is_to_be_is_said_once() {
         (Wire::Local, 0, Consistency::Local),
         (Wire::Bounded, 250, bounded),
     ] {
-        assert_eq!(validate::consistency(asked.into(), staleness_ms).expect("good"), expected);
+        assert_eq!(validate::consistency(asked.into(), staleness_ms).expect("a valid combination"), expected);
     }
     for (asked, staleness_ms) in [(Wire::Bounded, 0), (Wire::Bounded, 3_600_001), (Wire::Local, 1)] {
         assert!(validate::consistency(asked.into(), staleness_ms).is_err(), "{asked:?} {staleness_ms}");

@@ -40,15 +40,15 @@ fn event(position: Position, topic: &str) -> GroupEvent {
 #[tokio::test]
 async fn a_watcher_gets_the_events_of_its_topics_and_is_told_what_it_missed() {
     let (events, receiver) = channel(4);
-    let topics = watch::topics(vec!["wanted".to_owned()]).expect("one");
-    let permit = Arc::new(Semaphore::new(1)).try_acquire_owned().expect("room");
+    let topics = watch::topics(vec!["wanted".to_owned()]).expect("a valid filter");
+    let permit = Arc::new(Semaphore::new(1)).try_acquire_owned().expect("a free permit");
     let mut messages = start(receiver, topics, Gate::default(), permit);
-    let mut next = async || messages.next().await.expect("no end").expect("no error").message;
+    let mut next = async || messages.next().await.expect("the stream is open").expect("no error").message;
     assert_eq!(next().await, Some(started()));
     let emit = |topic: &str, index: u64| {
         let position = Position { index, ordinal: 0, time_ms: 0 };
         let event = event(position, topic);
-        events.send(WatchItem::Event(event)).expect("somebody watches");
+        events.send(WatchItem::Event(event)).expect("the watch is subscribed");
     };
     emit("unwanted", 1);
     emit("wanted", 2);
@@ -70,7 +70,7 @@ async fn what_has_come_meanwhile_goes_on_together_and_in_order() {
     for index in 1..=EVENTS {
         let position = Position { index, ..Position::default() };
         let event = event(position, "x");
-        events.send(WatchItem::Event(event)).expect("somebody watches");
+        events.send(WatchItem::Event(event)).expect("the watch is subscribed");
     }
     drop(events);
     let (mut indexes, mut wakes) = (Vec::new(), 0);
@@ -86,7 +86,7 @@ async fn what_has_come_meanwhile_goes_on_together_and_in_order() {
         }
     }
     assert_eq!(indexes, (1..=EVENTS).collect::<Vec<_>>());
-    assert!(wakes < 50, "{wakes} for {EVENTS} events");
+    assert!(wakes < 50, "{wakes} wakeups for {EVENTS} events");
 }
 
 #[tokio::test]
@@ -103,11 +103,11 @@ async fn who_reads_nothing_keeps_no_watch_that_has_to_end() {
     let _unread = start(receiver, Topics::default(), gate, held);
     for _ in 0..EVENTS {
         let event = event(Position::default(), "x");
-        events.send(WatchItem::Event(event)).expect("somebody watches");
+        events.send(WatchItem::Event(event)).expect("the watch is subscribed");
     }
     // Let the watch block on its full channel.
     tokio::time::sleep(Duration::from_millis(50)).await;
     drop(revoke);
-    let ended = timeout(PATIENCE, released).await.expect("what it holds is given back");
-    assert!(ended.is_err(), "nobody sends anything");
+    let ended = timeout(PATIENCE, released).await.expect("the watch drops its guard");
+    assert!(ended.is_err(), "the guard is dropped without sending");
 }

@@ -82,7 +82,7 @@ impl CatalogState {
         }
         // IDs must never be reused, because the previous owner may have left data on a disk.
         let is_kept = self.last_group >= given.0 && self.last_replica >= given.1;
-        assert!(is_kept, "numbers up to {given:?} were given out, and would be again");
+        assert!(is_kept, "the last group and replica IDs fell below {given:?}, so IDs would be reused");
         if let Some(change) = change {
             self.remember(AuditRecord { position, actor: command.actor.clone(), change, requester, tenant });
         }

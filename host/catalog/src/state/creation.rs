@@ -97,7 +97,7 @@ impl CatalogState {
     }
 
     pub(super) fn add_group(&mut self, group: &Group) {
-        assert!(self.group(group.id).is_none(), "ID {} was given to a group before", group.id);
+        assert!(self.group(group.id).is_none(), "group ID {} is already in use", group.id);
         self.last_group = group.id.0;
         self.last_replica =
             group.members.iter().map(|member| member.replica.0).fold(self.last_replica, u64::max);

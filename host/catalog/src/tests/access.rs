@@ -189,7 +189,7 @@ fn who_shows_no_token_is_refused_once_one_is_required_whatever_an_older_catalog_
     assert_eq!(ask(&state, Security::default()), Err(Denied::TokenMissing));
     assert_eq!(ask(&old, required), Err(Denied::TokenMissing), "a node that starts from an old snapshot");
     must(&mut state, [set_security(SecurityStep::Open)]);
-    assert_eq!(ask(&state, required), Ok(()), "what is on disk is older");
+    assert_eq!(ask(&state, required), Ok(()), "the persisted setting is older than the catalog's");
     for act in [Act::CheckHealth, Act::WatchHealth] {
         let at = At { kept: required, ..At::default() };
         assert!(old.allow(&caller(Who::Anyone), act, Anything, &at).is_ok(), "load balancers have no tokens");
@@ -204,7 +204,7 @@ fn the_catalog_knows_which_nodes_have_noted_that_tokens_may_be_asked_for() {
     let audit = state.audit().count();
     must(&mut state, [note(4), note(4)]);
     assert!(state.access().is_security_kept_by(NodeId(4)) && !state.access().is_security_kept_by(NodeId(3)));
-    assert_eq!(state.audit().count(), audit, "nobody has asked for that");
+    assert_eq!(state.audit().count(), audit, "internal bookkeeping is not audited");
     assert_eq!(refused(&mut state, note(9)), CatalogError::NodeUnknown { node: NodeId(9) });
     must(&mut state, [remove_node(4)]);
     assert!(!state.access().is_security_kept_by(NodeId(4)));
@@ -224,17 +224,17 @@ fn what_a_node_passes_on_is_decided_by_the_right_of_whoever_asked() {
     };
     let ask = |state: &CatalogState, token, change| ask_from(state, token, "10.0.0.9:1", change);
     let register = || super::fixtures::register(1);
-    assert!(ask(&state, None, register()), "nodes do that by themselves");
+    assert!(ask(&state, None, register()), "nodes register without a requester");
     assert!(!ask(&state, None, delete("acme/a")) && !ask(&state, Some(2), delete("acme/a")));
     assert!(ask(&state, Some(3), delete("acme/a")) && !ask(&state, Some(3), delete("other/b")));
     assert!(!ask(&state, Some(0), create_token(Grant::Admin)), "without a token");
-    assert!(ask_from(&state, Some(0), "", create_token(Grant::Admin)), "from the node's own machine");
+    assert!(ask_from(&state, Some(0), "", create_token(Grant::Admin)), "a local client needs no token");
     assert!(!ask(&state, Some(4), create_token(Grant::Admin)));
     must(&mut state, [access(AccessChange::RevokeToken { token: TokenId(3) })]);
     assert!(!ask(&state, Some(3), delete("acme/a")));
 
     let voters = || Change::ChangeOwnVoters { voters: vec![NodeId(1)], changes: 0 };
-    assert!(ask(&state, None, voters()), "a node that is new in the configuration has it made by itself");
+    assert!(ask(&state, None, voters()), "a newly configured node proposes this without a requester");
     assert!(ask(&state, Some(5), voters()) && !ask(&state, Some(4), voters()));
     must(&mut state, [access(AccessChange::RevokeToken { token: TokenId(5) })]);
     assert!(!ask(&state, Some(5), voters()));
@@ -259,7 +259,7 @@ fn what_is_paused_takes_no_commands_and_keeps_its_sessions() {
     must(&mut state, [edit(None, Some(true), None)]);
     refuses(&state);
     must(&mut state, [edit(None, Some(false), None), pause("acme/a", true), delete("acme/a")]);
-    assert_eq!(ask(&state, Act::Submit), Ok(()), "a group of the same name is another one");
+    assert_eq!(ask(&state, Act::Submit), Ok(()), "a new group with the same name is not paused");
 }
 
 #[test]
@@ -330,9 +330,9 @@ fn a_tenant_that_is_needed_stays_and_takes_its_plugins_and_tokens_with_it() {
     let mut state = with_tokens();
     let delete_tenant = || access(AccessChange::DeleteTenant { name: tenant("acme") });
     let in_use = |name: &str| CatalogError::TenantInUse { tenant: tenant("acme"), group: group(name) };
-    assert_eq!(refused(&mut state, delete_tenant()), in_use("other/b"), "it runs a plugin of the tenant");
+    assert_eq!(refused(&mut state, delete_tenant()), in_use("other/b"), "another tenant's group runs its plugin");
     must(&mut state, [delete("other/b")]);
-    assert_eq!(refused(&mut state, delete_tenant()), in_use("acme/a"), "only its own are left");
+    assert_eq!(refused(&mut state, delete_tenant()), in_use("acme/a"), "only the tenant's own group remains");
     must(&mut state, [delete("acme/a"), delete_tenant()]);
     assert_eq!((state.plugins().count(), state.access().tenants().count()), (0, 1));
     let left: Vec<u64> = state.access().tokens().map(|token| token.id.0).collect();
@@ -346,7 +346,7 @@ fn a_tenant_that_is_needed_stays_and_takes_its_plugins_and_tokens_with_it() {
 fn a_lost_token_is_revoked_by_the_one_that_takes_its_place() {
     let mut state = with_tokens();
     let Change::Access(AccessChange::CreateToken(new)) = create_token(Grant::Admin) else {
-        panic!("a token")
+        panic!("expected CreateToken")
     };
     let replace = |replaces| {
         access(AccessChange::CreateToken(NewToken { replaces: Some(TokenId(replaces)), ..new.clone() }))
@@ -426,16 +426,16 @@ fn every_act_has_a_method_of_its_own() {
 fn the_page_says_what_each_method_needs() {
     const TABLE_HEAD: &str = "| method | needs |\n| --- | --- |\n";
     let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/roles.md");
-    let page = std::fs::read_to_string(&path).expect("the page is there");
-    let (before, _) = page.split_once(TABLE_HEAD).expect("the page has the table");
+    let page = std::fs::read_to_string(&path).expect("roles.md exists");
+    let (before, _) = page.split_once(TABLE_HEAD).expect("roles.md has the table");
     let rows = Act::ALL.iter().map(|act| {
         let backup = if act.is_for_backups() { ", or backup" } else { "" };
         format!("| `{}` | {}{backup} |\n", act.method(), act.needs())
     });
     let expected = format!("{before}{TABLE_HEAD}{}", rows.collect::<String>());
     if std::env::var_os("QUORATE_WRITE_DOCS").is_some() {
-        std::fs::write(&path, expected).expect("the page can be written");
+        std::fs::write(&path, expected).expect("roles.md is writable");
     } else {
-        assert_eq!(page, expected, "QUORATE_WRITE_DOCS=1 cargo test -p quorate-catalog the_page writes it");
+        assert_eq!(page, expected, "roles.md is out of date: run QUORATE_WRITE_DOCS=1 cargo test -p quorate-catalog the_page");
     }
 }

@@ -30,23 +30,23 @@ fn a_broken_replica_is_removed_and_then_added_again_under_a_new_number() {
     assert_eq!((alarm.node, alarm.replica, alarm.ended_ms), (NodeId(3), ReplicaId(3), 0));
     assert_eq!((alarm.what.as_str(), alarm.raised_ms), ("it is wrong", 1_234));
     let read = CatalogState::decode(&state.encode()).expect("just written");
-    assert_eq!(group(&read, "acme/a"), group(&state, "acme/a"), "what is to be added as well");
+    assert_eq!(group(&read, "acme/a"), group(&state, "acme/a"), "the pending replacement survives a snapshot");
     // A duplicate report, as after a restart of the replica's node.
     must(&mut state, [note_broken(3, 3, true), complete(1, 1)]);
     let read = CatalogState::decode(&state.encode()).expect("just written");
     assert_eq!(read.encode(), state.encode());
-    assert_eq!(group(&read, "acme/a"), group(&state, "acme/a"), "alarms and all");
+    assert_eq!(group(&read, "acme/a"), group(&state, "acme/a"), "the alarms survive a snapshot");
     let between = group(&state, "acme/a");
     assert_eq!(between.members, [voter(1, 1), voter(2, 2)]);
     assert_eq!(wanted(&state), [voter(1, 1), voter(2, 2), voter(4, 3)]);
-    assert_eq!(between.alarms[0].ended_ms, 0, "its node has none yet");
+    assert_eq!(between.alarms[0].ended_ms, 0, "the replacement has not joined yet");
     // The leader reports change 1 again, which must not complete change 2.
     must(&mut state, [complete(1, 1), complete(1, 2)]);
     let after = group(&state, "acme/a");
     assert_eq!((after.members, after.change), (vec![voter(1, 1), voter(2, 2), voter(4, 3)], None));
     assert_eq!((after.alarms.len(), after.alarms[0].ended_ms), (1, 1_234));
     must(&mut state, [note_broken(3, 3, true)]);
-    assert_eq!(group(&state, "acme/a").change, None, "it is not there any more");
+    assert_eq!(group(&state, "acme/a").change, None, "a report about the removed replica is ignored");
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn nothing_is_replaced_while_the_members_change() {
     let mut state = three_of_four();
     must(&mut state, [edit("acme/a", &voters(&[4]), &[], &[]), note_broken(3, 3, true)]);
     let group_now = group(&state, "acme/a");
-    assert_eq!(group_now.alarms.len(), 1, "but it is noted");
+    assert_eq!(group_now.alarms.len(), 1, "the alarm is raised");
     assert_eq!(wanted(&state).len(), 4);
     must(&mut state, [complete(1, 1), note_broken(3, 3, true)]);
     assert_eq!(wanted(&state), [voter(1, 1), voter(2, 2), voter(4, 4)]);
@@ -93,7 +93,7 @@ fn the_last_that_holds_the_data_is_never_removed() {
     let mut state = furnished();
     must(&mut state, [create("acme/a", "acme/kv@1", &[1]), note_broken(1, 1, true)]);
     let noted = group(&state, "acme/a");
-    assert_eq!((noted.alarms.len(), noted.change), (1, None), "an operator is needed");
+    assert_eq!((noted.alarms.len(), noted.change), (1, None), "an operator must intervene");
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn one_that_is_to_become_a_member_is_exchanged_at_once() {
     assert_eq!(group(&state, "acme/a").alarms[0].ended_ms, 0);
     assert!(
         !group(&state, "acme/a").placed().any(|member| member.replica == ReplicaId(4)),
-        "it is destroyed"
+        "the broken replica is destroyed"
     );
     must(&mut state, [note_broken(4, 4, true)]);
     assert_eq!(wanted(&state), [voter(1, 1), voter(2, 2), voter(5, 4)], "once");
@@ -132,7 +132,7 @@ fn a_change_whose_newcomer_gets_no_other_replica_is_taken_back() {
     must(&mut state, [set_members("acme/a", voters(&[1, 2, 4])), note_broken(4, 4, false)]);
     assert_eq!(wanted(&state), [voter(1, 1), voter(2, 2), voter(3, 3)]);
     let taken_back = group(&state, "acme/a");
-    assert!(taken_back.placed().any(|member| *member == voter(4, 4)), "raft may have it as a member");
+    assert!(taken_back.placed().any(|member| *member == voter(4, 4)), "Raft may already count it as a member");
     must(&mut state, [complete(1, 2)]);
     assert_eq!((wanted(&state).len(), group(&state, "acme/a").alarms[0].ended_ms), (3, 1_234));
 }
@@ -151,9 +151,9 @@ fn what_is_taken_back_does_not_want_a_broken_member_again() {
 fn a_change_that_would_have_no_majority_without_a_broken_member_is_taken_back() {
     let mut state = three_of_four();
     must(&mut state, [set_members("acme/a", voters(&[1, 3])), note_broken(3, 3, true)]);
-    assert_eq!(wanted(&state), [voter(1, 1), voter(2, 2)], "those that live, and then a new one");
+    assert_eq!(wanted(&state), [voter(1, 1), voter(2, 2)], "the healthy members remain until the replacement is added");
     must(&mut state, [complete(1, 1)]);
-    assert_eq!(group(&state, "acme/a").members.len(), 3, "that one is no more");
+    assert_eq!(group(&state, "acme/a").members.len(), 3, "the reverted change can no longer complete");
     must(&mut state, [complete(1, 2)]);
     assert_eq!(wanted(&state), [voter(1, 1), voter(2, 2), voter(4, 3)]);
 }
@@ -163,7 +163,7 @@ fn who_is_known_to_be_broken_counts_for_no_majority() {
     let mut state = three_of_four();
     must(&mut state, [note_broken(3, 3, false), note_broken(2, 2, true)]);
     let noted = group(&state, "acme/a");
-    assert_eq!((noted.alarms.len(), noted.change), (2, None), "one of three is left");
+    assert_eq!((noted.alarms.len(), noted.change), (2, None), "only one of three voters is healthy");
 }
 
 #[test]

@@ -20,8 +20,8 @@ use quorate_types::{
 #[track_caller]
 pub(super) fn refused(state: &mut CatalogState, refuse: Change) -> CatalogError {
     let before = state.clone();
-    let error = change(state, refuse).expect_err("it must be refused");
-    assert_eq!(*state, before, "a refused change changed something");
+    let error = change(state, refuse).expect_err("the change must be refused");
+    assert_eq!(*state, before, "a refused change modified the state");
     error
 }
 
@@ -42,7 +42,7 @@ fn registering_again_changes_nothing_and_keeps_the_status() {
     must(&mut state, [drain(2)]);
     let before = state.clone();
     must(&mut state, [register(2)]);
-    assert_eq!(state, before, "not even the audit trail grows at every start of a node");
+    assert_eq!(state, before, "a node restart must not add an audit record");
     must(&mut state, [register_as(2, "moved:2", ENGINE)]);
     assert_eq!(state.node(NodeId(2)).expect("registered").status, NodeStatus::Draining);
 }
@@ -60,11 +60,11 @@ fn a_node_that_comes_back_with_another_data_folder_is_refused() {
     let mut state = CatalogState::default();
     change(&mut state, register(1)).expect("a new node");
     let Change::RegisterNode { node, address, engine_fingerprint, .. } = register(1) else {
-        panic!("it registers");
+        panic!("expected RegisterNode");
     };
     let wiped = Change::RegisterNode { node, address, engine_fingerprint, folder: FolderId(7) };
     assert_eq!(refused(&mut state, wiped), CatalogError::OtherFolder { node: NodeId(1) });
-    change(&mut state, register_as(1, "10.0.0.9:7600", ENGINE)).expect("it has moved with its folder");
+    change(&mut state, register_as(1, "10.0.0.9:7600", ENGINE)).expect("a node may move together with its data directory");
 }
 
 #[test]
@@ -103,8 +103,8 @@ fn a_plugin_is_published_as_it_was_checked() {
 fn publishing_the_same_bytes_again_is_no_change() {
     let mut state = furnished();
     let before = state.clone();
-    let again = change(&mut state, publish("acme/kv@1", b"kv 1")).expect("the same");
-    let published = before.plugins().next().expect("one").clone();
+    let again = change(&mut state, publish("acme/kv@1", b"kv 1")).expect("the digest is the same");
+    let published = before.plugins().next().expect("one plugin").clone();
     assert_eq!((again, state), (CatalogReply::Plugin(published), before));
 }
 
@@ -175,7 +175,7 @@ fn a_group_has_what_it_was_created_with() {
         checkpoints: CheckpointMode::Background,
         placement: GroupPlacement::default(),
     });
-    let reply = change(&mut state, create).expect("in order");
+    let reply = change(&mut state, create).expect("a valid change");
     let group = group(&state, "acme/a");
     assert_eq!(reply, CatalogReply::Group(group.clone()));
     assert_eq!((&group.limits, group.created_ms), (&limits, 1_234));
@@ -248,8 +248,8 @@ fn a_limit_past_the_ceiling_is_refused_by_name() {
 fn a_deleted_group_leaves_a_tombstone_and_frees_its_name() {
     let mut state = furnished();
     must(&mut state, [create("acme/a", "acme/kv@1", &[1])]);
-    let reply = change(&mut state, delete("acme/a")).expect("it is there");
-    let tombstone = state.tombstones().next().expect("one").clone();
+    let reply = change(&mut state, delete("acme/a")).expect("the group exists");
+    let tombstone = state.tombstones().next().expect("one tombstone").clone();
     assert_eq!((tombstone.id, tombstone.deleted_ms), (GroupId(1), 1_234));
     assert_eq!(reply, CatalogReply::GroupDeleted(tombstone));
     assert_eq!((state.groups().count(), state.was_deleted(GroupId(1))), (0, true));
@@ -260,7 +260,7 @@ fn a_deleted_group_leaves_a_tombstone_and_frees_its_name() {
 #[test]
 fn a_group_from_the_future_or_the_catalog_itself_was_not_deleted() {
     let state = furnished();
-    assert!(!state.was_deleted(GroupId(1)), "not given out yet");
+    assert!(!state.was_deleted(GroupId(1)), "the ID is not assigned yet");
     assert!(!state.was_deleted(GroupId::CATALOG));
 }
 
@@ -273,7 +273,7 @@ fn the_audit_trail_says_who_changed_what_where() {
     let changes: Vec<&str> = state.audit().map(|record| record.change.as_str()).collect();
     assert_eq!(changes.len(), 6, "{changes:?}");
     assert!(changes[2].contains("acme/kv@1") && changes[3].contains("acme/a"), "{changes:?}");
-    let record = state.audit().next_back().expect("six");
+    let record = state.audit().next_back().expect("six records");
     assert_eq!(
         (record.actor.as_str(), record.position),
         ("ada", Position { index: 9, ordinal: 1, time_ms: 1_234 })
@@ -284,7 +284,7 @@ fn the_audit_trail_says_who_changed_what_where() {
 fn how_checkpoints_are_taken_can_be_changed() {
     let mut state = furnished();
     must(&mut state, [create("acme/a", "acme/kv@1", &[1])]);
-    let mode = |state: &CatalogState| state.groups().next().expect("one").checkpoints;
+    let mode = |state: &CatalogState| state.groups().next().expect("one group").checkpoints;
     assert_eq!(mode(&state), CheckpointMode::Background);
     must(&mut state, [checkpoints("acme/a", CheckpointMode::Inline)]);
     assert_eq!(mode(&state), CheckpointMode::Inline);
@@ -292,7 +292,7 @@ fn how_checkpoints_are_taken_can_be_changed() {
     assert!(last.contains("acme/a") && last.contains("inline"), "{last}");
     let written = state.audit().count();
     must(&mut state, [checkpoints("acme/a", CheckpointMode::Inline)]);
-    assert_eq!(state.audit().count(), written, "nothing was changed");
+    assert_eq!(state.audit().count(), written, "a repeated change adds no audit record");
     refused(&mut state, checkpoints("acme/b", CheckpointMode::Background));
 }
 
@@ -329,7 +329,7 @@ fn tombstones_and_the_audit_trail_forget_the_oldest_and_nodes_push_out_nothing_t
     let drain_for_ada = |state: &mut CatalogState, node, time_ms| {
         let requester = Some(Requester { token: None, from: "10.0.0.9:1".into() });
         let command = CatalogCommand { actor: "ada".into(), change: drain(node), requester };
-        state.apply(Position { index: 10, ordinal: 0, time_ms }, &command).expect("in order");
+        state.apply(Position { index: 10, ordinal: 0, time_ms }, &command).expect("a valid change");
     };
     drain_for_ada(&mut state, 3, 1_234);
     assert!(!state.audit_has_gap_after((1, 0)));
@@ -339,7 +339,7 @@ fn tombstones_and_the_audit_trail_forget_the_oldest_and_nodes_push_out_nothing_t
     assert_eq!((state.tombstones().count(), state.audit().count()), (TOMBSTONES_MAX, AUDIT_RECORDS_MAX + 1));
     assert_eq!(state.tombstones().next().map(|tombstone| tombstone.id), Some(GroupId(2)));
     assert!(state.audit_has_gap_after((1, 0)) && !state.audit_has_gap_after((10, 0)));
-    assert!(state.was_deleted(GroupId(1)), "known without its tombstone");
+    assert!(state.was_deleted(GroupId(1)), "the deletion is known without its tombstone");
     let by_people = |state: &CatalogState| -> Vec<String> {
         state.audit_behind(Some((9, 1))).iter().map(|record| record.change.clone()).collect()
     };

@@ -164,13 +164,13 @@ pub(super) fn change(state: &mut CatalogState, change: Change) -> Result<Catalog
 #[track_caller]
 pub(super) fn must(state: &mut CatalogState, changes: impl IntoIterator<Item = Change>) {
     for one in changes {
-        change(state, one).expect("it is in order");
+        change(state, one).expect("the change is accepted");
     }
 }
 
 #[track_caller]
 pub(super) fn group(state: &CatalogState, name: &str) -> Group {
-    state.group_named(&name.parse().expect("a name")).expect("it was created").clone()
+    state.group_named(&name.parse().expect("a name")).expect("the group exists").clone()
 }
 
 /// Returns a catalog with four nodes and the plugin `acme/kv@1`.

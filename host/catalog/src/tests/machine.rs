@@ -28,7 +28,7 @@ impl Host {
         let plugin = Arc::new(CatalogPlugin::new(handle.clone()));
         let start = disk.start(plugin, catalog_digest(), GroupLimits::default());
         let memory = InMemoryReplica::open_on(ReplicaStart { group: catalog_group(), ..start }, disk);
-        Self { handle, memory: memory.expect("what is on its disk is its own") }
+        Self { handle, memory: memory.expect("the disk holds this replica's data") }
     }
 
     /// Reopens the replica from its disk, with a new, empty handle.
@@ -59,14 +59,14 @@ fn readers_see_every_change_as_it_is_applied() {
     let mut host = Host::new();
     assert_eq!(host.handle.state().nodes().count(), 0);
     let before = host.handle.state();
-    host.change(register(1)).expect("in order");
+    host.change(register(1)).expect("a valid change");
     assert_eq!((host.handle.state().nodes().count(), before.nodes().count()), (1, 0));
 }
 
 #[test]
 fn refusals_come_as_rejections_and_are_not_published() {
     let mut host = Host::new();
-    host.change(register(1)).expect("in order");
+    host.change(register(1)).expect("a valid change");
     let before = host.handle.state();
     let error = host.change(create("acme/a", "acme/kv@1", &[1])).expect_err("no such plugin");
     assert!(matches!(error, CatalogError::PluginUnknown { .. }), "{error}");
@@ -81,13 +81,13 @@ fn a_checkpoint_never_shows_readers_an_empty_catalog_and_a_restart_finds_everyth
     for change in
         [register(1), register(2), publish("acme/kv@1", b"kv"), create("acme/a", "acme/kv@1", &[1, 2])]
     {
-        host.change(change).expect("in order");
+        host.change(change).expect("a valid change");
     }
     let before = host.handle.state();
     assert!(matches!(host.checkpoint(), CheckpointResult::Taken(_)));
     host.memory.disk.history.cut_through(host.memory.index());
     assert_eq!(host.handle.state(), before);
-    host.change(create("acme/b", "acme/kv@1", &[2])).expect("in order");
+    host.change(create("acme/b", "acme/kv@1", &[2])).expect("a valid change");
 
     let restarted = host.restarted();
     assert_eq!(restarted.handle.state(), host.handle.state());
@@ -97,7 +97,7 @@ fn a_checkpoint_never_shows_readers_an_empty_catalog_and_a_restart_finds_everyth
 #[test]
 fn a_fresh_instance_publishes_nothing_until_it_loads() {
     let mut host = Host::new();
-    host.change(register(1)).expect("in order");
+    host.change(register(1)).expect("a valid change");
     let plugin = CatalogPlugin::new(host.handle.clone());
     drop(plugin.start(&catalog_group(), &GroupLimits::default()).expect("no fault"));
     assert_eq!(host.handle.state().nodes().count(), 1);
@@ -106,20 +106,20 @@ fn a_fresh_instance_publishes_nothing_until_it_loads() {
 #[test]
 fn a_snapshot_that_is_none_is_refused() {
     let mut host = Host::new();
-    host.change(register(1)).expect("in order");
+    host.change(register(1)).expect("a valid change");
     assert!(matches!(host.checkpoint(), CheckpointResult::Taken(_)));
     let index =
         host.memory.disk.snapshots.newest().expect("no fault").expect("just taken").header.point.index;
     host.memory.disk.snapshots.replace_content(index, Bytes::from_static(b"nonsense"));
     let restarted = host.restarted();
-    assert_eq!(restarted.memory.disk.snapshots.indexes(), [index], "taken again, from the log");
+    assert_eq!(restarted.memory.disk.snapshots.indexes(), [index], "the snapshot is rebuilt from the log");
     assert_eq!(restarted.handle.state(), host.handle.state());
 }
 
 #[test]
 fn the_catalog_takes_no_queries_and_no_callbacks() {
     let mut host = Host::new();
-    host.change(register(1)).expect("in order");
+    host.change(register(1)).expect("a valid change");
     let plugin = CatalogPlugin::new(CatalogHandle::default());
     assert!(!plugin.has_lifecycle());
     let mut instance = plugin.start(&catalog_group(), &GroupLimits::default()).expect("no fault");

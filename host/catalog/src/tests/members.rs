@@ -23,7 +23,7 @@ fn voter(replica: u64, node: u64) -> Member {
 }
 
 fn under_way(state: &CatalogState) -> MembersChange {
-    group(state, "acme/a").change.expect("a change is under way")
+    group(state, "acme/a").change.expect("a change is pending")
 }
 
 fn on(state: &CatalogState, node: u64) -> Option<u64> {
@@ -42,7 +42,7 @@ fn a_node_that_is_added_gets_a_replica_with_a_new_number_before_it_is_a_member()
     must(&mut state, [complete(1, 1)]);
     let after = group(&state, "acme/a");
     assert_eq!((after.members.len(), after.change), (4, None));
-    assert_eq!(after.founders, before.founders, "its log begins as it did");
+    assert_eq!(after.founders, before.founders, "the initial members never change");
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn a_replica_that_is_wanted_again_before_it_went_keeps_its_number() {
     // The same holds for a replica that was still joining.
     must(&mut state, [edit("acme/a", &voters(&[4]), &[], &[]), edit("acme/a", &[], &[4], &[])]);
     assert_eq!(under_way(&state).leaving, [voter(4, 4)]);
-    assert_eq!(on(&state, 4), Some(4), "it may have become a member meanwhile");
+    assert_eq!(on(&state, 4), Some(4), "the replica may have joined in the meantime");
     must(&mut state, [edit("acme/a", &voters(&[4]), &[], &[])]);
     assert_eq!((on(&state, 4), under_way(&state).leaving.len()), (Some(4), 0));
 }
@@ -93,7 +93,7 @@ fn what_is_wanted_already_is_no_change() {
     assert_eq!(group(&state, "acme/a").changes, 1);
     let audit = state.audit().count();
     must(&mut state, [complete(1, 7)]);
-    assert_eq!(state.audit().count(), audit, "nothing to write down");
+    assert_eq!(state.audit().count(), audit, "a stale completion adds no audit record");
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn members_that_no_group_can_have_are_refused_and_change_nothing() {
     let mut state = three_of_four();
     must(&mut state, [register_as(5, "10.0.0.5:7600", "another engine"), drain(4)]);
     let before = state.clone();
-    let mut refused = |one| change(&mut state, one).expect_err("no group can have these");
+    let mut refused = |one| change(&mut state, one).expect_err("the membership is invalid");
     let unfit = |error: CatalogError, text: &str| {
         assert!(matches!(&error, CatalogError::NodesUnfit { cause } if cause.contains(text)), "{error}");
     };
@@ -154,7 +154,7 @@ fn a_node_creates_what_is_to_join_and_removes_only_what_has_left() {
     must(&mut state, [edit("acme/a", &voters(&[4]), &[1], &[])]);
     let create = Instruction::Create { group: group(&state, "acme/a"), replica: ReplicaId(4) };
     assert_eq!(reconcile(&state, NodeId(4), &hosted(&[])), [create]);
-    assert_eq!(reconcile(&state, NodeId(1), &hosted(&[(1, 1)])), [], "it still votes");
+    assert_eq!(reconcile(&state, NodeId(1), &hosted(&[(1, 1)])), [], "the leaving replica still votes");
     assert_eq!(state.replicas_by_node()[&NodeId(4)], 1);
     must(&mut state, [complete(1, 1)]);
     let remove = Instruction::Remove { group: GroupId(1), replica: ReplicaId(1) };
@@ -170,12 +170,12 @@ fn a_group_that_was_recovered_has_its_survivors_and_nothing_else_is_wanted() {
     assert_eq!((&after.members[..], &after.change, after.epoch), (&[voter(3, 3)][..], &None, 1));
     assert!(
         [1, 2, 4].iter().all(|node| on(&state, *node).is_none()),
-        "what is lost is destroyed when it is back"
+        "lost replicas are destroyed when their nodes return"
     );
-    let record = state.audit().next_back().expect("it is audited").change.clone();
+    let record = state.audit().next_back().expect("an audit record").change.clone();
     assert!(record.contains("lost are its replicas on 1, 2, 4"), "{record}");
     must(&mut state, [complete(1, 1), note_recovery(1, 1, &[voter(2, 2)])]);
-    assert_eq!(group(&state, "acme/a"), after, "told twice, and late");
+    assert_eq!(group(&state, "acme/a"), after, "stale and duplicate reports are ignored");
     // A returning node gets a new replica ID.
     must(&mut state, [edit("acme/a", &voters(&[2]), &[], &[])]);
     assert_eq!(on(&state, 2), Some(5));

@@ -40,7 +40,7 @@ fn a_node_that_is_what_the_catalog_says_has_nothing_to_do() {
     let state = two_groups();
     let done = hosted(&[(1, 3), (2, 4)], &[b"kv 1", b"lock", b"something else"]);
     assert_eq!(reconcile(&state, NodeId(3), &done), []);
-    assert_eq!(reconcile(&state, NodeId(9), &hosted(&[], &[])), [], "a node that nobody knows");
+    assert_eq!(reconcile(&state, NodeId(9), &hosted(&[], &[])), [], "an unknown node");
     assert_eq!(reconcile(&CatalogState::default(), NodeId(1), &hosted(&[], &[])), []);
 }
 
@@ -53,7 +53,7 @@ fn a_plugin_is_fetched_once_and_also_for_replicas_that_are_there() {
         instructions.iter().filter(|instruction| matches!(instruction, Instruction::Fetch { .. })).count()
     };
     assert_eq!(fetches(&hosted(&[], &[])), 1);
-    assert_eq!(fetches(&hosted(&[(1, 1), (3, 6)], &[])), 1, "the node went down before it had the bytes");
+    assert_eq!(fetches(&hosted(&[(1, 1), (3, 6)], &[])), 1, "the node crashed before it had fetched the plugin");
     assert_eq!(fetches(&hosted(&[], &[b"kv 1"])), 0);
 }
 

@@ -74,7 +74,7 @@ fn settings_change_once_the_group_has_applied_them() {
     assert_eq!(
         *done.initial_settings(),
         GroupSettings::default(),
-        "a new replica replays the log under these"
+        "a new replica replays the log with the initial settings"
     );
     assert_eq!(CatalogState::decode(&state.encode()).as_ref(), Ok(&state));
 

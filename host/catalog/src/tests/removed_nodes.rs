@@ -15,11 +15,11 @@ fn a_node_that_is_removed_never_comes_back_under_its_number() {
     assert_eq!(change(&mut state, remove_node(4)), removed);
     assert!(state.node(NodeId(4)).is_none() && state.was_removed(NodeId(4)));
     let after = state.clone();
-    assert_eq!(change(&mut state, remove_node(4)), removed, "asked again");
+    assert_eq!(change(&mut state, remove_node(4)), removed, "removal is idempotent");
     assert_eq!(refused(&mut state, register(4)), CatalogError::NodeRemoved { node: NodeId(4) });
     assert_eq!(refused(&mut state, remove_node(9)), CatalogError::NodeUnknown { node: NodeId(9) });
     assert_eq!(state, after);
-    assert!(state.own_wanted(&[]).iter().all(|member| member.node != NodeId(4)), "it follows no more");
+    assert!(state.own_wanted(&[]).iter().all(|member| member.node != NodeId(4)), "the node is no longer a catalog member");
     assert_eq!(CatalogState::decode(&state.encode()), Ok(state));
 }
 

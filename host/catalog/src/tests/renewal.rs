@@ -22,9 +22,9 @@ fn a_member_is_replaced_where_the_others_are_a_majority_and_hold_the_data() {
     assert_eq!(first(&[Voter, Voter, Voter]), Renewal::Member);
     assert_eq!(first(&[Voter, Voter, Witness]), Renewal::Member);
     assert_eq!(first(&[Learner, Voter]), Renewal::Member);
-    assert_eq!(first(&[Voter, Voter]), Renewal::Never, "one of two is no majority");
+    assert_eq!(first(&[Voter, Voter]), Renewal::Never, "one of two is not a majority");
     assert_eq!(first(&[Voter]), Renewal::Never);
-    assert_eq!(first(&[Voter, Witness, Witness]), Renewal::Never, "nobody else has the data");
+    assert_eq!(first(&[Voter, Witness, Witness]), Renewal::Never, "no other replica has the data");
 }
 
 #[test]
@@ -35,7 +35,7 @@ fn a_change_that_would_have_a_broken_learner_vote_is_taken_back() {
     must(&mut state, [create("acme/a", "acme/kv@1", &[1, 2, 3]), set_members("acme/a", all), complete(1, 1)]);
     assert_eq!(group(&state, "acme/a").renewal(ReplicaId(4)), Renewal::Member);
     must(&mut state, [edit("acme/a", &[], &[], &[4])]);
-    assert_eq!(group(&state, "acme/a").renewal(ReplicaId(4)), Renewal::Member, "it would be waited for");
+    assert_eq!(group(&state, "acme/a").renewal(ReplicaId(4)), Renewal::Member, "the promotion would wait for the broken learner");
     must(&mut state, [note_broken(4, 4, true), complete(1, 3)]);
     let wanted = group(&state, "acme/a").wanted().to_vec();
     assert_eq!(wanted[3], Member { replica: ReplicaId(5), node: NodeId(4), role: MemberRole::Learner });
@@ -50,11 +50,11 @@ fn a_change_of_members_goes_on_where_it_can_do_without_it() {
     };
     assert_eq!(renewal(&[1, 2, 3, 4], 3), Renewal::Later);
     assert_eq!(renewal(&[1, 2, 3, 4], 4), Renewal::Newcomer);
-    assert_eq!(renewal(&[1, 2], 3), Renewal::Later, "it goes");
-    assert_eq!(renewal(&[1, 3], 3), Renewal::Member, "one of two is no majority, and two of three are");
+    assert_eq!(renewal(&[1, 2], 3), Renewal::Later, "the change removes the replica anyway");
+    assert_eq!(renewal(&[1, 3], 3), Renewal::Member, "the target would lack a quorum, but the current members have one");
     let mut state = furnished();
     must(&mut state, [create("acme/a", "acme/kv@1", &[1, 2]), edit("acme/a", &voters(&[3]), &[], &[])]);
-    assert_eq!(group(&state, "acme/a").renewal(ReplicaId(2)), Renewal::Later, "two of three would be left");
+    assert_eq!(group(&state, "acme/a").renewal(ReplicaId(2)), Renewal::Later, "two of three voters would remain");
     must(&mut state, [set_members("acme/a", voters(&[1, 2]))]);
     assert_eq!(group(&state, "acme/a").renewal(ReplicaId(2)), Renewal::Never);
 }

@@ -18,7 +18,7 @@ fn three_versions() -> CatalogState {
 }
 
 fn last(state: &CatalogState) -> Upgrade {
-    group(state, "acme/a").upgrades.last().expect("one was asked for").clone()
+    group(state, "acme/a").upgrades.last().expect("an upgrade was requested").clone()
 }
 
 fn runs(state: &CatalogState) -> (String, PluginDigest) {
@@ -29,7 +29,7 @@ fn runs(state: &CatalogState) -> (String, PluginDigest) {
 #[track_caller]
 fn refused(state: &mut CatalogState, one: Change) -> CatalogError {
     let before = state.clone();
-    let error = change(state, one).expect_err("it is refused");
+    let error = change(state, one).expect_err("the change must be refused");
     assert_eq!(*state, before);
     error
 }
@@ -51,7 +51,7 @@ fn a_group_runs_what_it_is_to_run_once_its_log_says_so() {
     assert_eq!(runs(&state), ("acme/kv@2".into(), PluginDigest::of(b"kv 2")));
     let after = group(&state, "acme/a");
     assert_eq!((after.initial_plugin, after.upgrade()), (PluginDigest::of(b"kv 1"), None));
-    let outcome = last(&state).outcome.expect("it is done");
+    let outcome = last(&state).outcome.expect("the upgrade has finished");
     assert_eq!((outcome.index, outcome.time_ms, outcome.failure), (Some(101), 5_000, None));
     let audit: Vec<_> = state.audit().rev().take(2).map(|record| record.change.clone()).collect();
     assert_eq!(
@@ -72,7 +72,7 @@ fn an_activation_that_failed_changes_nothing_and_says_why() {
     let mut state = three_versions();
     must(&mut state, [upgrade("acme/a", "acme/kv@2"), activated(1, 1, b"kv 2", Some("it trapped"))]);
     assert_eq!(runs(&state).0, "acme/kv@1");
-    assert_eq!(last(&state).outcome.expect("it is over").failure.as_deref(), Some("it trapped"));
+    assert_eq!(last(&state).outcome.expect("the upgrade has finished").failure.as_deref(), Some("it trapped"));
     assert_eq!(refused(&mut state, rollback("acme/a")), nothing_before());
 }
 
@@ -102,11 +102,11 @@ fn what_is_asked_for_takes_the_place_of_what_is_under_way() {
     assert_eq!((group.upgrades.len(), group.upgrades_asked), (2, 2));
     assert!(group.upgrades[0].outcome.as_ref().is_some_and(|outcome| outcome.index.is_none()));
     must(&mut state, [prepared(1, 1, 1)]);
-    assert_eq!(last(&state).prepared, [], "that was of the one before");
+    assert_eq!(last(&state).prepared, [], "the report was for the superseded upgrade");
     // The first upgrade was already in flight to the group's log when it was superseded.
     must(&mut state, [activated(1, 1, b"kv 2", None)]);
     assert_eq!(runs(&state).0, "acme/kv@2");
-    assert!(last(&state).outcome.is_none(), "the other one is still to come");
+    assert!(last(&state).outcome.is_none(), "the second upgrade is still pending");
     must(&mut state, [activated(1, 2, b"kv 3", None)]);
     assert_eq!(runs(&state).0, "acme/kv@3");
 }
@@ -138,9 +138,9 @@ fn an_upgrade_is_given_up_by_an_operator_or_where_a_node_cannot_run_it() {
         failure: Some("it is too large".into()),
     };
     must(&mut state, [cannot(4)]);
-    assert!(last(&state).outcome.is_none(), "node 4 holds none of its replicas");
+    assert!(last(&state).outcome.is_none(), "node 4 has no replica of the group");
     must(&mut state, [cannot(2)]);
-    let why = last(&state).outcome.expect("it is over").failure.expect("it failed");
+    let why = last(&state).outcome.expect("the upgrade has finished").failure.expect("the upgrade failed");
     assert_eq!(why, "node 2 cannot run it: it is too large");
     must(&mut state, [prepared(1, 2, 3)]);
     assert!(group(&state, "acme/a").upgrade().is_none());
@@ -171,7 +171,7 @@ fn a_version_that_a_group_runs_or_may_run_is_not_removed() {
     }
     must(&mut state, [activated(1, 1, b"kv 2", None)]);
     let error = refused(&mut state, remove_plugin("acme/kv@1"));
-    assert!(matches!(error, CatalogError::PluginInUse { .. }), "it may be rolled back to: {error}");
+    assert!(matches!(error, CatalogError::PluginInUse { .. }), "the version is the rollback target: {error}");
     must(&mut state, [remove_plugin("acme/kv@3")]);
 }
 
@@ -180,7 +180,7 @@ fn the_log_of_a_group_knows_better_than_a_catalog_that_lost_its_last_changes() {
     let mut state = three_versions();
     must(&mut state, [activated(1, 4, b"kv 2", None)]);
     assert_eq!(runs(&state).0, "acme/kv@2");
-    assert_eq!(group(&state, "acme/a").upgrades_asked, 4, "numbers go on behind it");
+    assert_eq!(group(&state, "acme/a").upgrades_asked, 4, "numbering continues after the restored upgrade");
     must(&mut state, [activated(1, 3, b"kv 3", None), activated(1, 5, b"nobody knows", None)]);
     assert_eq!(runs(&state).0, "acme/kv@2");
 }
@@ -194,7 +194,7 @@ fn news_of_an_earlier_activation_that_comes_late_is_only_history() {
     assert_eq!(runs(&state), ("acme/kv@3".into(), PluginDigest::of(b"kv 3")));
     let first = group(&state, "acme/a").upgrades[0].clone();
     assert_eq!(first.outcome.and_then(|outcome| outcome.index), Some(101));
-    let audit = state.audit().last().expect("an audit trail").change.clone();
+    let audit = state.audit().last().expect("an audit record").change.clone();
     assert_eq!(audit, "group acme/a ran acme/kv@2 from entry 101 on");
 }
 

@@ -90,11 +90,11 @@ fn commands_read_back_as_they_were_written() {
 #[test]
 fn every_limit_of_a_group_is_carried() {
     let mut change = create("acme/a", "acme/kv@1", &[1]);
-    let Change::CreateGroup(NewGroup { limits, .. }) = &mut change else { panic!("it creates a group") };
+    let Change::CreateGroup(NewGroup { limits, .. }) = &mut change else { panic!("expected CreateGroup") };
     limits.timer_retry_ms_max = 1;
     let mut wire = v1::Command::from(&CatalogCommand { actor: "ada".into(), change, requester: None });
     let Some(v1::command::Change::CreateGroup(create)) = &mut wire.change else {
-        panic!("it creates a group")
+        panic!("expected CreateGroup")
     };
     let defaults = create.limits.expect("limits");
     // An omitted limit would be 0, and none of these limits is 0.
@@ -102,7 +102,7 @@ fn every_limit_of_a_group_is_carried() {
         assert!(!field.trim_end_matches([' ', '}']).ends_with(": 0"), "{field}");
     }
     create.limits = None;
-    let error = CatalogCommand::try_from(wire).expect_err("a group has limits");
+    let error = CatalogCommand::try_from(wire).expect_err("limits are required");
     assert!(error.to_string().contains("limits"), "{error}");
     assert_eq!(
         format!("{defaults:?}").matches(':').count(),
@@ -125,11 +125,11 @@ fn replies_read_back_as_they_were_written() {
     let mut later = state.clone();
     must(&mut later, [delete("acme/a")]);
     for reply in [
-        CatalogReply::Node(state.nodes().next().expect("four").clone()),
-        CatalogReply::Plugin(state.plugins().next().expect("one").clone()),
+        CatalogReply::Node(state.nodes().next().expect("four nodes").clone()),
+        CatalogReply::Plugin(state.plugins().next().expect("one plugin").clone()),
         CatalogReply::PluginRemoved("acme/kv@1".parse().expect("a reference")),
         CatalogReply::Group(group(&state, "acme/a")),
-        CatalogReply::GroupDeleted(later.tombstones().next().expect("one").clone()),
+        CatalogReply::GroupDeleted(later.tombstones().next().expect("one tombstone").clone()),
         CatalogReply::Level(Level::READ),
         CatalogReply::NodeRemoved(NodeId(3)),
     ] {
@@ -145,7 +145,7 @@ fn a_state_reads_back_as_it_was_written() {
     must(&mut state, [delete("acme/a"), edit("acme/b", &learners(&[1]), &[], &[])]);
     must(&mut state, [complete(2, 1), edit("acme/b", &voters(&[2]), &[], &[])]);
     must(&mut state, [edit("acme/b", &[], &[2, 4], &[1])]);
-    let change = group(&state, "acme/b").change.expect("it is under way");
+    let change = group(&state, "acme/b").change.expect("a change is pending");
     assert_eq!((change.wanted.len(), change.leaving.len()), (1, 1));
     let mut read = CatalogState::decode(&state.encode()).expect("just written");
     assert_eq!(read, state);
@@ -172,7 +172,7 @@ fn other_formats_are_refused() {
     let mut wire =
         v1::Command::from(&CatalogCommand { actor: "ada".into(), change: drain(1), requester: None });
     wire.format = 2;
-    let error = CatalogCommand::decode(&wire.encode_to_vec().into()).expect_err("from the future");
+    let error = CatalogCommand::decode(&wire.encode_to_vec().into()).expect_err("format 2 is unknown");
     assert!(error.to_string().contains("format 2"), "{error}");
     let state = v1::State { format: 2, ..v1::State::default() };
     assert!(CatalogState::decode(&state.encode_to_vec()).is_err());
@@ -213,7 +213,7 @@ fn an_answer_that_is_none_is_malformed() {
         Outcome::Rejection(Bytes::from_static(b"nonsense")),
         Outcome::Trapped(trap),
     ] {
-        let error = CatalogReply::from_outcome(&outcome).expect_err("no answer");
+        let error = CatalogReply::from_outcome(&outcome).expect_err("not a valid reply");
         assert!(matches!(error, CatalogError::Malformed { .. }), "{error}");
     }
 }

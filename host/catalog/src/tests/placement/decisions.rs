@@ -74,7 +74,7 @@ fn moves_are_bounded_and_a_cancellation_frees_its_slot_at_once() {
         [false, true, true]
     );
     catalog.must(complete(1, 1));
-    assert_eq!(catalog.wanted(1), [1, 2, 3], "the cancelled move can no longer complete");
+    assert_eq!(catalog.wanted(1), [1, 2, 3], "the canceled move can no longer complete");
     assert!(
         catalog.group(1).replica_on(NodeId(4)).is_some(),
         "the target may have joined, and must be removed"
