@@ -1,3 +1,5 @@
+//! The client's methods for tenants, tokens, authentication settings and the audit log.
+
 use crate::{
     AuditRecord, ChangeTenantRequest, Client, ClientError, CreateTokenRequest, CreateTokenResponse,
     GetSecurityResponse, Refusal, SecurityStep, Tenant, Token, TokenRole, attempt::Attempt, retry::Repeat,

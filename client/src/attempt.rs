@@ -1,3 +1,5 @@
+//! Runs a call as a series of attempts: per-attempt timeouts, retries, and hedged reads to other nodes.
+
 use crate::{
     Client, ClientConfig, ClientError,
     batch::{Asked, Sent},
@@ -23,19 +25,19 @@ use std::{
 use tokio::time::Instant;
 use tonic::{Request, metadata::MetadataValue};
 
-/// While nodes say nothing, a call that may be repeated is made so often at least within its deadline.
+/// The minimum number of attempts that fit into the deadline of a retryable call, even if no node responds.
 const ATTEMPTS_MIN: u32 = 4;
 
-/// A retry may take this multiple of the time that its call has used. The first attempt thus leaves a silent node early,
-/// and a slow request still completes.
+/// A retry may take this multiple of the time that its call has already used. The first attempt thus abandons
+/// an unresponsive node early, while a slow request can still complete.
 const ATTEMPT_GROWTH_FACTOR: u32 = 3;
 
-/// What a call is about.
+/// The routing, retry policy and deadline of a call.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Call<'a> {
-    /// Whose leader or replicas answer; none where any node does.
+    /// The group whose leader or replicas must answer, or `None` if any node can.
     pub(crate) group: Option<&'a str>,
-    /// Whether only the leader answers.
+    /// Whether only the group's leader can answer.
     pub(crate) leader_only: bool,
     pub(crate) repeat: Repeat,
     pub(crate) deadline: Duration,
@@ -43,22 +45,22 @@ pub(crate) struct Call<'a> {
     pub(crate) retries_entry_full: bool,
 }
 
-/// The first attempt of a call, which is on its way already.
+/// The first attempt of a call, whose request the fast path has already queued for sending.
 pub(crate) struct Begun {
     pub(crate) connection: Arc<Connection>,
-    /// The place of its node in the list of addresses; none: the node was known to lead.
+    /// The node's index in the client's addresses, or `None` if it was chosen as the cached leader.
     pub(crate) turn: Option<usize>,
     pub(crate) sent: Sent,
 }
 
-/// One try at one node.
+/// One attempt of a call, at one node.
 #[derive(Debug)]
 pub(crate) struct Attempt {
     connection: Arc<Connection>,
     time_left: Duration,
     config: ClientConfig,
     trace: Option<TraceContext>,
-    /// Its request, if that has left before.
+    /// The pending response, if the fast path has already sent the request.
     sent: Option<Sent>,
 }
 
@@ -67,25 +69,26 @@ impl Attempt {
         Self { connection, time_left, config: *client.config(), trace: client.trace().cloned(), sent: None }
     }
 
-    /// Asks together with other callers. None when the node has not seen the request, and needs a call of its own.
+    /// Sends the request on the node's shared batch stream, and waits for the answer. Returns `None` if the
+    /// node does not support batching, in which case it has not seen the request and a unary call is needed.
     pub(crate) async fn together(&mut self, asked: impl Fn() -> Asked) -> Option<Result<Answer, Failed>> {
         let Self { connection, time_left, config, trace, sent } = self;
         connection.batches.ask(sent.take(), asked, trace.as_ref(), *time_left, config.attempt_time_min).await
     }
 
-    /// The node's address.
+    /// Returns the node's address.
     pub(crate) fn address(&self) -> &str {
         self.connection.batches.address()
     }
 
-    /// A request that tells the node how much time is left.
+    /// Wraps `message` in a request that carries the trace context and the attempt's remaining time.
     pub(crate) fn request<T>(&self, message: T) -> Request<T> {
         let mut request = self.stream(message);
         request.set_timeout(self.time_left);
         request
     }
 
-    /// A request that may take as long as it likes.
+    /// Wraps `message` in a request that carries the trace context but no timeout, for streams.
     pub(crate) fn stream<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         if let Some(trace) = &self.trace {
@@ -149,7 +152,7 @@ impl Attempt {
     }
 }
 
-/// The node that a call asks, and since when.
+/// The address of the node that a call is currently waiting for, and when that attempt started.
 struct Asking(Mutex<(String, Instant)>);
 
 impl Asking {
@@ -165,7 +168,7 @@ impl Asking {
         *self.lock() = (address.to_owned(), now);
     }
 
-    /// Waits until an attempt has taken so long, and tells at which node.
+    /// Waits until a single attempt has been pending for `timeout`, and returns its node's address.
     async fn silent_for(&self, patience: Duration) -> String {
         loop {
             let since = self.lock().1;
@@ -179,8 +182,8 @@ impl Asking {
 }
 
 impl Client {
-    /// Tries until there is an answer, it is not safe to go on, or the time is over. While a node says
-    /// nothing, the others are asked as well if the call only reads: the first answer counts.
+    /// Retries until the call succeeds, a retry is unsafe, or the deadline expires. If a node does not
+    /// respond to a read, the read is also sent to the other nodes, and the first result wins.
     pub(crate) async fn call<T, E: Failure, F: Future<Output = Result<T, E>>>(
         &self,
         call: Call<'_>,
@@ -189,7 +192,7 @@ impl Client {
         self.go_on(call, Instant::now(), None, run).await
     }
 
-    /// The same for a call that has started then, and may have begun its first attempt.
+    /// Like `call`, but continues a call that began at `started` and may already have sent its first attempt.
     pub(crate) async fn go_on<T, E: Failure, F: Future<Output = Result<T, E>>>(
         &self,
         call: Call<'_>,
@@ -205,7 +208,8 @@ impl Client {
         let silence = async {
             let patience = self.patience(call);
             let silent = asked.silent_for(patience).await;
-            // Whoever calls next does not wait for a node that may be frozen.
+            // Drop the connection and the cached leader, so that later calls do not wait for a node that may
+            // be hung.
             self.connections().forget_silent(&silent, patience);
             if let Some(group) = call.group {
                 self.leaders().forget(group, &silent);
@@ -230,15 +234,15 @@ impl Client {
         }
     }
 
-    /// How long a node may say nothing before it counts as silent.
+    /// Returns how long a node may take to respond before it counts as unresponsive.
     pub(crate) fn patience(&self, call: Call<'_>) -> Duration {
         self.config().connect_timeout.min(call.deadline / ATTEMPTS_MIN)
     }
 
-    /// How much of the time that is left one attempt may take.
+    /// Returns the timeout for one attempt, which is at most `time_left`.
     pub(crate) fn attempt_time(&self, call: Call<'_>, time_left: Duration) -> Duration {
         match call.repeat {
-            // What is done once anyhow is asked of another node when one says nothing for long.
+            // The session deduplicates the command, so it can be resent to another node if this one is slow.
             Repeat::InSession { .. } => {
                 let fair = call.deadline / ATTEMPTS_MIN;
                 time_left.min(fair.max(self.config().attempt_time_min))
@@ -252,7 +256,7 @@ impl Client {
         }
     }
 
-    /// Makes a call on one way over the nodes; tells which it asks.
+    /// Runs the retry loop along one route through the nodes, and records each attempt in `current`.
     async fn follow<T, E: Failure, F: Future<Output = Result<T, E>>>(
         &self,
         mut route: Route<'_>,
@@ -268,7 +272,7 @@ impl Client {
         loop {
             let now = if begun.is_some() { started } else { Instant::now() };
             let given = call.deadline.saturating_sub(now - started);
-            // The last error says more than that the time is over.
+            // The last error is more informative than a plain timeout.
             if given < self.config().attempt_time_min {
                 let last = last.map(|last| route.out_of_time(last));
                 let error = last.unwrap_or_else(|| ClientError::too_late(call.deadline));
@@ -290,7 +294,7 @@ impl Client {
                     route.succeeded(&address, call.leader_only);
                     return Ok(answer);
                 }
-                // The node has used up the time of this attempt, but the call has more.
+                // The node exhausted this attempt's timeout, but the call still has time for a retry.
                 Err(Failed::Told(error))
                     if error.reason == reason::DEADLINE_EXCEEDED
                         && matches!(call.repeat, Repeat::Deduplicated | Repeat::Redundant)
@@ -316,7 +320,7 @@ impl Client {
         }
     }
 
-    /// Makes a call once, at one node.
+    /// Connects to one node, and makes a single attempt there.
     pub(crate) async fn attempt<T, E: Failure, F: Future<Output = Result<T, E>>>(
         &self,
         address: &str,
@@ -333,7 +337,8 @@ impl Client {
         self.carry_out(Attempt::new(connection, time_left, self), call, run).await
     }
 
-    /// Waits for what comes of an attempt, as long as it has time.
+    /// Runs an attempt on its connection until it completes or times out. Drops the connection if it may be
+    /// broken.
     async fn carry_out<T, E: Failure, F: Future<Output = Result<T, E>>>(
         &self,
         attempt: Attempt,
@@ -362,8 +367,8 @@ impl Client {
         })
     }
 
-    /// Waits until a node does not even speak on a new connection. One that only takes long for an answer
-    /// does.
+    /// Waits until the node fails to respond even on a new connection, which distinguishes a hung node from a
+    /// slow request.
     async fn frozen(&self, address: &str) -> ClientError {
         let patience = self.config().connect_timeout;
         loop {

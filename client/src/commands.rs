@@ -1,3 +1,5 @@
+//! The client's basic methods for submitting commands and running queries.
+
 use crate::{
     Client, ClientError, Consistency, Queried, Submitted, attempt::Call, ranges::wire_route, retry::Repeat,
 };

@@ -1,3 +1,5 @@
+//! Opens, probes and caches the client's connections to nodes.
+
 use crate::{
     ClientConfig, ClientError,
     batch::Batches,
@@ -28,26 +30,27 @@ const TRANSFERS_PER_CONNECTION: u32 = 64;
 /// The largest HTTP/2 frame of a transfer, in bytes. The default of 16 KiB costs a system call for each frame.
 const TRANSFER_FRAME_BYTES_MAX: u32 = 512 * 1024;
 
-/// Held by whoever connects to a node, with how the last attempt failed and when it began.
+/// Serializes the attempts to connect to one node. It holds the start time and error of the last failed
+/// attempt.
 type Turn = Arc<tokio::sync::Mutex<Option<(Instant, ClientError)>>>;
 
-/// One connection to each node, opened when first needed.
+/// A pool with one connection per node, opened on first use.
 #[derive(Debug, Default)]
 pub(crate) struct Connections {
     known: Mutex<FxHashMap<String, Arc<Connection>>>,
     turns: Mutex<FxHashMap<String, Turn>>,
     /// The connections for bulk transfers.
     transfers: Mutex<FxHashMap<String, Authorized>>,
-    /// What is shown with every call.
+    /// The token that is sent with every call, and the trusted CA certificates.
     credentials: Credentials,
     pub(crate) key_support: KeySupport,
 }
 
-/// A connection to a node.
+/// A gRPC channel to one node, with its batch stream and the time of its last response.
 #[derive(Debug)]
 pub(crate) struct Connection {
     pub(crate) channel: Authorized,
-    /// What all callers ask together.
+    /// The stream that batches the commands and queries of all callers.
     pub(crate) batches: Batches,
     heard: Arc<Heard>,
 }
@@ -65,7 +68,7 @@ impl Connections {
         self.known().get(address).cloned()
     }
 
-    /// The connection to a node if that has said something lately.
+    /// Returns the cached connection to a node, if the node has responded within the keep-alive interval.
     pub(crate) fn speaking(
         &self,
         address: &str,
@@ -76,9 +79,9 @@ impl Connections {
             .filter(|connection| connection.heard.silence(now) < config.keep_alive_interval)
     }
 
-    /// A connection to a node that has said something lately. One that was silent for longer, or is new, is
-    /// asked first, and has so long for its first word: the system of a process that is stopped takes its
-    /// connections and what is sent, and a command sent there would have an unknown outcome.
+    /// Returns a connection on which the node has recently responded. A new or idle connection is probed
+    /// first, within `response_timeout`. The kernel of a suspended process still accepts connections and
+    /// data, so a command sent without a probe would have an unknown outcome.
     pub(crate) async fn to(
         &self,
         address: &str,
@@ -90,8 +93,7 @@ impl Connections {
         }
         let connection = match self.connection(address) {
             Some(connection) => {
-                // It may be the connection that is broken, and not the node: there is time left for a new
-                // one.
+                // Only the connection may be broken, not the node, so leave time to open a new one.
                 let patience = config.connect_timeout.min(first_word);
                 let heard = seldom(|| in_time(address, patience, hear(address, &connection.channel))).await;
                 heard.inspect_err(|_| self.forget(address, &connection))?;
@@ -103,8 +105,9 @@ impl Connections {
         Ok(connection)
     }
 
-    /// Connects to a node. Of many callers at once the first does, and the others get what came of it: a
-    /// connection each would cost the node a handshake each, and may be more than it lets a tenant have.
+    /// Connects to a node. Among concurrent callers, the first one connects and the others share its result.
+    /// Separate connections would cost the node a handshake each, and could exceed the tenant's connection
+    /// quota.
     async fn connect_in_turn(
         &self,
         address: &str,
@@ -116,7 +119,8 @@ impl Connections {
             let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
             turns.entry(address.to_owned()).or_default().clone()
         };
-        // Whoever connects may have met a connection that is dying: there is time left for another one.
+        // The lock holder may be stuck on a dying connection, so wait for only half the time and then connect
+        // anyway.
         let mut turn = tokio::time::timeout(first_word / 2, turn.lock_owned()).await.ok();
         if let Some(connection) = self.connection(address) {
             return Ok(connection);
@@ -136,7 +140,7 @@ impl Connections {
                 Ok(connection)
             }
             Err(error) => {
-                // That this caller had too little time says nothing to the others.
+                // Do not share a failure that was caused by this caller's own timeout.
                 if let Some(turn) = &mut turn
                     && since.elapsed() < left
                 {
@@ -147,30 +151,30 @@ impl Connections {
         }
     }
 
-    /// The next call to the node takes this connection, over which it has just said something.
+    /// Caches a connection on which the node has just responded.
     fn keep(&self, address: &str, connection: &Arc<Connection>) {
         connection.heard.again();
         self.known().insert(address.to_owned(), connection.clone());
     }
 
-    /// The node has said something.
+    /// Records that the node has responded.
     pub(crate) fn heard(&self, address: &str) {
         if let Some(connection) = self.known().get(address) {
             connection.heard.again();
         }
     }
 
-    /// This connection has failed: the next call opens another, unless somebody has.
+    /// Evicts a failed connection, unless another caller has already replaced it.
     pub(crate) fn forget(&self, address: &str, failed: &Arc<Connection>) {
         self.forget_if(address, |known| Arc::ptr_eq(known, failed));
     }
 
-    /// The next call to the node connects anew.
+    /// Evicts the connection to a node, so that the next call reconnects.
     pub(crate) fn forget_any(&self, address: &str) {
         self.forget_if(address, |_| true);
     }
 
-    /// The next call to the node connects anew if it has said nothing to anybody for so long.
+    /// Evicts the connection to a node if nothing has been received on it for `timeout`.
     pub(crate) fn forget_silent(&self, address: &str, patience: Duration) {
         self.forget_if(address, |known| known.heard.silence(Instant::now()) >= patience);
     }
@@ -182,8 +186,7 @@ impl Connections {
         }
     }
 
-    /// Calls from now on show this token, on connections of their own: streams that are open were opened with
-    /// the one before.
+    /// Replaces the token. Also evicts all connections, because their open streams still use the old token.
     pub(crate) fn replace_token(&self, token: &str) -> Result<(), ClientError> {
         self.credentials.replace(token)?;
         self.transfers().clear();
@@ -202,7 +205,7 @@ impl Connections {
         &self.credentials
     }
 
-    /// Connections from now on are over TLS, with nodes that these authorities have certified.
+    /// Replaces the trusted CA certificates, and evicts all connections so that later calls use TLS.
     pub(crate) fn replace_authorities(&self, authorities: &[u8]) -> Result<(), ClientError> {
         self.credentials.believe(authorities)?;
         self.transfers().clear();
@@ -210,7 +213,7 @@ impl Connections {
         Ok(())
     }
 
-    /// Connects to a node and waits for its first word.
+    /// Opens a new connection to a node, and waits for its first response.
     pub(crate) async fn open(
         &self,
         address: &str,
@@ -221,7 +224,8 @@ impl Connections {
         self.open_with(address, config, first_word, tune).await
     }
 
-    /// The connection for bulk transfers to a node. On the ordinary one, their unread data would block other calls.
+    /// Returns the connection for bulk transfers to a node. On the ordinary connection, their unread data
+    /// would block other calls.
     pub(crate) async fn for_transfers(
         &self,
         address: &str,
@@ -296,10 +300,10 @@ async fn connect(
     connected.map_err(failed)
 }
 
-/// Waits until the node says anything at all, if only that it does not know the question.
+/// Sends a health check and waits for any response from the node, even an error.
 async fn hear(address: &str, channel: &Authorized) -> Result<(), ClientError> {
     match HealthClient::new(channel.clone()).check(HealthCheckRequest::default()).await {
-        // What came from the other side has no source here.
+        // A status has a source only if it is a local transport error, not a response from the node.
         Err(status) if status.source().is_some() => {
             Err(ClientError::unreachable(address, &describe(&status)))
         }
@@ -307,7 +311,8 @@ async fn hear(address: &str, channel: &Authorized) -> Result<(), ClientError> {
     }
 }
 
-/// `host:port` without a scheme, as nodes tell each other's addresses.
+/// Validates an address, and normalizes it to `host:port` without a scheme, which is how nodes report
+/// addresses.
 pub(crate) fn normal(address: &str) -> Result<String, ClientError> {
     let bare = address.strip_prefix("http://").unwrap_or(address).trim_end_matches('/');
     let shown: String = address.chars().take(200).collect();

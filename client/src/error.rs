@@ -1,3 +1,5 @@
+//! Defines `ClientError`, and builds it from node responses and transport failures.
+
 use crate::retry::{NOT_READY, UNFIT};
 use quorate_proto::{
     errors::{self, ErrorKind},
@@ -24,7 +26,8 @@ pub struct ClientError {
     pub cure: String,
     /// Additional details from the node, as key-value pairs. The map is boxed because most errors have none.
     pub metadata: Box<BTreeMap<String, String>>,
-    /// The call failed between client and node. The reason alone cannot tell: a reset stream is `INTERNAL`.
+    /// Whether the call failed in transit between client and node. The reason alone does not show this,
+    /// because a reset stream is `INTERNAL`.
     pub(crate) is_of_transport: bool,
     /// Set if the last attempt went to the wrong range, even if an earlier attempt makes the outcome unknown.
     pub(crate) misroute: Option<Misroute>,
@@ -35,7 +38,7 @@ pub struct ClientError {
 pub(crate) enum Misroute {
     /// The range does not own the key. For a command with a ticket, this is the final answer to all its attempts.
     WrongRange,
-    /// The name no longer identifies a range. This says nothing about earlier attempts.
+    /// The name no longer identifies a range. This implies nothing about earlier attempts.
     NoSuchRange,
 }
 
@@ -78,7 +81,7 @@ impl ClientError {
             || NOT_READY.iter().chain(&UNFIT).chain(&others).any(|reason| self.reason == *reason)
     }
 
-    /// For how long it is of no use to try again; zero: the node has not said.
+    /// Returns the retry delay that the node requested, or zero if it specified none.
     pub(crate) fn retry_after(&self) -> Duration {
         let told = self.metadata.get(reason::metadata::RETRY_AFTER_MS).and_then(|told| told.parse().ok());
         told.map_or(Duration::ZERO, Duration::from_millis)
@@ -97,18 +100,19 @@ impl ClientError {
         }
     }
 
-    /// Says it more exactly than the table does.
+    /// Replaces the generic cause and remedy from the error table with more specific ones.
     fn explain(self, cause: &str, remedy: &str) -> Self {
         Self { cause: cause.to_owned(), cure: remedy.to_owned(), ..self }
     }
 
-    /// What a node said with a reason; `None` if the status came from somewhere on the way.
+    /// Decodes an error that a node reported. Returns `None` if the status has no Quorate reason, and so came
+    /// from gRPC or a proxy.
     pub(crate) fn told(status: &Status) -> Option<Self> {
         let info = status.get_details_error_info().filter(|info| info.domain == reason::DOMAIN)?;
         Some(Self::said(status.code(), status.message().to_owned(), info.reason, info.metadata))
     }
 
-    /// What a node said of one command of a stream.
+    /// Decodes the failure that a node reported for one request on a stream.
     pub(crate) fn of_command(failure: v1::Failure) -> Self {
         let code = i32::try_from(failure.code).map_or(Code::Unknown, Code::from);
         Self::said(code, failure.message, failure.reason, failure.metadata)
@@ -127,7 +131,7 @@ impl ClientError {
         Self { code, reason, message, cause, cure, metadata, is_of_transport: false, misroute }
     }
 
-    /// The answer to something that may have been done is lost.
+    /// Creates an `OUTCOME_UNKNOWN` error for a request whose response was lost.
     pub(crate) fn lost(how: &str) -> Self {
         Self::new(errors::OUTCOME_UNKNOWN, format!("the outcome of the request is unknown: {how}")).explain(
             "the connection or the node failed, or was too slow, after the request was sent",
@@ -135,7 +139,8 @@ impl ClientError {
         )
     }
 
-    /// The answer to a command of a session is lost, and asking again came to this.
+    /// Creates an `OUTCOME_UNKNOWN` error for a session command whose response was lost, and whose retry
+    /// failed with `last`.
     pub(crate) fn unresolved(last: &Self) -> Self {
         let how = format!("the retry failed: {}", last.message);
         Self { metadata: last.metadata.clone(), misroute: last.misroute, ..Self::lost(&how) }.explain(
@@ -182,7 +187,7 @@ impl ClientError {
         Self::new(errors::UNREACHABLE, format!("the node at {address} cannot be reached: {how}"))
     }
 
-    /// Who answers there does not prove to be a node of the cluster.
+    /// Creates the error for a server whose certificate cannot be verified.
     pub(crate) fn unproven(address: &str, how: &str) -> Self {
         Self::unreachable(address, how).explain(
             "the server's certificate is not signed by a trusted CA, or is not valid for this address",
@@ -190,7 +195,8 @@ impl ClientError {
         )
     }
 
-    /// No node that could be asked knew of a leader, all the time. Nothing was done.
+    /// Creates the error for a call during which no reachable node knew of a leader. The request had no
+    /// effect.
     pub(crate) fn no_leader(group: &str, last: Self) -> Self {
         let message = format!("group {group} has no leader; last error: {}", last.message);
         Self { metadata: last.metadata, ..Self::new(errors::NO_QUORUM, message) }.explain(
@@ -227,10 +233,10 @@ impl ClientError {
             )
     }
 
-    /// A status that no node gave: it came from gRPC itself, on this side or the other.
+    /// Converts a status without a Quorate reason, which the client's or the server's gRPC layer generated.
     pub(crate) fn of_grpc(address: &str, status: &Status) -> Self {
         match status.code() {
-            // gRPC has no better code for it, here or at the node.
+            // Tonic reports an expired timeout as `Cancelled`, both in the client and in the node.
             Code::Cancelled if status.message() == TimeoutExpired(()).to_string() => Self {
                 message: format!("the node at {address} did not respond in time"),
                 ..Self::unreachable(address, "").explain(
@@ -253,7 +259,7 @@ impl ClientError {
         }
     }
 
-    /// The same error after other attempts before it.
+    /// Adds the number of attempts and the elapsed time to the message, if there was more than one attempt.
     pub(crate) fn after_attempts(mut self, attempts: u32, waited: Duration) -> Self {
         if attempts > 1 {
             self.message = format!("{} (after {attempts} attempts in {waited:.1?})", self.message);
@@ -270,7 +276,7 @@ impl fmt::Display for ClientError {
 
 impl Error for ClientError {}
 
-/// What a status says; its source says what really happened.
+/// Returns the root cause of a status if it has a source, and otherwise its message.
 pub(crate) fn describe(status: &Status) -> String {
     match status.source() {
         Some(source) => innermost(source),
@@ -278,7 +284,8 @@ pub(crate) fn describe(status: &Status) -> String {
     }
 }
 
-/// The error that says what really happened: those of tonic and hyper only say where.
+/// Returns the message of the innermost source. The outer errors from tonic and hyper only name the layer
+/// that failed.
 pub(crate) fn innermost(error: &dyn Error) -> String {
     let mut error = error;
     while let Some(source) = error.source() {
@@ -293,7 +300,7 @@ mod tests {
 
     #[test]
     fn a_node_that_takes_too_long_is_not_said_to_be_away() {
-        // As tonic makes it of the error of its own timer, and as a node sends it.
+        // The status that tonic creates for its own timer, and the one that a node sends.
         let timer = Status::from_error(Box::new(TimeoutExpired(())));
         for status in [timer, Status::cancelled("Timeout expired")] {
             let error = ClientError::of_grpc("a:1", &status);

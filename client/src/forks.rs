@@ -1,4 +1,4 @@
-//! Copies of groups that a node makes on the client's behalf.
+//! Forks groups: a node copies a group's state on the client's behalf.
 
 use crate::{Client, ClientError, attempt::Attempt, failed::Failed, retry::Repeat};
 use quorate_proto::v1::{ForkGroupRequest, ForkGroupResponse};

@@ -1,7 +1,8 @@
-//! Commands and queries of all callers, together on one stream to a node.
+//! Batches the commands and queries of all callers on one stream per node.
 //!
-//! Whoever sends waits for a request, lets all callers that are ready go first, and sends what is there.
-//! So callers that answers have woken together travel together, and one alone waits for nobody.
+//! The sender waits for a request, yields so that other ready callers can add theirs, and then sends
+//! everything that is queued. Callers that were woken by the same response thus share a message, while a
+//! single caller is not delayed.
 
 mod outgoing;
 mod reminders;
@@ -31,30 +32,30 @@ use tonic::{Code, Status};
 use unanswered::{Ending, NotAnswered, Told, Unanswered, Word};
 use unsent::{Requests, Unsent};
 
-/// A larger request is a call of its own, so that it holds up nobody.
+/// The maximum payload of a batched request. A larger request is sent as a unary call, so that it does not
+/// delay others.
 pub(crate) const REQUEST_BYTES_MAX: usize = 64 * 1024;
 
-/// What a caller asks.
+/// A request that can be sent on the batch stream.
 #[derive(Debug)]
 pub(crate) enum Asked {
     Submit(SubmitRequest),
     Query(QueryRequest),
 }
 
-/// A request that is to be sent.
+/// A request in the send queue, with the channel to its caller.
 #[derive(Debug)]
 struct Waiting {
     asked: Asked,
-    /// The trace that it belongs to.
     trace: Option<TraceContext>,
-    /// How long the node may take.
+    /// The time that the node may spend on the request.
     timeout: Duration,
     told: Told,
 }
 
 #[cfg(test)]
 impl Waiting {
-    /// A command to this group, and what its caller is told.
+    /// Returns a command for this group, and the receiver of its caller's notifications.
     fn of_group(group: usize) -> (Self, oneshot::Receiver<Word>) {
         let (reply, word) = oneshot::channel();
         let asked = Asked::Submit(SubmitRequest { group: group.to_string(), ..SubmitRequest::default() });
@@ -62,7 +63,7 @@ impl Waiting {
     }
 }
 
-/// A request that is on its way.
+/// The caller's handle to a request that is queued or in flight.
 #[derive(Debug)]
 pub(crate) struct Sent {
     word: oneshot::Receiver<Word>,
@@ -70,7 +71,8 @@ pub(crate) struct Sent {
 }
 
 impl Sent {
-    /// Waits for its answer. None when the caller is to keep its own time first, which may be sooner than it needs to.
+    /// Waits for the answer. Returns `None` on a reminder, after which the caller must set its own timer. A
+    /// reminder may arrive earlier than the caller requested.
     pub(crate) async fn answer_unless_reminded(&mut self) -> Option<Ending> {
         match (&mut self.word).await {
             Ok(Word::Answer(answer)) => Some(answer),
@@ -90,32 +92,33 @@ impl Sent {
         }
     }
 
-    /// Has it give this answer, which it has given, once more.
+    /// Puts back an answer that was already received, so that the next wait returns it again.
     pub(crate) fn put_back(&mut self, answer: Ending) {
         let reply;
         (reply, self.word) = oneshot::channel();
-        // The receiver is still here.
+        // This cannot fail, because `self` owns the receiver.
         let _ = reply.send(Word::Answer(answer));
     }
 }
 
-/// A stream, as its callers have it.
+/// The callers' side of an open stream.
 #[derive(Debug)]
 struct Open {
     requests: Requests,
     reminders: Arc<Reminders>,
 }
 
-/// The stream to one node. It is opened with the first request, and again once it has ended.
+/// The batch stream to one node. The first request opens it, and the next request reopens it after it has
+/// ended.
 #[derive(Debug)]
 pub(crate) struct Batches {
     address: String,
     channel: Authorized,
     stream: Mutex<Option<Open>>,
     heard: Arc<Heard>,
-    /// The node has no such method.
+    /// Set once the node has reported that it does not implement the `Batch` method.
     is_missing: Arc<AtomicBool>,
-    /// As many requests as the node takes.
+    /// Limits the unanswered requests to the number that the node accepts.
     room: Arc<Semaphore>,
 }
 
@@ -131,13 +134,14 @@ impl Batches {
         }
     }
 
-    /// The node's address.
+    /// Returns the node's address.
     pub(crate) fn address(&self) -> &str {
         &self.address
     }
 
-    /// Sends a request, unless it would have to wait for room, or the node lacks the method. A caller that sets no timer
-    /// is [reminded](Sent::answer_unless_reminded) by the time that it gives.
+    /// Queues a request without waiting. Returns `None` if too many requests are unanswered, or the node does
+    /// not support batching. A caller without its own timer passes `remind_by`, and is
+    /// [reminded](PendingResponse::answer_unless_reminded) no later than that.
     pub(crate) fn send_at_once(
         &self,
         asked: Asked,
@@ -149,8 +153,8 @@ impl Batches {
         Some(self.send_in(room, asked, trace, timeout, remind_by))
     }
 
-    /// Asks the node, together with other callers, unless the request is `sent` already. None when the node lacks the
-    /// method: it has not seen the request.
+    /// Sends a request, unless it is already `pending`, and waits for the answer. Returns `None` if the node
+    /// does not support batching, in which case it has not seen the request.
     pub(crate) async fn ask(
         &self,
         sent: Option<Sent>,
@@ -173,7 +177,7 @@ impl Batches {
         };
         let mut answer = sent.answer().await;
         if matches!(answer, Err(NotAnswered::Unsent)) && !self.is_missing() {
-            // It met the end of a stream. The next one may be better.
+            // The stream ended before the request was sent, so retry once on a new stream.
             answer = self.send_in(sent.room, asked(), trace, time_left, None).answer().await;
         }
         let failed = match answer {
@@ -223,7 +227,7 @@ impl Batches {
         let (unsent, unanswered) = (Arc::<Unsent>::default(), Arc::default());
         unsent.with_all(|waiting| waiting.push_back(first));
         let open = Open { requests: Requests::of(&unsent), reminders: Reminders::new(&unsent, &unanswered) };
-        // Without this one, so that the stream ends when nobody has the connection any more.
+        // The task must not capture `self`, so that the stream ends when the connection is dropped.
         let (address, channel) = (self.address.clone(), self.channel.clone());
         let (heard, is_missing) = (self.heard.clone(), self.is_missing.clone());
         tokio::spawn(exchange(address, channel, unsent, unanswered, heard, is_missing));
@@ -231,7 +235,7 @@ impl Batches {
     }
 }
 
-/// Opens a stream, and tells answers until it ends.
+/// Opens a stream, and delivers its answers to the callers until it ends.
 async fn exchange(
     address: String,
     channel: Authorized,
@@ -241,7 +245,7 @@ async fn exchange(
     is_missing: Arc<AtomicBool>,
 ) {
     let messages = outgoing::messages(unsent, unanswered.clone());
-    // How much a caller takes is looked at answer by answer.
+    // The response size limit is checked for each answer, not for the whole message.
     let mut client = CommandsClient::new(channel).max_decoding_message_size(usize::MAX);
     let failed = match client.batch(messages).await {
         Ok(answers) => {
@@ -256,7 +260,8 @@ async fn exchange(
                         let how = "the node closed the stream before responding";
                         break Failed::Lost(ClientError::unreachable(&address, how));
                     }
-                    // A node that says why has answered all that it handed on.
+                    // A node that ends the stream with a reason has answered every request that it started,
+                    // so the rest are not lost.
                     Err(status) => {
                         break ClientError::told(&status).map_or_else(
                             || Failed::Lost(ClientError::of_grpc(&address, &status)),

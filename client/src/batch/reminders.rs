@@ -1,7 +1,8 @@
-//! One timer for all callers of a stream.
+//! Shares one timer among all callers of a batch stream.
 //!
-//! To set and clear a timer for each call costs a tenth of what the client does for it, and nearly none ever fires. So
-//! the first caller sets one, and the others rely on it. When it fires, all that wait are reminded to keep their own time.
+//! Setting and clearing a timer for each call costs a tenth of the client's work per call, and these timers
+//! almost never fire. So the first caller sets one, and later callers rely on it. When it fires, every
+//! waiting caller gets a reminder to set its own timer.
 
 use super::{unanswered::Unanswered, unsent::Unsent};
 use rustc_hash::FxHashMap;
@@ -11,12 +12,14 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-/// The times at which the callers of a stream are reminded. It keeps none of them waiting once the stream is gone.
+/// The shared timers of one stream. The references are weak, so that a timer does not keep callers waiting
+/// after the stream has ended.
 #[derive(Debug)]
 pub(super) struct Reminders {
     unsent: Weak<Unsent>,
     unanswered: Weak<Unanswered>,
-    /// The next one of each runtime. Callers rely on their own alone, since nobody may be driving another.
+    /// The next reminder time for each runtime. Callers rely only on their own runtime's timer, because
+    /// another runtime may not be driven.
     due: Mutex<FxHashMap<runtime::Id, Instant>>,
 }
 
@@ -30,7 +33,7 @@ impl Reminders {
         self.due.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Has whoever has asked so far, and is not answered, reminded then at the latest.
+    /// Ensures that every caller that is currently waiting is reminded no later than `at`.
     pub(super) fn remind_by(self: &Arc<Self>, at: Instant) {
         let (runtime, mut due) = (Handle::current().id(), self.due());
         if due.get(&runtime).is_some_and(|due| *due <= at) {
@@ -46,7 +49,8 @@ impl Reminders {
     }
 }
 
-/// Reminds when it is dropped, so also when its runtime stops before it is due.
+/// A guard that sends the reminders when dropped: when its timer fires, or when its runtime shuts down
+/// earlier.
 struct Reminder {
     of: Arc<Reminders>,
     runtime: runtime::Id,
@@ -56,14 +60,15 @@ struct Reminder {
 impl Drop for Reminder {
     fn drop(&mut self) {
         let mut due = self.of.due();
-        // An earlier one has taken its place, and its callers.
+        // An earlier timer has replaced this one, and covers its callers.
         if due.get(&self.runtime) != Some(&self.at) {
             return;
         }
-        // First, so that a caller is either found below or sets the next one.
+        // Remove the entry first, so that a concurrent caller is either reminded below or sets a new timer.
         due.remove(&self.runtime);
         drop(due);
-        // In the order in which requests move, so that none is missed on its way.
+        // Visit the queues in the order in which requests move through them, so that none is missed in
+        // between.
         if let Some(unsent) = self.of.unsent.upgrade() {
             unsent.with_all(|all| all.iter_mut().for_each(|waiting| waiting.told.remind()));
         }
@@ -88,7 +93,7 @@ mod tests {
         time::timeout,
     };
 
-    /// Far longer than anything takes; only there so that a broken test ends.
+    /// A generous timeout that only keeps a broken test from hanging.
     const GUARD: Duration = Duration::from_secs(60);
 
     struct Stream {
@@ -103,7 +108,7 @@ mod tests {
             Self { reminders: Reminders::new(&unsent, &unanswered), unsent, unanswered }
         }
 
-        /// A caller whose request does not leave.
+        /// Queues a request that is never sent, and returns its caller's receiver.
         fn ask(&self, remind_by: Instant) -> oneshot::Receiver<Word> {
             let (waiting, word) = Waiting::of_group(0);
             self.unsent.with_all(|all| all.push_back(waiting));
@@ -112,7 +117,7 @@ mod tests {
         }
     }
 
-    /// A time that no test lives to see.
+    /// Returns a time that is never reached during a test.
     fn never() -> Instant {
         Instant::now() + 100 * GUARD
     }
@@ -126,7 +131,7 @@ mod tests {
         work()
     }
 
-    /// Where the answer comes once the caller is reminded.
+    /// Waits for a reminder, and returns the receiver on which the answer will arrive.
     async fn reminded(word: oneshot::Receiver<Word>) -> oneshot::Receiver<Word> {
         match timeout(GUARD, word).await {
             Ok(Ok(Word::Reminder(next))) => next,
@@ -147,7 +152,7 @@ mod tests {
         assert!(stream.unanswered.sent(vec![(1, Told::new(reply))]));
         let (patient, hurried) = (stream.ask(never()), stream.ask(Instant::now()));
         let (_, _, mut sent) = tokio::join!(reminded(patient), reminded(hurried), reminded(sent));
-        // The timer that has fired covers nobody any more.
+        // After the timer has fired, a new caller needs a new timer.
         reminded(stream.ask(Instant::now())).await;
         stream.unanswered.tell(vec![BatchedAnswer { sequence: 1, result: None }]);
         assert!(matches!(sent.try_recv(), Ok(Word::Answer(_))));

@@ -1,7 +1,7 @@
-//! Requests that wait for a message.
+//! The queue of requests that wait to be sent on a batch stream.
 //!
-//! They are in no channel: a reminder has to reach them, and one that is sent into a channel while that closes stays
-//! there, untold, as long as anybody has a sender.
+//! A channel would not work: reminders must reach the queued requests, and a request that is sent into a
+//! closing channel stays there unanswered as long as any sender exists.
 
 use super::Waiting;
 use std::{
@@ -11,14 +11,15 @@ use std::{
     task::{Poll, Waker},
 };
 
-/// What callers have asked of one stream, and has not left. They are told so when this is dropped.
+/// The requests that are not yet sent on one stream. Dropping the queue notifies their callers that they were
+/// never sent.
 #[derive(Debug, Default)]
 pub(super) struct Unsent(Mutex<Queue>);
 
 #[derive(Debug, Default)]
 struct Queue {
     waiting: VecDeque<Waiting>,
-    /// Whoever makes messages, while it has nothing to make one of.
+    /// The waker of the task that builds messages, while it waits for a request.
     sender: Option<Waker>,
     is_closed: bool,
 }
@@ -32,7 +33,7 @@ impl Unsent {
         self.lock().waiting.len()
     }
 
-    /// Waits until there is one. None when nobody can ask any more.
+    /// Waits until a request is queued. Returns `None` once the queue is empty and closed.
     pub(super) async fn any(&self) -> Option<()> {
         poll_fn(|context| {
             let mut queue = self.lock();
@@ -48,7 +49,7 @@ impl Unsent {
         .await
     }
 
-    /// Does something with all of them, in their order. Nobody else sees them meanwhile.
+    /// Runs `work` on the queued requests, in order, while holding the lock.
     pub(super) fn with_all<T>(&self, work: impl FnOnce(&mut VecDeque<Waiting>) -> T) -> T {
         work(&mut self.lock().waiting)
     }
@@ -64,7 +65,7 @@ impl Unsent {
     }
 }
 
-/// Where callers add requests. The stream ends behind the last of them once this is dropped.
+/// The handle through which callers add requests. Dropping it ends the stream after the last queued request.
 #[derive(Debug)]
 pub(super) struct Requests(Weak<Unsent>);
 
@@ -73,7 +74,7 @@ impl Requests {
         Self(Arc::downgrade(unsent))
     }
 
-    /// Adds one, or gives it back if the stream has ended.
+    /// Queues a request, or returns it if the stream has ended.
     pub(super) fn add(&self, waiting: Waiting) -> Option<Waiting> {
         let Some(unsent) = self.0.upgrade() else { return Some(waiting) };
         unsent.change(|queue| queue.waiting.push_back(waiting));

@@ -1,4 +1,4 @@
-//! Whether what was found out is what had to be.
+//! Checks the demo's observations against the guarantees that it demonstrates.
 
 use crate::{
     Packages,
@@ -7,26 +7,26 @@ use crate::{
 };
 use serde::Serialize;
 
-/// So many names are shown of things that differ.
+/// The maximum number of package names listed for each kind of difference.
 const NAMES_SHOWN: usize = 3;
 
-/// So much of a digest is shown.
+/// The number of leading bytes of a digest that are shown.
 const DIGEST_BYTES_SHOWN: usize = 6;
 
-/// One thing that had to be so.
+/// The result of checking one guarantee.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Check {
-    /// Its stable name.
+    /// A stable identifier for the check.
     pub name: &'static str,
-    /// What had to be so, for people.
+    /// A human-readable statement of the guarantee.
     pub claim: &'static str,
-    /// Whether it was so.
+    /// Whether the check passed.
     pub held: bool,
-    /// What was found, for people.
+    /// A human-readable description of the observed values.
     pub detail: String,
 }
 
-/// All checks, in the order in which they are told.
+/// Runs all checks, and returns their results in report order.
 pub(crate) fn all(facts: &Facts) -> Vec<Check> {
     vec![
         all_answered(facts),
@@ -42,7 +42,8 @@ pub(crate) fn all(facts: &Facts) -> Vec<Check> {
     ]
 }
 
-/// Every command was answered or is unknown, and none was refused.
+/// Checks that every command was acknowledged or has an unknown outcome, and that none was rejected or
+/// trapped.
 fn all_answered(facts: &Facts) -> Check {
     let (kv, counter) = (&facts.kv.counts, &facts.counter.counts);
     let packages = u64::try_from(facts.packages.len()).unwrap_or(u64::MAX);
@@ -58,7 +59,7 @@ fn all_answered(facts: &Facts) -> Check {
     }
 }
 
-/// Nothing that was acknowledged is lost, and nothing was counted twice.
+/// Checks that no acknowledged increment was lost, and that none was applied twice.
 fn counted(facts: &Facts) -> Check {
     let counts = &facts.counter.counts;
     let (least, most) = (counts.acknowledged, counts.acknowledged + counts.unknown);
@@ -75,7 +76,7 @@ fn counted(facts: &Facts) -> Check {
     }
 }
 
-/// The kv group holds the file, nothing more and nothing less.
+/// Checks that the kv group holds exactly the packages of the input file.
 fn stored(facts: &Facts) -> Check {
     let differences = differences(&facts.packages, &facts.pairs);
     let stored = facts.pairs.len();
@@ -90,7 +91,7 @@ fn stored(facts: &Facts) -> Check {
     }
 }
 
-/// Commands were acknowledged after the leader was killed.
+/// Checks that commands were acknowledged after the leader was killed.
 fn failed_over(facts: &Facts) -> Check {
     let node = facts.crash.node;
     let failover = facts.counter.counts.failover;
@@ -124,7 +125,7 @@ fn equal(group: &GroupFacts, name: &'static str, claim: &'static str) -> Check {
     Check { name, claim, held, detail }
 }
 
-/// Each replica gives the same answers when it is asked on its own, also the one that was killed.
+/// Checks that every replica, including the restarted one, returns the same answers to local queries.
 fn same_alone(facts: &Facts) -> Check {
     let other = facts.alone.iter().find(|alone| alone.total != facts.total || alone.pairs != facts.pairs);
     Check {
@@ -144,7 +145,8 @@ fn same_alone(facts: &Facts) -> Check {
     }
 }
 
-/// The plugin was told of the leader that was killed, of the one after it, and of the one that leads now.
+/// Checks that the plugin recorded the killed leader's term and a later one, in order, ending with the
+/// current term.
 fn leaders_seen(facts: &Facts) -> Check {
     let settled = &facts.counter.settled;
     let terms: Vec<u64> = settled.leaders.iter().map(|leader| leader.term).collect();
@@ -162,7 +164,7 @@ fn leaders_seen(facts: &Facts) -> Check {
     }
 }
 
-/// The token of another tenant neither shows the groups nor lets anybody count.
+/// Checks that another tenant's token can neither list the groups nor increment the counter.
 fn kept_out(facts: &Facts) -> Check {
     let neighbour = &facts.neighbour;
     let groups = neighbour.groups;
@@ -177,7 +179,7 @@ fn kept_out(facts: &Facts) -> Check {
     }
 }
 
-/// The nodes have all that they had, and take commands, though none is where it was.
+/// Checks that the cluster kept its state and accepts commands after every node changed its address.
 fn moved(facts: &Facts) -> Check {
     let (expected, found) = (facts.total + 1, facts.moved.total);
     let pause = facts.moved.pause.as_secs_f64();
@@ -192,7 +194,7 @@ fn moved(facts: &Facts) -> Check {
     }
 }
 
-/// What is missing, too much or different; none when nothing is.
+/// Describes the missing, unexpected and different packages, or returns `None` if the two sets are equal.
 fn differences(expected: &Packages, found: &Packages) -> Option<String> {
     let missing = expected.keys().filter(|name| !found.contains_key(*name));
     let more = found.keys().filter(|name| !expected.contains_key(*name));

@@ -1,28 +1,31 @@
+//! The errors that abort the demo.
+
 use quorate_client::ClientError;
 use quorate_cluster::ClusterError;
 use std::{io, path::PathBuf};
 
-/// Why the demo did not come to its checks.
+/// An error that aborted the demo before its checks ran.
 #[derive(Debug, thiserror::Error)]
 pub enum DemoError {
-    /// The nodes cannot be started, or do not get ready.
+    /// The nodes failed to start or to become ready.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
-    /// The cluster refused something, or could not do it in time.
+    /// A request to the cluster failed or timed out.
     #[error(transparent)]
     Client(Box<ClientError>),
-    /// A plugin is another than it should be.
+    /// A plugin's answer was not in the expected format.
     #[error("unexpected reply from {group}: {answer:?}")]
     Unexpected {
-        /// The group that runs it.
+        /// The group that was queried.
         group: String,
-        /// What it said.
+        /// The plugin's answer.
         answer: String,
     },
-    /// A signal came, which is named here.
+    /// The process received the named signal.
     #[error("interrupted by {0}; all demo nodes were stopped")]
     Interrupted(&'static str),
-    /// Signals would end this process at once, and leave the nodes behind.
+    /// The signal handlers could not be installed. Without them, a signal would kill this process before it
+    /// stops the nodes.
     #[error("failed to install signal handlers: {0}")]
     Signals(#[source] io::Error),
 }
@@ -33,12 +36,11 @@ impl From<ClientError> for DemoError {
     }
 }
 
-/// A demo that did not come to its checks.
+/// The error of an aborted demo, with the location of its files.
 #[derive(Debug, thiserror::Error)]
 #[error("{error}")]
 pub struct DemoFailure {
-    /// Why not.
     pub error: DemoError,
-    /// Where the data and the logs of the nodes are, when they were kept.
+    /// The directory with the nodes' data and logs, if it was kept.
     pub folder: Option<PathBuf>,
 }

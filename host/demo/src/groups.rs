@@ -1,13 +1,13 @@
-//! The plugins and the groups.
+//! Uploads the demo's plugins and creates its groups.
 
 use crate::{DemoError, Plugins};
 use bytes::Bytes;
 use quorate_client::{Client, CreateGroupRequest};
 
-/// The group that is counted in, whose leader is killed.
+/// The name of the counter group, whose leader the demo kills.
 pub const COUNTER: &str = "demo/counter";
 
-/// The group that holds the packages.
+/// The name of the group that stores the packages.
 pub(crate) const KV: &str = "demo/kv";
 
 /// Uploads the plugins, and creates a group for each.

@@ -1,9 +1,10 @@
-//! What `quorate demo` does: the main job on three real processes, and a check of all that was promised.
+//! Implements `quorate demo`, which runs a workload on three real node processes and checks Quorate's
+//! guarantees.
 //!
-//! A [`Demo`] stores packages in one group and counts in another, kills the leader of that one meanwhile,
-//! starts it again, and checks that nothing was lost or applied twice, that all replicas are equal, and that
-//! another team on the cluster sees nothing of it. In the end all nodes move to other addresses, and have to go
-//! on. All connections are over TLS.
+//! A [`Demo`] stores packages in one group and increments a counter in another, while it kills and restarts
+//! the counter's leader. It checks that no command was lost or applied twice, that all replicas are equal,
+//! and that another tenant cannot see the groups. Finally, all nodes restart at new addresses and must
+//! continue to serve. All connections use TLS.
 
 mod checks;
 mod crash;
@@ -42,29 +43,29 @@ use progress::Progress;
 use quorate_cluster::{Cluster, Settings};
 use std::path::PathBuf;
 
-/// What the demo is done with.
+/// The parameters of a demo run.
 #[derive(Clone, Debug)]
 pub struct Demo {
     /// The `quorate` binary that the nodes run.
     pub binary: PathBuf,
-    /// The plugins that are uploaded.
+    /// The plugins to upload.
     pub plugins: Plugins,
-    /// What is stored.
+    /// The packages to store in the kv group.
     pub packages: Packages,
-    /// How many times the counter is incremented: 100 or more, since the leader is killed at half of them.
+    /// The number of counter increments. Must be at least 100, because the leader is killed halfway through.
     pub increments: u64,
-    /// Whether the folder with the data and the logs of the nodes stays, also when all went well.
+    /// Whether to keep the directory with the nodes' data and logs even after a successful run.
     pub keep: bool,
-    /// Whether standard error is told what happens.
+    /// Whether to print progress messages to standard error.
     pub tells: bool,
 }
 
 impl Demo {
-    /// Does it all, and leaves no process behind. From here on SIGINT, SIGTERM and SIGHUP end the demo
-    /// instead of this process.
+    /// Runs the demo, and leaves no process behind. Once this is called, SIGINT, SIGTERM and SIGHUP abort the
+    /// demo instead of terminating this process.
     ///
     /// # Errors
-    /// When it does not come to its checks. Checks that do not hold are no error.
+    /// If the demo is aborted before its checks run. A failed check is not an error.
     pub async fn run(self) -> Result<DemoReport, DemoFailure> {
         let without_folder = |error| DemoFailure { error, folder: None };
         let mut interruption = Interruption::listen().map_err(without_folder)?;

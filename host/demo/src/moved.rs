@@ -1,23 +1,24 @@
-//! All nodes stop at once, come back at other addresses, and go on serving.
+//! Kills all nodes at once, restarts them at new addresses, and checks that they still serve requests.
 
 use crate::{DemoError, groups::COUNTER, queries};
 use quorate_client::{ClientConfig, Consistency};
 use quorate_cluster::{Cluster, Node};
 use std::time::{Duration, Instant};
 
-/// Far more than one command takes.
+/// Far longer than the session's single command takes.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// What came of it.
+/// The result of restarting all nodes at new addresses.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Moved {
-    /// The number of the counter afterwards, after one command more.
+    /// The value of the counter after one more increment.
     pub(crate) total: u64,
-    /// From the start of the first node to the answer.
+    /// The time from restarting the first node until the counter was incremented and read.
     pub(crate) pause: Duration,
 }
 
-/// Moves all nodes. Only the first one's file says where the others are: it greets them.
+/// Restarts all nodes at new addresses. Only node 1's configuration lists the others' new addresses, and they
+/// learn its address from its handshake.
 pub(crate) async fn move_all(cluster: &mut Cluster, config: ClientConfig) -> Result<Moved, DemoError> {
     let before = cluster.addresses();
     let nodes: Vec<u64> = cluster.nodes().iter().map(Node::id).collect();
@@ -31,7 +32,7 @@ pub(crate) async fn move_all(cluster: &mut Cluster, config: ClientConfig) -> Res
     nodes.iter().try_for_each(|node| cluster.node_mut(*node).try_start())?;
     cluster.ready().await?;
     let client = cluster.client(config)?;
-    // Whatever is lost on the way, it is applied once.
+    // The session applies the command exactly once, even if a message is lost.
     client.open_session(COUNTER, SESSION_TIMEOUT).await?.submit("add 1").await?;
     let total = queries::total(&client, COUNTER, Consistency::Linearizable).await?;
     Ok(Moved { total, pause: began.elapsed() })

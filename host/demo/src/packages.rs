@@ -1,15 +1,15 @@
-//! What is stored: the packages of a Cargo.lock.
+//! Parses the packages of a `Cargo.lock`, which are the demo's sample data.
 
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What Quorate itself is built with.
+/// Quorate's own lock file.
 const LOCK_FILE: &str = include_str!("../../../Cargo.lock");
 
-/// What separates the versions of one package.
+/// The separator between the versions of one package.
 const BETWEEN_VERSIONS: &str = ",";
 
-/// Names of packages, and the versions of each, joined.
+/// Maps each package name to its comma-separated versions.
 pub type Packages = BTreeMap<String, String>;
 
 #[derive(Deserialize)]
@@ -24,13 +24,14 @@ struct Package {
     version: String,
 }
 
-/// The packages of a Cargo.lock with this text.
+/// Parses the packages from the text of a `Cargo.lock`.
 ///
 /// # Errors
-/// Why it is none, or that it names no package.
+/// If the text is not a valid lock file, or lists no package.
 pub fn packages(lock_file: &str) -> Result<Packages, String> {
     let file: LockFile = toml::from_str(lock_file).map_err(|error| error.to_string())?;
-    // The same version from two places is one version, and the order does not matter.
+    // A set merges the same version from different sources, and makes the result independent of the file's
+    // order.
     let mut versions: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for Package { name, version } in file.package {
         for word in [&name, &version] {
@@ -47,16 +48,16 @@ pub fn packages(lock_file: &str) -> Result<Packages, String> {
     Ok(versions.into_iter().map(|(name, versions)| (name, joined(versions))).collect())
 }
 
-/// The packages that Quorate itself is built with: real input where there is no other.
+/// Returns Quorate's own dependencies, as realistic default input.
 ///
 /// # Panics
-/// Never: a test reads them.
+/// Never, because a test parses the embedded file.
 #[must_use]
 pub fn built_in_packages() -> Packages {
     packages(LOCK_FILE).expect("the lock file of this workspace")
 }
 
-/// Whether the kv plugin takes and gives a word as it is, without quotes.
+/// Returns whether the kv plugin accepts and prints `word` verbatim, without quotes.
 fn is_plain(word: &str) -> bool {
     !word.is_empty()
         && !word.starts_with('#')

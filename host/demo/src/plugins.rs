@@ -1,16 +1,18 @@
+//! The plugin components that are embedded in the binary.
+
 use bytes::Bytes;
 
-/// The two plugins of this repository that the demo runs, as components.
+/// The WebAssembly components of the two plugins that the demo runs.
 #[derive(Clone, Debug)]
 pub struct Plugins {
-    /// `plugins/counter`
+    /// The component built from `plugins/counter`.
     pub counter: Bytes,
-    /// `plugins/kv`
+    /// The component built from `plugins/kv`.
     pub kv: Bytes,
 }
 
 impl Plugins {
-    /// Those that are part of this crate, and so of every binary with it.
+    /// Returns the components that are embedded in this crate.
     #[must_use]
     pub fn built_in() -> Self {
         Self {

@@ -1,34 +1,34 @@
-//! Questions to the two plugins.
+//! Queries the counter and kv plugins, and parses their answers.
 
 use crate::{DemoError, Packages};
 use quorate_client::{Client, Consistency, Outcome};
 
-/// How many pairs are asked for at a time.
+/// The number of pairs requested per page of a scan.
 const SCAN_PAIRS: u32 = 1000;
 
-/// Before the query with which a scan goes on.
+/// The prefix of the line that holds the query for the next page.
 const MORE: &str = "# more: ";
 
-/// That a leader came, as a plugin put it in its group's log.
+/// A leader change that a plugin recorded in its group's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct NotedLeader {
     pub(crate) term: u64,
     pub(crate) index: u64,
 }
 
-/// The number that the counter has.
+/// Returns the value of the counter.
 pub(crate) async fn total(client: &Client, group: &str, consistency: Consistency) -> Result<u64, DemoError> {
     let text = text(client, group, "get", consistency).await?;
     text.parse().map_err(|_| unexpected(group, &text))
 }
 
-/// The leaders that a plugin was told of, the oldest first.
+/// Returns the leader changes that the plugin recorded, oldest first.
 pub(crate) async fn leaders(client: &Client, group: &str) -> Result<Vec<NotedLeader>, DemoError> {
     let text = text(client, group, "leaders", Consistency::Linearizable).await?;
     text.lines().map(|line| noted_leader(line).ok_or_else(|| unexpected(group, line))).collect()
 }
 
-/// Every pair that the kv group holds.
+/// Returns all key-value pairs of the kv group.
 pub(crate) async fn pairs(
     client: &Client,
     group: &str,
@@ -43,14 +43,15 @@ pub(crate) async fn pairs(
     Ok(pairs)
 }
 
-/// Adds the pairs of a page; returns the query with which to go on, or else the line that is no pair.
+/// Adds the pairs of one page to `pairs`, and returns the query for the next page, if any. The error is the
+/// first invalid line.
 fn take_page<'a>(text: &'a str, pairs: &mut Packages) -> Result<Option<String>, &'a str> {
     for line in text.lines() {
         if let Some(query) = line.strip_prefix(MORE) {
             return Ok(Some(query.to_owned()));
         }
         let (name, versions) = line.split_once(' ').ok_or(line)?;
-        // A key that comes twice would go on for ever.
+        // A repeated key means that the scan is looping.
         if pairs.insert(name.to_owned(), versions.to_owned()).is_some() {
             return Err(line);
         }
@@ -58,7 +59,7 @@ fn take_page<'a>(text: &'a str, pairs: &mut Packages) -> Result<Option<String>, 
     Ok(None)
 }
 
-/// `term 3 at index 17`
+/// Parses a line such as `term 3 at index 17`.
 fn noted_leader(line: &str) -> Option<NotedLeader> {
     let (term, index) = line.strip_prefix("term ")?.split_once(" at index ")?;
     Some(NotedLeader { term: term.parse().ok()?, index: index.parse().ok()? })

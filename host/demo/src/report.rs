@@ -1,4 +1,4 @@
-//! What came of it all.
+//! Builds the demo's report from its observations.
 
 use crate::{
     Check, Crash, checks,
@@ -8,67 +8,64 @@ use crate::{
 use serde::Serialize;
 use std::{path::PathBuf, time::Duration};
 
-/// What came of the demo. Its names in JSON are stable.
+/// The results of a demo run. The JSON field names are stable.
 #[derive(Debug, Serialize)]
 pub struct DemoReport {
-    /// Whether all checks held.
+    /// Whether all checks passed.
     pub held: bool,
-    /// What was done in each group, in this order.
+    /// The statistics of each group, in the order in which the groups were loaded.
     pub groups: Vec<GroupRow>,
     /// The leader that was killed.
     pub killed: Crash,
-    /// The leaders of all groups, the oldest of each first.
+    /// The leader changes of all groups, oldest first within each group.
     pub leaders: Vec<LeaderRow>,
-    /// What had to be so, and whether it was.
     pub checks: Vec<Check>,
-    /// Where the data and the logs of the nodes are, when they were kept.
+    /// The directory with the nodes' data and logs, if it was kept.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub folder: Option<PathBuf>,
 }
 
-/// What was done in a group, and how long it took.
+/// The command counts, throughput and latencies of one group.
 #[derive(Debug, Serialize)]
 pub struct GroupRow {
-    /// The group.
     pub name: &'static str,
-    /// Commands that were sent: the sum of the next four.
+    /// The number of commands sent: the sum of `acknowledged`, `rejected`, `trapped` and `unknown`.
     pub commands: u64,
-    /// Commands with a reply.
+    /// Commands that got a reply.
     pub acknowledged: u64,
-    /// Commands that the plugin refused.
+    /// Commands that the plugin rejected.
     pub rejected: u64,
-    /// Commands on which the plugin broke.
+    /// Commands on which the plugin trapped.
     pub trapped: u64,
     /// Commands that may or may not have been applied.
     pub unknown: u64,
-    /// How often a command was sent once more.
+    /// The number of retries.
     pub sent_again: u64,
     /// The longest time without an acknowledged command after the leader was killed.
     pub failover_ms: Option<u64>,
-    /// From the first command to the last answer.
+    /// The time from the start of the load to the last outcome.
     pub elapsed_ms: u64,
-    /// Acknowledged commands in a second.
+    /// The throughput of acknowledged commands.
     pub commands_per_second: u64,
-    /// The time that half of the acknowledged commands did not exceed.
+    /// The median latency of acknowledged commands, in microseconds.
     pub latency_p50_us: u64,
-    /// The time that 99 of 100 did not exceed.
+    /// The 99th percentile latency, in microseconds.
     pub latency_p99_us: u64,
-    /// The longest time.
+    /// The maximum latency, in microseconds.
     pub latency_max_us: u64,
-    /// The size of a snapshot at the end.
+    /// The size of the snapshot taken at the end of the run.
     pub snapshot_bytes: u64,
 }
 
-/// A leader, as the plugin put it in the group's log.
+/// A leader change that the plugin recorded in its group's log.
 #[derive(Debug, Serialize)]
 pub struct LeaderRow {
-    /// The group.
     pub group: &'static str,
-    /// The term in which it led.
+    /// The leader's term.
     pub term: u64,
-    /// Its node, as the hosts saw it.
+    /// The leader's node, or `None` if no replica reported a leader for this term.
     pub node: Option<u64>,
-    /// The entry with which the plugin noted it.
+    /// The index of the entry in which the plugin recorded the change.
     pub index: u64,
 }
 

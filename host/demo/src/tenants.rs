@@ -1,38 +1,38 @@
-//! Two teams that share the cluster: one does all the work, and the other is to see nothing of it.
+//! Sets up two tenants: the owner runs the workload, and the neighbor must not be able to see or change it.
 
 use crate::{DemoError, groups::COUNTER};
 use quorate_client::{Client, ClientConfig, CreateTokenRequest, TokenRole, reason};
 use quorate_cluster::Cluster;
 
-/// Whose groups and plugins those of the demo are.
+/// The tenant that owns the demo's groups and plugins.
 const OWNER: &str = "demo";
 const NEIGHBOUR: &str = "neighbour";
 
-/// What the other team found when it looked for the counter.
+/// The result of the neighbor's attempts to list and increment the owner's counter.
 #[derive(Clone, Debug)]
 pub(crate) struct Neighbour {
-    /// How many groups it sees, of which none is its own.
+    /// The number of groups that the neighbor can list. It has none of its own.
     pub(crate) groups: usize,
-    /// Why it was not let count; none: it was.
+    /// The error reason for the neighbor's increment, or `None` if it succeeded.
     pub(crate) refused: Option<String>,
 }
 
 impl Neighbour {
-    /// Whether it neither saw nor changed anything.
+    /// Returns whether the neighbor could neither see nor change the owner's groups.
     pub(crate) fn is_kept_out(&self) -> bool {
         let refusals = [reason::GROUP_NOT_FOUND, reason::PERMISSION_DENIED];
         self.groups == 0 && self.refused.as_deref().is_some_and(|why| refusals.contains(&why))
     }
 }
 
-/// The clients of both teams, each with a token of its own.
+/// The clients of the two tenants, each with its own token.
 pub(crate) struct Teams {
     pub(crate) owner: Client,
     neighbour: Client,
 }
 
 impl Teams {
-    /// Has somebody who may do everything make tenants and tokens.
+    /// Creates both tenants and their tokens through the `admin` client.
     pub(crate) async fn create(
         cluster: &Cluster,
         admin: &Client,
@@ -43,7 +43,7 @@ impl Teams {
         Ok(Self { owner, neighbour })
     }
 
-    /// Has the other team look for groups, and count in that of this one.
+    /// Uses the neighbor's token to list groups and to try to increment the owner's counter.
     pub(crate) async fn try_neighbour(&self) -> Result<Neighbour, DemoError> {
         let groups = self.neighbour.list_groups(None).await?.len();
         let refused = self.neighbour.submit(COUNTER, "add 1").await.err().map(|error| error.reason);

@@ -1,8 +1,10 @@
+//! The queue of commands that the demo's client tasks share.
+
 use bytes::Bytes;
 use std::sync::{Mutex, PoisonError};
 use tokio::sync::watch;
 
-/// Commands that several clients take in turns, not more of them than are allowed so far.
+/// A queue of commands shared by several clients, with an adjustable limit on how many may be taken in total.
 pub(crate) struct Work {
     left: Mutex<Left>,
     allowed: watch::Sender<u64>,
@@ -14,7 +16,8 @@ struct Left {
 }
 
 impl Work {
-    /// All of these commands, of which so many may be taken for the time being.
+    /// Creates a queue of `commands`, of which only the first `limit` can be taken until `allow_all` is
+    /// called.
     pub(crate) fn new(commands: impl Iterator<Item = Bytes> + Send + 'static, allowed: u64) -> Self {
         Self {
             left: Mutex::new(Left { commands: Box::new(commands), taken: 0 }),
@@ -22,12 +25,13 @@ impl Work {
         }
     }
 
-    /// All may be taken.
+    /// Removes the limit.
     pub(crate) fn allow_all(&self) {
         self.allowed.send_replace(u64::MAX);
     }
 
-    /// The next command, once it may be taken; none at the end. Dropped before it is done, it has taken none.
+    /// Returns the next command, waiting while the limit is reached, or `None` at the end. Cancel safe: no
+    /// command is taken if the future is dropped.
     pub(crate) async fn next(&self) -> Option<Bytes> {
         let mut allowed = self.allowed.subscribe();
         loop {
@@ -38,7 +42,7 @@ impl Work {
                     return left.commands.next();
                 }
             }
-            // The sender is here as well.
+            // This cannot fail, because `self` owns the sender.
             allowed.changed().await.ok()?;
         }
     }

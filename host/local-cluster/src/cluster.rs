@@ -1,4 +1,4 @@
-//! Some nodes that know each other.
+//! Prepares, starts and connects to a cluster of local node processes.
 
 use crate::{
     ClusterError, Node,
@@ -17,21 +17,22 @@ use std::{
 };
 use tempfile::TempDir;
 
-/// How long a question to one node may take before it is asked again.
+/// The deadline of a request to a single node. It is short, because callers poll.
 const QUESTION_DEADLINE: Duration = Duration::from_secs(2);
-/// The longest wait before a node that did not answer is asked again.
+/// The maximum backoff before a request to a single node is retried.
 const QUESTION_WAIT_MAX: Duration = Duration::from_millis(100);
 
-/// How a cluster differs from the default.
+/// The settings of a local cluster.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// How many nodes, at most nine.
+    /// The number of nodes, at most nine.
     pub nodes: u64,
-    /// How many of them found the cluster; the others are not started with it, and join. Without it, all do.
+    /// The number of initial nodes, which bootstrap the cluster. The others are started separately, and join.
+    /// `None` makes every node an initial node.
     pub founders: Option<u64>,
-    /// What is added to every node's configuration, such as `[snapshots]`.
+    /// TOML that is appended to every node's configuration, such as a `[snapshots]` section.
     pub configuration: String,
-    /// Whether nodes speak TLS alone.
+    /// Whether the nodes require TLS.
     pub encrypted: bool,
     /// Whether the placement driver acts, as it does in production. By default it only advises, so that no leader or
     /// replica moves unexpectedly during a slow run.
@@ -53,24 +54,26 @@ impl Default for Settings {
     }
 }
 
-/// Some nodes, numbered from 1, under one temporary folder that goes with them.
+/// A cluster of local nodes with IDs from 1. Their files are in one temporary directory, which is removed on
+/// drop.
 #[derive(Debug)]
 pub struct Cluster {
-    // Dropped in this order: the processes end before others may have their ports, or their folder goes.
+    // Drop order matters: the processes must exit before their ports are released and their directory is
+    // removed.
     nodes: Vec<Node>,
     ports: Ports,
     folder: TempDir,
     founders: u64,
-    /// What they show, if they speak TLS.
+    /// `None` if the nodes do not use TLS.
     certificates: Option<Certificates>,
 }
 
 impl Cluster {
-    /// The folders and configurations of a cluster of this name, whose nodes will run this `quorate` and are
-    /// not started yet.
+    /// Creates the directories and configuration files of a cluster whose nodes will run `binary`. Starts no
+    /// node.
     ///
     /// # Errors
-    /// When there is no room for them, or no port is free.
+    /// If the files cannot be written, or no ports are free.
     pub fn prepare(name: &str, binary: &Path, settings: &Settings) -> Result<Self, ClusterError> {
         let folder = TempDir::with_prefix(format!("quorate-{name}-")).map_err(ClusterError::Folder)?;
         let ports = Ports::claim().map_err(ClusterError::Ports)?;
@@ -107,19 +110,20 @@ impl Cluster {
         Ok(Self { nodes, ports, folder, founders, certificates })
     }
 
-    /// Starts the nodes that found the cluster; does not wait for anything.
+    /// Starts the initial nodes, without waiting for them to be ready.
     ///
     /// # Errors
-    /// When one cannot be started.
+    /// If a node cannot be started.
     pub fn start_founders(&mut self) -> Result<(), ClusterError> {
         let founders = self.founders;
         self.nodes.iter_mut().filter(|node| node.id() <= founders).try_for_each(Node::try_start)
     }
 
-    /// Waits until every node that runs is registered, hears the others that run and knows the catalog's leader.
+    /// Waits until every running node is registered, can reach all other running nodes, and knows the
+    /// catalog's leader.
     ///
     /// # Errors
-    /// When one ends by itself, or that takes longer than [`PATIENCE`].
+    /// If a node exits unexpectedly, or the wait takes longer than [`WAIT_TIMEOUT`].
     pub async fn ready(&self) -> Result<(), ClusterError> {
         let clients = self.client_each();
         let running: Vec<_> = self.nodes.iter().zip(&clients).filter(|(node, _)| node.is_running()).collect();
@@ -135,7 +139,7 @@ impl Cluster {
         .await?
     }
 
-    /// A client of each node that asks that one only and does not wait long for it, by the node's number.
+    /// Returns each node's ID and a client with a short deadline that is given only that node's address.
     #[must_use]
     pub fn client_each(&self) -> Vec<(u64, Client)> {
         let config = ClientConfig {
@@ -148,10 +152,10 @@ impl Cluster {
         self.nodes.iter().map(client).collect()
     }
 
-    /// A client of all nodes, which connects when it is first used.
+    /// Returns a client for all nodes, which connects on first use.
     ///
     /// # Errors
-    /// When the configuration cannot be used.
+    /// If `config` is invalid.
     pub fn client(&self, config: ClientConfig) -> Result<Client, ClientError> {
         self.client_of(&self.addresses(), config)
     }
@@ -164,44 +168,44 @@ impl Cluster {
         Ok(client)
     }
 
-    /// The file with the authority of the nodes, if they speak TLS.
+    /// Returns the path of the CA certificate, or `None` if the nodes do not use TLS.
     #[must_use]
     pub fn authorities(&self) -> Option<PathBuf> {
         self.certificates.as_ref().map(Certificates::authorities)
     }
 
-    /// A node by its number.
+    /// Returns the node with this ID.
     ///
     /// # Panics
-    /// When there is none.
+    /// If there is no such node.
     #[must_use]
     pub fn node(&self, id: u64) -> &Node {
         self.nodes.iter().find(|node| node.id() == id).expect("a node of the cluster")
     }
 
-    /// The same, to do something to it.
+    /// Returns the node with this ID for modification.
     ///
     /// # Panics
-    /// When there is none.
+    /// If there is no such node.
     pub fn node_mut(&mut self, id: u64) -> &mut Node {
         self.nodes.iter_mut().find(|node| node.id() == id).expect("a node of the cluster")
     }
 
-    /// Has a node listen elsewhere from its next start on: at the address that a node of this number would
-    /// have. Only its own file says so.
+    /// Makes a node listen on the address reserved for node ID `slot`, from its next start. Only that node's
+    /// own configuration file is updated.
     ///
     /// # Panics
-    /// When its file cannot be written.
+    /// If the file cannot be written.
     pub fn move_node(&mut self, id: u64, place: u64) {
         let address = self.ports.address(place);
         self.node_mut(id).move_to(address);
     }
 
-    /// A node that lives in a copy of the data folder of this one, as on another machine: at the address that a
-    /// node of the number `place` would have. It is none of the cluster's nodes.
+    /// Returns a new node that uses a copy of node `id`'s data directory, as if on another machine. It
+    /// listens on the address reserved for node ID `slot`, and is not added to `nodes`.
     ///
     /// # Panics
-    /// When that node runs, or its folder cannot be copied.
+    /// If the original node is running, or its directory cannot be copied.
     #[must_use]
     pub fn copy_node(&self, id: u64, place: u64) -> Node {
         let below = self.folder.path().join("copies");
@@ -209,25 +213,23 @@ impl Cluster {
         self.node(id).copy(&below, self.ports.address(place))
     }
 
-    /// All nodes.
     #[must_use]
     pub fn nodes(&self) -> &[Node] {
         &self.nodes
     }
 
-    /// The addresses of all nodes.
     #[must_use]
     pub fn addresses(&self) -> Vec<String> {
         self.nodes.iter().map(|node| node.address().to_owned()).collect()
     }
 
-    /// The folder that goes with the cluster.
+    /// Returns the cluster's temporary directory.
     #[must_use]
     pub fn folder(&self) -> &Path {
         self.folder.path()
     }
 
-    /// Has the folder stay when the cluster goes.
+    /// Prevents the temporary directory from being removed when the cluster is dropped.
     pub fn keep_folder(&mut self) {
         self.folder.disable_cleanup(true);
     }
@@ -241,7 +243,8 @@ impl Drop for Cluster {
     }
 }
 
-/// Benchmarks also run earlier builds, which reject unknown keys. A binary that cannot run fails when it is started.
+/// Returns whether `binary` supports the placement keys. Benchmarks also run earlier builds, which reject
+/// unknown keys. A binary that cannot run at all is reported later, when a node starts.
 fn has_placement_driver(binary: &Path) -> bool {
     let help = Command::new(binary).args(["serve", "--help"]).output();
     help.is_ok_and(|help| String::from_utf8_lossy(&help.stdout).contains("initial_mode"))

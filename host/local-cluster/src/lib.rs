@@ -1,8 +1,9 @@
 //! Clusters of real `quorate serve` processes on this machine, for the demo, the tests and the benchmarks.
 //!
-//! Each node of a [`Cluster`] has a configuration, a data folder and logs of its own below one temporary
-//! folder. It can be killed, stopped, paused and started again. Processes and folder go with the cluster,
-//! also when a test panics; when this process is killed, the nodes end by themselves.
+//! Each node of a [`Cluster`] has its own configuration, data directory and logs under one temporary
+//! directory. A node can be killed, stopped, paused and restarted. Dropping the cluster ends the processes
+//! and removes the directory, even when a test panics. If this process is killed, the nodes exit by
+//! themselves.
 
 mod certificates;
 mod cluster;

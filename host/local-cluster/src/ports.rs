@@ -1,4 +1,4 @@
-//! Ports on 127.0.0.1 that no other cluster on this machine has.
+//! Reserves blocks of ports on 127.0.0.1, so that concurrent local clusters do not collide.
 
 use std::{
     io,
@@ -7,14 +7,15 @@ use std::{
     sync::atomic::{AtomicU32, Ordering},
 };
 
-/// The first port of the first block. All lie below those that systems give to connections: the port of a
-/// node that is down for a while must not be taken by one.
+/// The first port of the first block. All blocks are below the ephemeral range, so that an outgoing
+/// connection cannot take the port of a stopped node.
 const FIRST: u16 = 20_000;
-/// The ports of a block: one that is held, and one for each node.
+/// The size of a block: one port that serves as its lock, and one for each of up to nine nodes.
 const BLOCK_PORTS: u16 = 10;
 const BLOCKS: u16 = 500;
 
-/// The ports of one cluster. The first is held as long as the cluster lives, so nobody else takes the block.
+/// The block of ports of one cluster. The first port stays bound while this value lives, which locks the
+/// block.
 #[derive(Debug)]
 pub struct Ports {
     first: u16,
@@ -22,12 +23,13 @@ pub struct Ports {
 }
 
 impl Ports {
-    /// A block of which no port is in use.
+    /// Claims a block in which no port is in use.
     ///
     /// # Errors
-    /// When there is none.
+    /// If there is no free block.
     pub fn claim() -> io::Result<Self> {
-        // A cluster begins behind the one before it, so that what is still said to that one reaches nobody.
+        // Start after the previous cluster's block, so that late messages to that cluster do not reach the
+        // new one.
         static CLAIMS: AtomicU32 = AtomicU32::new(0);
         let begin = process::id().wrapping_add(CLAIMS.fetch_add(1, Ordering::Relaxed)) % u32::from(BLOCKS);
         let begin = u16::try_from(begin).expect("it is less than the number of blocks");
@@ -49,10 +51,10 @@ impl Ports {
         Ok(Self { first, _held: held })
     }
 
-    /// Where a node listens.
+    /// Returns the listen address for a node ID.
     ///
     /// # Panics
-    /// When a cluster has more nodes than a block has ports for.
+    /// If `node` is not between 1 and 9.
     #[must_use]
     pub fn address(&self, node: u64) -> String {
         assert!((1..u64::from(BLOCK_PORTS)).contains(&node), "a cluster here has at most nine nodes");
@@ -75,7 +77,7 @@ mod tests {
         let ports = Ports::claim().expect("a free block");
         let (number, address) = ((ports.first - FIRST) / BLOCK_PORTS, ports.address(9));
         drop(ports);
-        // When this fails, another cluster has the block by now, which is as good.
+        // If this fails, another cluster has claimed the block, so the assertion still holds.
         let _taken = TcpListener::bind(address);
         assert!(Ports::claim_block(number).is_err());
     }

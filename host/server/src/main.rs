@@ -2,7 +2,8 @@
 
 use std::process::ExitCode;
 
-/// Most memory is freed by another thread than the one that allocated it, for which glibc takes a shared lock.
+/// Most memory is freed on a different thread than it was allocated on, which takes a shared lock in glibc's
+/// allocator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

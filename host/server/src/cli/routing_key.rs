@@ -1,4 +1,4 @@
-//! The options that give a routing key.
+//! Parses the command-line options that specify a routing key.
 
 use super::failure::Failure;
 use bytes::Bytes;
@@ -27,9 +27,9 @@ impl KeyArguments {
 /// The source of the routing keys of `submit --lines`.
 #[derive(Debug)]
 pub(super) enum LineKeys {
-    /// The same key for every line, or none.
+    /// Every line has the same key, or no key.
     Same(Option<Bytes>),
-    /// This word of each line, counted from 1.
+    /// The key is the word at this 1-based position in each line.
     Word(NonZeroUsize),
 }
 

@@ -1,4 +1,4 @@
-//! The cluster that a command talks to.
+//! Builds the client for the cluster that a command connects to, from the arguments and the environment.
 
 use super::{arguments::ServerArguments, exit::Exit, failure::Failure, lines};
 use crate::{config::PORT_DEFAULT, quotes::unquoted};
@@ -11,19 +11,20 @@ use std::{
 };
 use tokio::time::timeout;
 
-/// Where addresses come from when the command line names none.
+/// The environment variable with the server addresses, used if `--server` is absent.
 pub(crate) const SERVER_VARIABLE: &str = "QUORATE_SERVER";
 
-/// Where the token comes from when no file is named.
+/// The environment variable with the token, used if `--token-file` is absent.
 const TOKEN_VARIABLE: &str = "QUORATE_TOKEN";
-/// Names the file with the authorities of the nodes when the command line does not.
+/// The environment variable with the path of the CA certificates file, used if `--authorities` is absent.
 const AUTHORITIES_VARIABLE: &str = "QUORATE_AUTHORITIES";
-/// No file with authorities is larger.
+/// The maximum size of a CA certificates file.
 const AUTHORITIES_BYTES_MAX: usize = 1024 * 1024;
-/// No file with a token is larger.
+/// The maximum size of a token file.
 const TOKEN_BYTES_MAX: usize = 4096;
 
-/// The addresses to go to: those of the command line, or of the environment, or of this machine.
+/// Returns the server addresses from the command line, or else from the environment, or else the local
+/// default.
 fn addresses(named: &[String], variable: Option<&str>) -> Vec<String> {
     let split = |text: &str| -> Vec<String> {
         text.split(',').map(str::trim).filter(|address| !address.is_empty()).map(str::to_owned).collect()
@@ -36,11 +37,11 @@ fn addresses(named: &[String], variable: Option<&str>) -> Vec<String> {
     if of_variable.is_empty() { vec![format!("127.0.0.1:{PORT_DEFAULT}")] } else { of_variable }
 }
 
-/// A client of the cluster that the arguments name. Connects when it is first used.
+/// Creates a client for the cluster that the arguments specify. The client connects on first use.
 pub(super) fn client(arguments: &ServerArguments, config: ClientConfig) -> Result<Client, Failure> {
     let variable = env::var(SERVER_VARIABLE).ok();
     let addresses = addresses(&arguments.server, variable.as_deref());
-    // An upload takes longer than a call: its own default holds unless more is asked for.
+    // An upload takes longer than other calls, so `--timeout` can only extend its default deadline.
     let upload_deadline = config.upload_deadline.max(arguments.timeout);
     let config = ClientConfig { deadline: arguments.timeout, upload_deadline, ..config };
     let usage = |error| Failure::from(error).exit(Exit::Usage);
@@ -57,8 +58,8 @@ pub(super) fn client(arguments: &ServerArguments, config: ClientConfig) -> Resul
     Ok(client)
 }
 
-/// The token to show: that of the file, or of the environment. On the command line everybody on the machine
-/// would see it.
+/// Reads the token from `file`, or else from the environment. There is no option for the token itself,
+/// because every user of the machine can see a command line.
 fn token(file: Option<&Path>, variable: Option<String>) -> Result<Option<String>, Failure> {
     let (text, from) = match (file, variable) {
         (Some(file), _) => (lines::read_text(file, TOKEN_BYTES_MAX)?, file.display().to_string()),
@@ -66,8 +67,8 @@ fn token(file: Option<&Path>, variable: Option<String>) -> Result<Option<String>
         (None, _) => return Ok(None),
     };
     let token = unquoted(text.trim());
-    // A node takes no notice of what is no token of ours, and would serve or refuse somebody without one. The
-    // message does not say the text, which may be another secret.
+    // A node ignores a credential that is not a Quorate token, and would treat the caller as unauthenticated.
+    // The message omits the text, which may be some other secret.
     if !TokenText::is_meant(token) {
         return Err(Failure::new(reason::INVALID_ARGUMENT, format!("{from} does not contain a token"))
             .cause("a token must start with `quorate_`")
@@ -80,12 +81,13 @@ fn token(file: Option<&Path>, variable: Option<String>) -> Result<Option<String>
     Ok(Some(token.to_owned()))
 }
 
-/// How long one node of several may take to answer.
+/// The timeout for each node's response when a command queries several nodes.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-/// The same for a node that another one misses: it is not waited for.
+/// The shorter response timeout for a node that is already reported as unreachable.
 const ANSWER_TIMEOUT_OF_MISSED: Duration = Duration::from_millis(300);
 
-/// What one node of several answers. One that is silent must not hold up what the others say.
+/// Awaits `call` to one of several nodes with a timeout, so that an unresponsive node does not delay the
+/// output of the others.
 pub(super) async fn answer<T>(
     node: &Node,
     call: impl Future<Output = Result<T, ClientError>>,
@@ -158,7 +160,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_cure_names_an_option_once() {
-        // Kept, so that no other test comes to listen there.
+        // Keep the socket bound, so that no other test listens on its port.
         let silent = tokio::net::TcpSocket::new_v4().expect("a socket");
         silent.bind(([127, 0, 0, 1], 0).into()).expect("a port");
         let address = silent.local_addr().expect("an address").to_string();

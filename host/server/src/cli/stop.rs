@@ -1,4 +1,4 @@
-//! What tells a node to stop: signals, and the end of its standard input.
+//! Triggers a node's shutdown on a signal, or when its standard input is closed.
 
 use super::{exit::Exit, failure::Failure, logging};
 use quorate_proto::reason;
@@ -11,7 +11,8 @@ use std::{
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-/// Cancelled by the first SIGTERM, SIGINT or SIGHUP. The second ends the process at once.
+/// Returns a token that the first SIGTERM, SIGINT or SIGHUP cancels. A second signal exits the process
+/// immediately.
 pub(super) fn stop_on_signals() -> Result<CancellationToken, Failure> {
     stop_on_signals_debounced(Duration::ZERO)
 }
@@ -25,7 +26,7 @@ pub(super) fn stop_on_signals_debounced(debounce: Duration) -> Result<Cancellati
     };
     let mut terminate = hear(SignalKind::terminate())?;
     let mut interrupt = hear(SignalKind::interrupt())?;
-    // `nohup` has it ignored, so that the end of a session is none of the node.
+    // Under `nohup`, SIGHUP must stay ignored, so that the node outlives the terminal session.
     let hangs_up = !is_ignored(SignalKind::hangup());
     let mut hang_up = hangs_up.then(|| hear(SignalKind::hangup())).transpose()?;
     let stop = CancellationToken::new();
@@ -41,7 +42,8 @@ pub(super) fn stop_on_signals_debounced(debounce: Duration) -> Result<Cancellati
             if first.is_some_and(|first| first.elapsed() < debounce) {
                 continue;
             }
-            // Not when it stops for another reason: who ends its input may well send a signal, too.
+            // Only a second signal forces an exit, not a first one during a shutdown: a parent process that
+            // closes the standard input may also send a signal.
             if first.replace(Instant::now()).is_some() {
                 tracing::warn!("stopped immediately by a second {name}");
                 logging::end(None);
@@ -61,7 +63,8 @@ async fn heard(signal: Option<&mut Signal>) {
     }
 }
 
-/// Whether whoever started this process has it ignore a signal. Told by Linux alone.
+/// Returns whether this process ignores `signal`, for example because its parent arranged that. Always
+/// `false` except on Linux.
 fn is_ignored(signal: SignalKind) -> bool {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
@@ -69,18 +72,18 @@ fn is_ignored(signal: SignalKind) -> bool {
     ignored >> (signal.as_raw_value() - 1) & 1 == 1
 }
 
-/// Cancels when there is nothing more to read. What is read does not matter.
+/// Cancels `stop` when `input` reaches end of file. The input itself is discarded.
 pub(super) fn stop_with(
     mut input: impl Read + Send + 'static,
     stop: CancellationToken,
 ) -> Result<(), Failure> {
     let read = move || {
-        // An input that cannot be read is as good as ended.
+        // Treat a read error as end of file.
         let _ = io::copy(&mut input, &mut io::sink());
         tracing::info!("standard input closed, stopping");
         stop.cancel();
     };
-    // Of its own: the runtime waits for its threads when it ends, and this one may wait for ever.
+    // Use a dedicated thread: the runtime joins its own threads at shutdown, and this read may block forever.
     let started = thread::Builder::new().name("input".to_owned()).spawn(read);
     started
         .map(drop)
@@ -106,7 +109,7 @@ mod tests {
     #[cfg(target_os = "linux")]
     #[test]
     fn a_signal_that_is_ignored_is_told_from_others() {
-        // The standard library has this one ignored when a program begins.
+        // The standard library ignores SIGPIPE at program start.
         assert!(is_ignored(SignalKind::pipe()));
         assert!(!is_ignored(SignalKind::terminate()));
     }

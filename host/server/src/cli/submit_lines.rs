@@ -1,4 +1,4 @@
-//! `quorate submit --lines`: many commands on their way at a time, in the order of the lines.
+//! Implements `quorate submit --lines`, which pipelines one command per input line, in order.
 
 #[cfg(test)]
 mod tests;
@@ -21,10 +21,10 @@ use std::{
     time::Instant,
 };
 
-/// Without --replies, so many answers that are no replies are told one by one.
+/// Without `--replies`, the maximum number of unsuccessful outcomes that are printed individually.
 const TOLD_MAX: u64 = 10;
 
-/// A command that is on its way.
+/// A command that was submitted and awaits its outcome.
 struct Sent {
     line: u64,
     command: Bytes,
@@ -37,25 +37,26 @@ struct Lines<'a> {
     keys: LineKeys,
     source: LineSource,
     pipeline: Pipeline,
-    /// The pipeline has ended; a new one is begun once all that was given to it is told.
+    /// Whether the pipeline has failed. A new one is opened once all its commands have an outcome.
     ended: bool,
-    /// No more is sent.
+    /// Whether sending has stopped. Commands in flight are still awaited.
     stopped: bool,
-    /// Why it stopped before the end, if somebody wanted that and nothing failed.
+    /// The reason for stopping early, if it was an interruption rather than a failure.
     interrupted: Option<&'static str>,
     /// The number of the last line that was read.
     last: u64,
-    /// The source has no more lines. Not the same as its channel being closed, which may still hold some.
+    /// Whether all lines have been received. This differs from the channel being closed, because a closed
+    /// channel may still hold lines.
     all_read: bool,
-    /// Commands that the pipeline gave back unsent, by line, to be sent before all others.
+    /// Commands that the pipeline returned unsent, by line number. They are resent before any new line.
     again: BTreeMap<u64, Bytes>,
-    /// The line that is sent next.
+    /// The line number and command to send next.
     next: Option<(u64, Bytes)>,
     sent: VecDeque<Sent>,
     told: Told,
 }
 
-/// Sends every line that holds a command, and prints what became of them.
+/// Submits the command on each nonempty line, and prints the outcomes and a summary.
 pub(super) async fn run(
     client: &Client,
     group: &str,
@@ -71,13 +72,13 @@ pub(super) async fn run(
     told.summary.took(started.elapsed());
     output.print(&told.summary)?;
     match told.stopped_by {
-        // What the count says goes before: it may be worse.
+        // The summary determines the exit status, because it may contain a more severe outcome.
         Some(failure) => Err(failure.exit(told.summary.exit().or_failed())),
         None => Ok(told.summary.exit()),
     }
 }
 
-/// Nothing is drawn when standard error is no terminal.
+/// Creates a progress bar, which is hidden if standard error is not a terminal.
 fn bar(bytes_total: Option<u64>) -> ProgressBar {
     let (bar, template) = match bytes_total {
         Some(total) => (ProgressBar::new(total), "{bar:30} {percent:>3}%  {msg}  {elapsed}"),
@@ -114,13 +115,13 @@ impl<'a> Lines<'a> {
         }
     }
 
-    /// Sends the lines until somebody interrupts it.
+    /// Submits the lines until the input ends, a failure stops it, or `interrupted` completes.
     async fn run(mut self, interrupted: impl Future) -> Result<Told, Failure> {
         let mut interrupted = pin!(interrupted);
         let mut gone = pin!(reader_gone());
         loop {
             if self.ended && self.sent.is_empty() && !self.stopped {
-                // Its turn is behind those that were given back.
+                // The next line must follow the commands that the pipeline returned.
                 self.again.extend(self.next.take());
                 self.pipeline = self.client.pipeline(self.group);
                 self.ended = false;
@@ -139,7 +140,7 @@ impl<'a> Lines<'a> {
                 biased;
                 result = first(&mut self.sent), if !self.sent.is_empty() => self.answered(result)?,
                 _ = &mut interrupted, if !self.stopped => self.interrupt("interrupted"),
-                // Nobody would see the answers.
+                // The replies can no longer be printed.
                 () = &mut gone, if !self.stopped && self.told.replies => {
                     self.interrupt("standard output was closed");
                 }
@@ -155,14 +156,15 @@ impl<'a> Lines<'a> {
         }
     }
 
-    /// Sends no more; what is on its way is waited for.
+    /// Stops sending after an interruption. Commands in flight are still awaited.
     fn interrupt(&mut self, why: &'static str) {
         self.interrupted = Some(why);
         self.stopped = true;
         self.source.lines.close();
     }
 
-    /// After an interruption, once all that was sent is answered: the line that was not.
+    /// After an interruption, records a failure that names the first unsent line. Call this once no command
+    /// is in flight.
     fn say_where_to_go_on(&mut self) {
         let Some(why) = self.interrupted else { return };
         let unsent =
@@ -207,7 +209,7 @@ impl<'a> Lines<'a> {
                     self.sent.push_back(Sent { line, command, submission });
                 }
             }
-            // It was not submitted, and stays the next.
+            // The command was not submitted, so it stays in `next`.
             Err(_) => self.ended = true,
         }
     }
@@ -227,7 +229,7 @@ impl<'a> Lines<'a> {
                 let failure = Failure::from(error);
                 self.ended |= !goes_on;
                 if !goes_on && !unknown {
-                    // It was tried for as long as the caller allows: those behind it would fare no better.
+                    // The client already retried until the deadline, so later commands would fail too.
                     let message = format!("stopped at line {}: {}", sent.line, failure.message);
                     let caveat = match self.keys {
                         LineKeys::Word(_) => {
@@ -250,7 +252,7 @@ impl<'a> Lines<'a> {
         self.told.tell(&answer.at_line(sent.line))
     }
 
-    /// Sends no more; what is on its way is waited for.
+    /// Stops sending because of `failure`. Commands in flight are still awaited.
     fn stop(&mut self, failure: Failure) {
         self.stopped = true;
         self.source.lines.close();
@@ -265,7 +267,8 @@ async fn first(sent: &mut VecDeque<Sent>) -> Result<Submitted, ClientError> {
     }
 }
 
-/// Dropped before it is done, it has submitted nothing.
+/// Submits `next`, or stays pending if it is `None`. Cancel safe: nothing is submitted if the future is
+/// dropped.
 async fn submit(
     pipeline: &mut Pipeline,
     keys: &LineKeys,
@@ -280,7 +283,7 @@ async fn submit(
     }
 }
 
-/// What is told of the answers, and counted.
+/// Counts and prints the outcomes of the commands, and updates the progress bar.
 struct Told {
     bar: ProgressBar,
     output: Output,

@@ -15,7 +15,8 @@ const EXTENSION: Duration = Duration::from_secs(30);
 /// Keep-alives per watchdog timeout. systemd recommends two; four leave more time for a slow step.
 const KEEP_ALIVES_PER_TIMEOUT: u32 = 4;
 
-/// Extends the start timeout for as long as it exists, because recovery time grows with the data directory.
+/// A guard that keeps extending systemd's start timeout while it is alive, because recovery time grows with
+/// the size of the data directory.
 pub(super) struct Starting {
     _extending: DropGuard,
 }

@@ -1,4 +1,4 @@
-//! `quorate token`
+//! Implements `quorate token`, which creates, lists, changes, revokes and recovers tokens.
 
 use super::{
     arguments::ServerArguments,
@@ -41,7 +41,7 @@ pub(crate) enum TokenCommand {
     Recover(TokenRecoverArguments),
 }
 
-/// What a token may do.
+/// The role of a token, which determines its permissions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum RoleArgument {
     /// Query, watch and list.
@@ -117,7 +117,7 @@ pub(crate) struct TokenListArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// Commands about one token.
+/// The arguments of commands that apply to one token.
 #[derive(Args, Debug)]
 pub(crate) struct TokenIdArguments {
     /// The token ID.
@@ -152,13 +152,14 @@ pub(super) async fn run(command: TokenCommand, output: Output) -> Result<(), Fai
     }
 }
 
-/// Makes a token unless somebody interrupts that. Its file is then removed, as after every other failure.
+/// Runs `creation` until it finishes or is interrupted. An interruption removes the empty token file, like
+/// any other failure.
 async fn unless(
     interrupted: impl Future<Output = io::Result<()>>,
     made: impl Future<Output = Result<(), Failure>>,
 ) -> Result<(), Failure> {
     tokio::select! {
-        // Listens before there is a file.
+        // Install the signal handler before the file is created.
         biased;
         Ok(()) = interrupted => {
             Err(Failure::new(reason::OUTCOME_UNKNOWN, "interrupted before the node responded")
@@ -170,7 +171,7 @@ async fn unless(
     }
 }
 
-/// For how long a token is of use. Nodes take no time at all for no end.
+/// Parses a token's validity period. Refuses zero, which a node would interpret as "never expires".
 fn validity(text: &str) -> Result<Duration, String> {
     let valid = humantime::parse_duration(text).map_err(|error| error.to_string())?;
     if valid.as_millis() == 0 { Err("the minimum is 1ms".to_owned()) } else { Ok(valid) }
@@ -217,7 +218,7 @@ async fn revoke(arguments: &TokenIdArguments, output: Output) -> Result<(), Fail
     output.print(&TokenRevoked { id: arguments.id })
 }
 
-/// Asks a node by the socket in its data folder.
+/// Requests a new admin token through the local socket in a node's data directory.
 async fn recover(arguments: TokenRecoverArguments, output: Output) -> Result<(), Failure> {
     let out = arguments.out.map(TokenFile::create).transpose()?;
     let request = CreateTokenRequest {
@@ -229,8 +230,8 @@ async fn recover(arguments: TokenRecoverArguments, output: Output) -> Result<(),
     made(local_socket::call(&arguments.folder, request.encode_to_vec()).await?, out, output)
 }
 
-/// A new file for a token, which only its owner may read. It is there before the token is made: a token that
-/// cannot be kept is lost, and so is the one that it replaces.
+/// A new file for a token, readable only by its owner. The file is created before the token, because a token
+/// that cannot be saved is lost, along with the token that it replaces.
 pub(super) struct TokenFile {
     path: PathBuf,
     file: File,
@@ -260,13 +261,13 @@ impl TokenFile {
 impl Drop for TokenFile {
     fn drop(&mut self) {
         if !self.has_token {
-            // What is left of it is only in the way of the next try.
+            // A leftover file would make the next attempt fail.
             let _ = fs::remove_file(&self.path);
         }
     }
 }
 
-/// Shows a token that was made, or writes it to its file.
+/// Prints a newly created token, or writes its secret to `out`.
 fn made(answer: CreateTokenResponse, mut out: Option<TokenFile>, output: Output) -> Result<(), Failure> {
     let token = answer.token.map(TokenReport::from);
     let token = token
@@ -285,7 +286,7 @@ fn made(answer: CreateTokenResponse, mut out: Option<TokenFile>, output: Output)
     output.print(&TokenMade { token, text, file: out.map(|out| out.path.clone()) })
 }
 
-/// A token, without its text.
+/// A token's metadata, without its secret.
 #[derive(Debug, Serialize)]
 struct TokenReport {
     id: u64,
@@ -345,12 +346,12 @@ impl Report for TokenReport {
     }
 }
 
-/// `token create` and `token recover`
+/// The output of `token create` and `token recover`.
 #[derive(Debug, Serialize)]
 struct TokenMade {
     #[serde(flatten)]
     token: TokenReport,
-    /// The text of the token, unless it was written to a file.
+    /// The token's secret, or `None` if it was written to a file.
     text: Option<String>,
     file: Option<PathBuf>,
 }
@@ -368,7 +369,7 @@ impl Report for TokenMade {
     }
 }
 
-/// `token revoke`
+/// The output of `token revoke`.
 #[derive(Debug, Serialize)]
 struct TokenRevoked {
     id: u64,
@@ -380,10 +381,10 @@ impl Report for TokenRevoked {
     }
 }
 
-/// `token list`
+/// The output of `token list`.
 #[derive(Debug, Serialize)]
 struct TokenList {
-    /// In the order of their numbers.
+    /// Sorted by ID.
     tokens: Vec<TokenReport>,
 }
 

@@ -1,4 +1,4 @@
-//! `quorate watch`
+//! Implements `quorate watch`, which prints a group's events and can acknowledge them for a consumer.
 
 use super::{
     arguments::ServerArguments,
@@ -27,7 +27,7 @@ Examples:
   quorate watch acme/orders --from-oldest --count 10 --output json
   quorate watch acme/orders --consumer billing --ack";
 
-/// The most items that one acknowledgement covers while the watch catches up.
+/// The maximum number of items that one acknowledgement covers while the watch catches up.
 const UNACKNOWLEDGED_ITEMS_MAX: usize = 1_000;
 
 /// `quorate watch`
@@ -96,7 +96,7 @@ impl From<&StartArguments> for WatchStart {
 /// Acknowledges printed events in batches.
 struct Acknowledger {
     group: GroupHandle,
-    /// Absent without `--ack`.
+    /// `None` without `--ack`.
     consumer: Option<ConsumerName>,
     /// The cursor of the last printed or skipped event.
     cursor: String,
@@ -192,7 +192,8 @@ async fn print(
     Ok(())
 }
 
-/// The failure that ends a watch, with the cursor to continue from if that can succeed.
+/// Converts the error that ended a watch. For a transient error, the remedy includes the cursor to resume
+/// from.
 fn interrupted(error: ClientError, cursor: &str) -> Failure {
     match (error.is_transient(), cursor) {
         (false, _) => error.into(),
@@ -203,7 +204,7 @@ fn interrupted(error: ClientError, cursor: &str) -> Failure {
     }
 }
 
-/// The time is over, and so many events have not come.
+/// Returns the failure for a `--for` duration that expired with `events` still to be received.
 fn missing(events: u64) -> Failure {
     let events = count(events, "event has", "events have");
     Failure::new(reason::DEADLINE_EXCEEDED, format!("{events} not arrived within the --for duration"))

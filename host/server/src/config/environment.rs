@@ -27,7 +27,7 @@ pub(super) struct Environment {
 }
 
 impl Environment {
-    /// Picks the configuration variables, and refuses one that is unknown or not UTF-8.
+    /// Selects the configuration variables from `all`. Fails on a variable that is unknown or not UTF-8.
     pub(super) fn new(all: impl IntoIterator<Item = (OsString, OsString)>) -> Result<Self, ConfigError> {
         let (mut variables, mut host_name) = (Vec::new(), None);
         for (name, value) in all {
@@ -48,7 +48,7 @@ impl Environment {
         Ok(Self { variables, host_name })
     }
 
-    /// The name of this machine or pod; empty if it is unknown.
+    /// Returns the name of this machine or pod, or an empty string if it is unknown.
     pub(super) fn host_name(&self) -> String {
         let of_kernel = || fs::read_to_string("/proc/sys/kernel/hostname").ok();
         self.host_name.clone().or_else(of_kernel).unwrap_or_default().trim().to_owned()
@@ -68,7 +68,7 @@ impl Environment {
             match (file.get_mut(name).map(Spanned::get_mut), value.get_ref()) {
                 (Some(DeValue::Table(section)), DeValue::Table(keys)) => {
                     for (key, value) in keys {
-                        // Removed first, so that the key's span is replaced too.
+                        // Remove the key first, so that its span is replaced too.
                         section.remove(key);
                         section.insert(key.clone(), value.clone());
                     }
@@ -79,14 +79,15 @@ impl Environment {
         Ok(())
     }
 
-    /// The variable that [`merge`](Self::merge) gave this span, if it is not a span of the file.
+    /// Returns the variable to which [`merge`](Self::merge) assigned this span, or `None` for a span of the
+    /// file.
     pub(super) fn variable_at(&self, span: &Range<usize>, text_bytes: usize) -> Option<String> {
         let (key, _) = self.variables.get(span.start.checked_sub(text_bytes + 1)?)?;
         Some(key.variable())
     }
 }
 
-/// Explains an unknown variable.
+/// Returns the error message for an unknown variable, with a suggestion if there is a close match.
 fn unknown(name: &str) -> String {
     let suffix = name.strip_prefix(VARIABLE_PREFIX).unwrap_or(name).to_uppercase();
     // Kubernetes defines these for a Service whose name begins with `quorate-config`.
@@ -155,7 +156,7 @@ fn table<'a>(entries: impl IntoIterator<Item = (&'static str, DeValue<'a>)>) -> 
     DeValue::Table(entries.into_iter().map(spanned).collect())
 }
 
-/// Gives a value, and all keys and values in it, this span.
+/// Assigns `span` to a value and to all its nested keys and values.
 fn with_span<'a>(value: DeValue<'a>, span: &Range<usize>) -> Spanned<DeValue<'a>> {
     let nested = |value: Spanned<DeValue<'a>>| with_span(value.into_inner(), span);
     let value = match value {

@@ -1,10 +1,11 @@
-//! The file with every key and its default, as `quorate serve --help` and `docs/reference/configuration.md`
-//! show it.
+//! Generates the example configuration file, with every key and its default, for `quorate serve --help` and
+//! `docs/reference/configuration.md`.
 
 use quorate_runtime::{NodeConfig, config::Key};
 use std::fmt::Write;
 
-/// The keys of [`ConfigFile`](super::file::ConfigFile) itself, which most files say.
+/// The handwritten part of the example: the keys of [`ConfigFile`](super::file::ConfigFile) that are not in
+/// `NodeConfig::KEYS`.
 const HEAD: &str = r#"# The name of the cluster, the same on all nodes. It cannot be changed later.
 cluster = "production"
 # This node's ID. It must be in [[nodes]], unless the node joins an existing cluster. It cannot be
@@ -64,7 +65,7 @@ initial_mode = "act"
 disk_capacity_bytes = 0                  # at least 1048576, or 0
 "#;
 
-/// A file that says everything.
+/// Returns a configuration file that sets every key.
 #[must_use]
 pub fn example() -> String {
     let mut text = HEAD.to_owned();
@@ -72,7 +73,7 @@ pub fn example() -> String {
     for key in NodeConfig::KEYS {
         if key.section != section {
             section = key.section;
-            // Writing to a text cannot fail.
+            // Writing to a `String` cannot fail.
             let _ = write!(text, "\n[{section}]\n");
         }
         let _ = write!(text, "# {}\n{}\n", key.comment.replace('`', ""), default(key));
@@ -80,7 +81,7 @@ pub fn example() -> String {
     text
 }
 
-/// The line that says the default of a key, with the numbers that it may be.
+/// Returns the line that sets a key to its default, with the allowed range as a comment.
 fn default(key: &Key) -> String {
     let said = format!("{} = {}", key.name, key.default.replace('_', ""));
     match key.range() {

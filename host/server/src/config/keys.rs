@@ -26,15 +26,15 @@ pub(super) enum Syntax {
 /// A key of the configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Key {
-    /// Its section; empty for a top-level key.
+    /// The key's section, or an empty string for a top-level key.
     pub(super) section: &'static str,
     pub(super) name: &'static str,
     pub(super) syntax: Syntax,
-    /// Whether a running node can change it.
+    /// Whether a reload can change the key on a running node.
     pub(super) is_reloadable: bool,
 }
 
-/// A key with its value in TOML.
+/// A key, and a function that formats its value as TOML.
 type Row = (Key, fn(&Config) -> String);
 
 const fn key(section: &'static str, name: &'static str, syntax: Syntax) -> Key {
@@ -115,7 +115,7 @@ fn tls_file(config: &Config, file: fn(&TlsSettings) -> &Path) -> String {
 }
 
 impl Config {
-    /// The value of every key, explicit or not, for comparison on a reload.
+    /// Returns the value of every key, explicit or default, for comparison on a reload.
     pub(crate) fn values(&self) -> Vec<KeyValue> {
         let structured = STRUCTURED.iter().map(|(_, value)| value(self));
         let values = structured.chain(NodeConfig::KEYS.iter().map(|key| key.get(&self.node).to_string()));
@@ -126,7 +126,7 @@ impl Config {
 }
 
 impl Key {
-    /// All keys, in the order of the example file.
+    /// Returns all keys, in the order of the example file.
     pub(super) fn all() -> impl Iterator<Item = Self> {
         let scalars = NodeConfig::KEYS.iter().map(|known| Self {
             is_reloadable: known.is_reloadable,
@@ -135,7 +135,7 @@ impl Key {
         STRUCTURED.into_iter().map(|(key, _)| key).chain(scalars)
     }
 
-    /// The key's section as a top-level key of its own.
+    /// Returns a top-level key that stands for this key's whole section.
     pub(super) fn table(self) -> Option<Self> {
         (!self.section.is_empty()).then_some(Self {
             section: "",
@@ -145,12 +145,12 @@ impl Key {
         })
     }
 
-    /// The dotted name, such as `limits.apply_threads`.
+    /// Returns the dotted name, such as `limits.apply_threads`.
     pub(super) fn path(self) -> String {
         if self.section.is_empty() { self.name.to_owned() } else { format!("{}.{}", self.section, self.name) }
     }
 
-    /// The variable that sets it, such as `QUORATE_CONFIG_LIMITS__APPLY_THREADS`.
+    /// Returns the environment variable that sets the key, such as `QUORATE_CONFIG_LIMITS__APPLY_THREADS`.
     pub(super) fn variable(self) -> String {
         format!("{VARIABLE_PREFIX}{}", self.path().replace('.', "__").to_uppercase())
     }

@@ -1,4 +1,4 @@
-//! The `[placement]` section, and the `--label` flags that override its labels.
+//! Parses the `[placement]` section, and the `--label` flags that override its labels.
 
 use super::{ConfigError, Source, file::PlacementSection};
 use quorate_runtime::NodeConfig;
@@ -64,7 +64,7 @@ fn labels(written: &Value) -> Result<Labels, String> {
     parsed.collect::<Result<Vec<_>, _>>().and_then(Labels::new).map_err(|error| error.to_string())
 }
 
-/// The configured labels, with those of the command line overriding them per key.
+/// Returns the configured labels, with the command line's `flags` overriding them per key.
 pub(super) fn with_flags(configured: &Labels, flags: &[Label]) -> Result<Labels, ConfigError> {
     let kept = configured.iter().filter(|label| flags.iter().all(|flag| flag.key != label.key));
     Labels::new(kept.chain(flags).cloned())

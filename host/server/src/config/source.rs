@@ -1,4 +1,4 @@
-//! Where a node's configuration comes from: an optional file, and the environment on top of it.
+//! Loads a node's configuration from an optional file and the environment variables that override it.
 
 use super::{
     CONFIG_BYTES_MAX, Config, ConfigError, Source, environment::Environment, file::ConfigFile, keys::Key,
@@ -27,7 +27,7 @@ pub struct ConfigSource {
 }
 
 impl ConfigSource {
-    /// This file, if any, and the environment of this process.
+    /// Creates a source from `file`, if any, and the environment of this process.
     ///
     /// # Errors
     /// If a variable with the prefix is unknown or not UTF-8.
@@ -48,7 +48,7 @@ impl ConfigSource {
         Self { labels, ..self }
     }
 
-    /// Reads the file anew, applies the variables, and validates the result. Writes nothing.
+    /// Rereads the file, applies the variables, and validates the result. Writes nothing.
     ///
     /// # Errors
     /// If the file cannot be read or is not TOML, or a key is unknown, missing or has an invalid value.
@@ -81,7 +81,7 @@ fn read(path: &Path) -> Result<String, ConfigError> {
 }
 
 impl Source<'_> {
-    /// The file with the variables merged in, before its values are validated.
+    /// Parses the file and merges the variables into it, without validating the values.
     pub(super) fn document(&self) -> Result<ConfigFile, ConfigError> {
         let text = self.text;
         let invalid = |error: toml::de::Error| {

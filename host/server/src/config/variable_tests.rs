@@ -1,3 +1,5 @@
+//! Tests of configuration through `QUORATE_CONFIG_` environment variables.
+
 use super::{keys::Key, *};
 use std::{ffi::OsString, fs, os::unix::ffi::OsStringExt};
 

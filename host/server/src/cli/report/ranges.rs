@@ -41,7 +41,7 @@ impl From<v1::Sharding> for ShardingRow {
 }
 
 impl ShardingRow {
-    /// For example, "3 ordered ranges".
+    /// Returns a short description, such as "3 ordered ranges".
     pub(super) fn brief(&self) -> String {
         let one = format!("{} range", self.partitioning);
         count(self.ranges.into(), &one, &format!("{one}s"))
@@ -70,7 +70,7 @@ impl fmt::Display for ShardingRow {
 struct RangeRow {
     name: String,
     id: u64,
-    /// None if the range owns no keys in the catalog's map.
+    /// `None` if the range owns no keys in the catalog's map.
     bounds: Option<BoundsRow>,
     manual: bool,
     plugin: String,
@@ -78,7 +78,7 @@ struct RangeRow {
     leader_node: Option<u64>,
     size_bytes: Option<u64>,
     millicores: Option<u64>,
-    /// The obstacle to deleting an emptied range.
+    /// The condition that blocks the deletion of an emptied range.
     #[serde(skip_serializing_if = "String::is_empty")]
     waits_for: String,
 }
@@ -121,7 +121,7 @@ impl From<v1::Range> for RangeRow {
     }
 }
 
-/// `group split` and `group merge`
+/// The output of `group split` and `group merge`.
 #[derive(Debug, Serialize)]
 pub(crate) struct ReshardingRow {
     number: u64,
@@ -170,7 +170,7 @@ impl fmt::Display for ReshardingRow {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { kind, state, source, target, moved_bytes, detail, .. } = self;
         write!(formatter, "{kind} {state}: {} moved from {source} to {target}", size(*moved_bytes))?;
-        // A failure may quote the plugin.
+        // Escape the text, because a failure may quote the plugin.
         if detail.is_empty() { Ok(()) } else { write!(formatter, "; {}", Payload(detail.clone().into())) }
     }
 }
@@ -181,7 +181,7 @@ impl Report for ReshardingRow {
     }
 }
 
-/// `group ranges`
+/// The output of `group ranges`.
 #[derive(Debug, Serialize)]
 pub(crate) struct RangeList {
     sharding: ShardingRow,
@@ -246,7 +246,7 @@ impl Report for RangeList {
     }
 }
 
-/// `group shard`
+/// The output of `group shard`.
 #[derive(Debug, Serialize)]
 pub(crate) struct Sharded {
     pub(crate) name: String,
@@ -259,7 +259,7 @@ impl Report for Sharded {
     }
 }
 
-/// `group stop-resharding`
+/// The output of `group stop-resharding`.
 #[derive(Debug, Serialize)]
 pub(crate) struct ReshardingsStopped {
     pub(crate) reshardings: Vec<ReshardingRow>,
@@ -276,7 +276,7 @@ impl Report for ReshardingsStopped {
     }
 }
 
-/// `group replace-range`
+/// The output of `group replace-range`.
 #[derive(Debug, Serialize)]
 pub(crate) struct RangeReplaced {
     pub(crate) name: String,

@@ -1,4 +1,4 @@
-//! The events and idempotency keys that a replica retains.
+//! Formats the statistics of the events and idempotency keys that a replica retains.
 
 use super::time;
 use crate::cli::output::{count, size};
@@ -8,7 +8,7 @@ use std::fmt::Write;
 
 #[derive(Debug, Serialize)]
 pub(super) struct Retained {
-    /// Absent if retention is disabled.
+    /// `None` if retention is disabled.
     retained_events: Option<Events>,
     idempotency_keys: u64,
     idempotency_bytes: u64,
@@ -39,7 +39,8 @@ impl Retained {
         }
     }
 
-    /// The lines for `group describe`; empty if the group uses neither feature.
+    /// Returns the lines for `group describe`, or an empty string if the group uses neither retention nor
+    /// idempotency keys.
     pub(super) fn lines(&self) -> String {
         let mut text = String::new();
         if let Some(Events { events, bytes, oldest_ms, consumers, pending_bytes }) = self.retained_events {

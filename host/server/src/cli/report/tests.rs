@@ -1,3 +1,5 @@
+//! Tests of the text and JSON forms of the command reports.
+
 mod changes;
 mod timers;
 mod troubles;

@@ -1,3 +1,5 @@
+//! The output of `group upgrade`, `group rollback` and `group history`.
+
 use super::replica::time;
 use crate::{
     cli::limits, cli::output::Report, cli::output::table, cli::output::table_text, cli::payload::hex,
@@ -6,7 +8,7 @@ use quorate_proto::v1;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// One change of the version that a group runs.
+/// An upgrade, rollback or reconfiguration of a group.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct UpgradeRow {
     number: u64,
@@ -20,9 +22,9 @@ pub(crate) struct UpgradeRow {
     actor: String,
     asked_ms: u64,
     prepared_nodes: Vec<u64>,
-    /// `under way`, `done` or `failed`.
+    /// One of `under way`, `done` and `failed`.
     outcome: &'static str,
-    /// Where the activation stands in the group's log.
+    /// The index of the activation entry in the group's log.
     index: Option<u64>,
     time_ms: Option<u64>,
     failure: Option<String>,
@@ -59,13 +61,13 @@ impl From<v1::Upgrade> for UpgradeRow {
 }
 
 impl UpgradeRow {
-    /// The plugin version or the settings that it leads to.
+    /// Returns the new plugin version, or the new settings of a reconfiguration.
     pub(crate) fn target(&self) -> String {
         let Some(settings) = &self.settings else { return self.to.clone() };
         settings.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", ")
     }
 
-    /// In one line, for `group describe`.
+    /// Returns a one-line description for `group describe`.
     pub(crate) fn text(&self) -> String {
         let (to, actor) = (self.target(), &self.actor);
         let what = match self {
@@ -87,13 +89,13 @@ impl UpgradeRow {
     }
 }
 
-/// `group upgrade` and `group rollback`
+/// The output of `group upgrade` and `group rollback`.
 #[derive(Debug, Serialize)]
 pub(crate) struct UpgradeReport {
     name: String,
-    /// What the group runs.
+    /// The plugin that the group currently runs.
     plugin: String,
-    /// None when it ran what was asked for already.
+    /// `None` if the group already ran the requested version.
     upgrade: Option<UpgradeRow>,
 }
 
@@ -125,13 +127,13 @@ impl Report for UpgradeReport {
     }
 }
 
-/// `group history`
+/// The output of `group history`.
 #[derive(Debug, Serialize)]
 pub(crate) struct HistoryReport {
     name: String,
-    /// What the group runs.
+    /// The plugin that the group currently runs.
     plugin: String,
-    /// The newest last.
+    /// Ordered from oldest to newest.
     upgrades: Vec<UpgradeRow>,
 }
 

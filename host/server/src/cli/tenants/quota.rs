@@ -1,4 +1,4 @@
-//! `quorate tenant quota`
+//! Implements `quorate tenant quota`, which sets and removes a tenant's quotas.
 
 use super::{TenantReport, found};
 use crate::cli::{
@@ -63,7 +63,7 @@ pub(crate) struct TenantQuotaArguments {
     server: ServerArguments,
 }
 
-/// The quotas that are set, by the names that errors and metrics use.
+/// The quotas that are set, keyed by the names that errors and metrics use.
 type Values = BTreeMap<String, u64>;
 
 const WEIGHT: &str = "weight";
@@ -111,7 +111,8 @@ fn parse_name(text: &str) -> Result<String, String> {
 }
 
 impl TenantQuotaArguments {
-    /// The quotas to set. Fails if the arguments name none, or contradict each other.
+    /// Returns the quotas to set. Fails if the arguments neither set nor remove any, or contradict each
+    /// other.
     fn named(&self) -> Result<Values, Failure> {
         let named = to_values(Quotas {
             groups_max: self.groups,
@@ -162,7 +163,7 @@ pub(super) async fn run(arguments: &TenantQuotaArguments, output: Output) -> Res
 struct QuotaReport {
     #[serde(flatten)]
     tenant: TenantReport,
-    /// With their previous values.
+    /// The removed quotas, with their previous values.
     removed_quotas: Values,
     #[serde(skip)]
     keeps_others: bool,

@@ -18,7 +18,7 @@ use std::{
 
 /// The mode of a new file before the umask applies. Temporary files are private by default.
 const FILE_MODE: u32 = 0o666;
-/// How much of a Go file is searched for its package clause.
+/// The number of bytes at the start of a Go file that are searched for its package clause.
 const GO_PREAMBLE_BYTES_MAX: usize = 64 << 10;
 
 /// The destination of a generated client, with options that are valid for its language.
@@ -26,7 +26,7 @@ const GO_PREAMBLE_BYTES_MAX: usize = 64 << 10;
 pub(crate) struct ClientFile {
     path: PathBuf,
     language: Language,
-    /// `None` names the client after the plugin.
+    /// The name of the client's type. If `None`, it is derived from the plugin's name.
     name: Option<String>,
     package: Option<String>,
 }
@@ -58,7 +58,7 @@ impl ClientFile {
         }
         let package = package.or_else(|| package_of(&path, language));
         let file = Self { path, language, name, package };
-        // Reports invalid options before a slow build or compilation.
+        // Report invalid options now, before a slow build or compilation.
         file.source(&Description::default(), "example")?;
         Ok(file)
     }
@@ -67,7 +67,7 @@ impl ClientFile {
         source(description, self.language, self.name.clone(), self.package.as_deref(), plugin_name)
     }
 
-    /// Replaces the file atomically unless it is current, and returns whether it changed.
+    /// Replaces the file atomically unless it is up to date, and returns whether it changed.
     ///
     /// # Errors
     /// Fails if the file cannot be written, or has content that was not generated.
@@ -111,7 +111,7 @@ pub(super) fn source(
     })
 }
 
-/// The last component of `path`, without its extension.
+/// Returns the last component of `path`, without its extension.
 pub(super) fn file_name(path: &Path) -> String {
     path.file_stem().unwrap_or_default().to_string_lossy().into_owned()
 }
@@ -120,7 +120,7 @@ fn client_name(name: &str) -> String {
     if is_identifier(name) && name.starts_with(char::is_uppercase) { name.to_owned() } else { pascal(name) }
 }
 
-/// The package that the language's conventions give to a file at `path`.
+/// Returns the package that the language's conventions give to a file at `path`.
 fn package_of(path: &Path, language: Language) -> Option<String> {
     let directory = path.parent()?;
     let package = match language {
@@ -136,7 +136,7 @@ fn package_of(path: &Path, language: Language) -> Option<String> {
     package.split('.').all(is_identifier).then_some(package)
 }
 
-/// The package of the Go files in `directory`, or else the directory's name.
+/// Returns the package of the Go files in `directory`, or else the directory's name.
 fn go_package(directory: &Path) -> Option<String> {
     let files = fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
     let packages = files.filter(|file| file.extension() == Some(OsStr::new("go"))).filter_map(|file| {

@@ -1,4 +1,4 @@
-//! Gets a description from a group or from a component.
+//! Fetches a typed plugin's description from a running group or from a component file.
 
 use crate::cli::{
     failure::Failure,
@@ -13,10 +13,11 @@ use quorate_runtime::RequestError;
 use quorate_schema::{DESCRIBE_QUERY, Description, ParseError, naming::printable};
 use quorate_script::ScriptReplica;
 
-/// How much of a plugin's text an error message quotes.
+/// The maximum number of characters of a plugin's output that an error message quotes.
 const QUOTED_CHARS_MAX: usize = 500;
 
-/// Sends `$describe`. It gets a routing key only if the group needs one, because older nodes do not support keys.
+/// Sends the `$describe` query. Adds a routing key only if the group needs one, because older nodes do not
+/// support keys.
 pub(super) async fn outcome(
     client: &Client,
     group: &str,
@@ -25,7 +26,8 @@ pub(super) async fn outcome(
     let request = Bytes::from_static(DESCRIBE_QUERY);
     let answer = match client.query(group, request.clone(), consistency).await {
         Err(error) if error.reason == reason::KEY_REQUIRED => {
-            // Any range can describe the plugin, so the first one's quorum must not matter to the others' keys.
+            // Any range can describe the plugin. A lost quorum in the first range must not block calls to
+            // keys in other ranges.
             let first = client.group(group).for_key("");
             match first.query(request.clone(), consistency).await {
                 Err(error) if error.is_transient() => first.query(request, Consistency::Local).await,
@@ -96,7 +98,8 @@ fn untyped(source: &str, outcome: &str, text: &str) -> Failure {
         .cure("use `quorate submit` and `quorate query`, or create a typed plugin with `quorate plugin new --typed`")
 }
 
-/// An untyped plugin may trap on an unknown query, and a typed one on a definition error or a low limit.
+/// Returns the failure for a trapped `$describe`, which has two possible causes: an untyped plugin may trap
+/// on an unknown query, and a typed one on a definition error or a low limit.
 fn trapped(source: &str, text: &str) -> Failure {
     let message = format!("the plugin of {source} is not typed, or failed to describe itself");
     Failure { message, ..untyped(source, "trapped", text) }

@@ -1,4 +1,5 @@
-//! Decisions and moves, as plans, explanations and the history show them.
+//! Formats placement decisions and replica moves for `placement plan`, `placement explain` and
+//! `placement history`.
 
 use crate::cli::{
     output::{Report, table, table_text},
@@ -19,7 +20,7 @@ pub(super) struct Decision {
     pub(super) reason: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     time_ms: Option<u64>,
-    /// The action and its nodes, in words.
+    /// A human-readable description of the action and its nodes.
     #[serde(skip)]
     pub(super) summary: String,
 }
@@ -55,7 +56,7 @@ impl Decision {
         decisions.into_iter().map(Self::from).collect()
     }
 
-    /// Only past decisions have a column for the time.
+    /// Formats the decisions as a table, which has a time column only for past decisions.
     pub(super) fn table(decisions: &[Self]) -> String {
         let first = usize::from(decisions.iter().all(|decision| decision.time_ms.is_none()));
         let mut table = table(&["TIME", "GROUP", "ACTION", "RULE", "REASON"][first..]);
@@ -66,7 +67,7 @@ impl Decision {
     }
 }
 
-/// A move in flight.
+/// A replica move that is in flight.
 #[derive(Debug, Serialize)]
 pub(super) struct Move {
     pub(super) group: String,
@@ -82,7 +83,7 @@ impl From<v1::PlacementMove> for Move {
     }
 }
 
-/// `placement history`
+/// The output of `placement history`.
 #[derive(Debug, Serialize)]
 pub(crate) struct HistoryReport {
     decisions: Vec<Decision>,

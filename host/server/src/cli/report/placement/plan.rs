@@ -1,4 +1,4 @@
-//! `placement plan`
+//! The output of `placement plan`.
 
 use super::{
     DriverStatus, NodeLabels, Note, cores,

@@ -1,3 +1,5 @@
+//! Tests of the output of the placement commands.
+
 use super::*;
 use crate::cli::{output::Report, report::NodeList};
 use serde_json::json;
@@ -20,7 +22,7 @@ fn repair() -> v1::PlacementDecision {
     }
 }
 
-/// Ignores the width of columns.
+/// Asserts that the report's text contains each of `parts`, ignoring column widths.
 fn assert_shows(report: &impl Report, parts: &[&str]) {
     let text = report.human();
     let words = text.split_whitespace().collect::<Vec<_>>().join(" ");

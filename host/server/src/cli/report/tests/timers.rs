@@ -1,4 +1,4 @@
-//! Timers that are set.
+//! Tests of how `group describe` shows pending timers.
 
 use super::*;
 
