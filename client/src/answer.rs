@@ -1,3 +1,5 @@
+//! The results of commands and queries, and the consistency levels of queries.
+
 use crate::{ClientError, Position, TrapKind};
 use bytes::Bytes;
 use quorate_proto::v1::{self, outcome};
@@ -64,7 +66,7 @@ pub enum Consistency {
 }
 
 impl Consistency {
-    /// With `max_staleness_ms`.
+    /// Returns the wire values of the consistency level and of `max_staleness_ms`.
     pub(crate) fn to_wire(self) -> (v1::Consistency, u64) {
         let consistency = match self {
             Self::Linearizable => v1::Consistency::Linearizable,
@@ -79,7 +81,8 @@ impl Consistency {
     }
 }
 
-/// `None` when it says nothing that this version understands.
+/// Decodes an outcome and its fuel. Returns `None` if it is missing, or of a kind that this client version
+/// does not know.
 fn outcome(outcome: Option<v1::Outcome>) -> Option<(Outcome, u64)> {
     let v1::Outcome { result, fuel } = outcome?;
     let outcome = match result? {
@@ -96,7 +99,7 @@ impl TryFrom<v1::SubmitResponse> for Submitted {
     type Error = ClientError;
 
     fn try_from(response: v1::SubmitResponse) -> Result<Self, ClientError> {
-        // It was applied, whatever the answer means: doing it again would be wrong.
+        // The command was applied even if the response is unreadable, so the error must not invite a retry.
         let lost =
             || ClientError::lost("the node's response has no result that this client version recognizes");
         let position = response.position.ok_or_else(lost)?;

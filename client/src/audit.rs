@@ -1,3 +1,5 @@
+//! Streams audit events from a node: catalog changes and denied requests.
+
 use crate::{AuditRecord, Client, ClientError, Refusal, attempt::Attempt, failed::Failed};
 use quorate_proto::v1::{WatchAuditRequest, WatchAuditResponse, watch_audit_response::Message};
 use tonic::{Request, Status, Streaming};
@@ -41,7 +43,7 @@ impl Client {
         let tenant = tenant.unwrap_or_default().to_owned();
         let request = WatchAuditRequest { tenant, after_index, after_ordinal };
         let run = |attempt: Attempt| {
-            // Without a deadline of its own, which would be the whole stream's.
+            // Set no deadline, because it would apply to the whole stream.
             let request = Request::new(request.clone());
             async move {
                 let mut messages = attempt.access().watch_audit(request).await?.into_inner();
@@ -70,7 +72,7 @@ impl AuditWatch {
                 Some(Message::Change(record)) => return Ok(Audited::Changed(record)),
                 Some(Message::Refusal(refusal)) => return Ok(Audited::Refused(refusal)),
                 Some(Message::Missed(missed)) => return Ok(Audited::Missed(missed.count)),
-                // This version does not know it.
+                // Skip a message type that this client version does not know.
                 None => {}
             }
         }

@@ -1,3 +1,5 @@
+//! Defines `Client`: its constructors, credentials and shared state.
+
 use crate::{
     ClientConfig, ClientError,
     connections::{Connection, Connections, normal},
@@ -18,15 +20,15 @@ use std::{
 /// Cloning is cheap. Clones share connections, credentials and the cache of group leaders.
 #[derive(Clone, Debug)]
 pub struct Client {
-    /// At least one.
+    /// The node addresses. Never empty.
     addresses: Arc<[String]>,
     config: Arc<ClientConfig>,
     connections: Arc<Connections>,
     leaders: Arc<Leaders>,
     sessions: Arc<SharedSessions>,
-    /// The address that calls begin with.
+    /// The index of the address that calls try first.
     turn: Arc<AtomicUsize>,
-    /// The place in a trace from which it calls.
+    /// The trace context that is attached to calls.
     trace: Option<TraceContext>,
 }
 
@@ -123,7 +125,7 @@ impl Client {
         self.connections.set_token_source(Arc::new(source));
     }
 
-    /// The same client, once a node can be reached.
+    /// Tries the addresses in order, and returns the client once one node is reachable.
     async fn connected(self) -> Result<Self, ClientError> {
         let mut last = None;
         for (turn, address) in self.addresses().iter().enumerate() {
@@ -201,12 +203,12 @@ impl Client {
         self.trace.as_ref()
     }
 
-    /// The same client, asking this node only.
+    /// Returns a clone whose only configured address is `address`.
     pub(crate) fn only(&self, address: &str) -> Self {
         Self { addresses: [address.to_owned()].into(), turn: Arc::default(), ..self.clone() }
     }
 
-    /// A clone that tries the node after `address` first, even if `address` is a known leader.
+    /// Returns a clone that tries the node after `address` first, even if `address` is a known leader.
     pub(crate) fn starting_after(&self, address: &str) -> Self {
         let position = self.addresses.iter().position(|known| known == address);
         let turn = position.map_or_else(|| self.first_turn(), |position| position + 1);
@@ -225,14 +227,14 @@ impl Client {
         &self.config
     }
 
-    /// A connection to a node that speaks.
+    /// Returns a connection on which the node has recently responded, opening one if necessary.
     pub(crate) async fn connect_to(
         &self,
         address: &str,
         time_left: Duration,
     ) -> Result<Arc<Connection>, ClientError> {
         let first_word = match self.addresses().len() {
-            // There is nobody else to ask.
+            // There is no other node to try, so use all the remaining time.
             1 => time_left,
             _ => self.config().connect_timeout.min(time_left / 2),
         };
@@ -251,17 +253,17 @@ impl Client {
         &self.leaders
     }
 
-    /// The address whose turn this is.
+    /// Returns the address at `address_index`, wrapping around at the end of the list.
     pub(crate) fn address_of(&self, turn: usize) -> &str {
         &self.addresses[turn % self.addresses.len()]
     }
 
-    /// Where the next call that may go anywhere begins.
+    /// Returns the index of the address that a call tries first if any node can answer it.
     pub(crate) fn first_turn(&self) -> usize {
         self.turn.load(Ordering::Relaxed)
     }
 
-    /// The address of this turn answers; others may not.
+    /// Makes later calls start at this address, which is known to respond.
     pub(crate) fn begin_at(&self, turn: usize) {
         self.turn.store(turn, Ordering::Relaxed);
     }

@@ -1,3 +1,5 @@
+//! The client's configuration and its defaults.
+
 use std::time::Duration;
 
 /// The timeouts, retry delays and size limits of a client.

@@ -1,3 +1,5 @@
+//! Holds the client's token and trusted CA certificates, and attaches the token to requests.
+
 use crate::{ClientError, reason};
 use quorate_tls::Authorities;
 use std::{
@@ -12,7 +14,7 @@ use tonic::{
 };
 use tonic_types::{ErrorDetails, StatusExt};
 
-/// A channel that shows the client's token with every call, streams included.
+/// A channel that attaches the client's token to every call, including streams.
 pub(crate) type Authorized = InterceptedService<Channel, Credentials>;
 
 /// A callback that returns the current token.
@@ -30,17 +32,17 @@ impl fmt::Debug for Token {
     }
 }
 
-/// What a client shows to say who it is, and whom it believes. Clones share it, so that all have another at
-/// once.
+/// The client's token and trusted CA certificates. Clones share them, so a replacement takes effect in all
+/// clones.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Credentials {
     shown: Arc<RwLock<Option<Token>>>,
-    /// The authorities of the nodes; none: they are spoken to without TLS.
+    /// The trusted CA certificates, or `None` to connect without TLS.
     believed: Arc<RwLock<Option<Authorities>>>,
 }
 
 impl Credentials {
-    /// Connections from now on are over TLS, with nodes that these authorities in PEM have certified.
+    /// Sets the trusted CA certificates from PEM data, which enables TLS for new connections.
     pub(crate) fn believe(&self, authorities: &[u8]) -> Result<(), ClientError> {
         let read =
             Authorities::from_pem(authorities).map_err(|error| ClientError::invalid(error.to_string()))?;
@@ -48,12 +50,12 @@ impl Credentials {
         Ok(())
     }
 
-    /// The authorities of the nodes, if they are spoken to over TLS.
+    /// Returns the trusted CA certificates, or `None` if TLS is disabled.
     pub(crate) fn believed(&self) -> Option<Authorities> {
         self.believed.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Calls from now on show this token.
+    /// Sets the token for all later calls.
     pub(crate) fn replace(&self, token: &str) -> Result<(), ClientError> {
         *self.shown.write().unwrap_or_else(PoisonError::into_inner) = Some(Token::Fixed(bearer(token)?));
         Ok(())
@@ -67,7 +69,7 @@ impl Credentials {
         matches!(self.token(), Some(Token::Source(_)))
     }
 
-    /// The value of the `authorization` header for the next call.
+    /// Returns the value of the `authorization` header for the next call.
     pub(crate) fn header(&self) -> Result<Option<MetadataValue<Ascii>>, ClientError> {
         match self.token() {
             Some(Token::Fixed(value)) => Ok(Some(value)),
@@ -81,7 +83,7 @@ impl Credentials {
     }
 }
 
-/// The error omits the token, which is a secret.
+/// Builds the `authorization` header for a token. The error omits the token, which is a secret.
 fn bearer(token: &str) -> Result<MetadataValue<Ascii>, ClientError> {
     let text = format!("Bearer {}", token.trim_start_matches('\u{feff}').trim());
     let mut value: MetadataValue<Ascii> =

@@ -1,21 +1,23 @@
+//! Classifies failed attempts by whether the request may have been processed.
+
 use crate::{ClientError, error::describe};
 use std::error::Error;
 use tonic::{Code, ConnectError, Status};
 
-/// How an attempt failed, which decides what may come next.
+/// The failure of one attempt, classified to decide whether a retry is safe.
 #[derive(Clone, Debug)]
 pub(crate) enum Failed {
-    /// The request never left.
+    /// The request never reached the node, so a retry is safe.
     Unsent(ClientError),
-    /// A node said what is wrong.
+    /// The node responded with an error.
     Told(ClientError),
-    /// The answer is lost; what was asked for may have been done.
+    /// The response was lost, so the request may have taken effect.
     Lost(ClientError),
 }
 
-/// What an attempt fails with, before it is known what that means.
+/// An error that can be classified as an `AttemptError`.
 pub(crate) trait Failure {
-    /// What it means when it comes from the node at this address.
+    /// Classifies this error of an attempt at the node at `address`.
     fn at(self, address: &str) -> Failed;
 }
 
@@ -38,7 +40,7 @@ impl Failed {
         }
         let error = ClientError::of_grpc(address, status);
         let unsent = match status.code() {
-            // gRPC says these before a node sees the request.
+            // The server's gRPC layer returns these codes before the node sees the request.
             Code::Unimplemented | Code::Unauthenticated | Code::PermissionDenied
                 if status.source().is_none() =>
             {
@@ -53,7 +55,7 @@ impl Failed {
         }
     }
 
-    /// Like [`Failed::of`], for a method that nodes before release 0.3.0 lack.
+    /// Like [`AttemptError::from_status`], for a method that nodes before release 0.3.0 lack.
     pub(crate) fn of_feature(address: &str, status: &Status, feature: &str) -> Self {
         match Self::of(address, status) {
             Self::Told(_) if status.code() == Code::Unimplemented => {
@@ -78,7 +80,7 @@ impl Failed {
 pub fn never_processed(status: &Status) -> bool {
     let mut source = status.source();
     while let Some(error) = source {
-        // A channel connects again by itself, so a call may still find out that nobody is there.
+        // A channel reconnects automatically, so a call can fail with a connection error too.
         if error.is::<ConnectError>()
             // The connection was closed before the request was written.
             || error.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_canceled)
@@ -91,9 +93,8 @@ pub fn never_processed(status: &Status) -> bool {
     false
 }
 
-/// Whether the other side of an HTTP/2 connection refused a stream: by name, or since it came after the last
-/// one that a connection which is going away still served. Streams before that one end with the connection,
-/// by another error.
+/// Returns whether the HTTP/2 peer refused the stream, either with `REFUSED_STREAM` or with a `GOAWAY` whose
+/// last stream ID is lower. Streams up to that ID fail with a different error when the connection closes.
 fn refused(error: &h2::Error) -> bool {
     error.is_remote()
         && (error.is_go_away() || error.is_reset() && error.reason() == Some(h2::Reason::REFUSED_STREAM))

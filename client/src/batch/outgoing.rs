@@ -1,4 +1,4 @@
-//! The messages of a stream.
+//! Packs queued requests into the outgoing messages of a batch stream.
 
 use super::{
     Asked, Waiting,
@@ -14,14 +14,15 @@ use quorate_types::TraceContext;
 use rustc_hash::FxHashMap;
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-/// The least that a request counts for. No message names more new groups than half of those that may have a
-/// number.
+/// The fixed size that each request counts toward the message limit. It ensures that a message introduces at
+/// most `GROUPS_MAX / 2` new groups.
 const REQUEST_FRAME_BYTES: usize = 2 * MESSAGE_BYTES_MAX / GROUPS_MAX;
 
-/// How often other tasks go first before a message is sent, however many callers keep coming.
+/// The maximum number of yields before a message is sent, even if more requests keep arriving.
 const YIELDS_MAX: usize = 4;
 
-/// What callers ask, as messages. The next one is made when the connection takes it.
+/// Returns the stream of outgoing messages. Each message is built only when the connection is ready to send
+/// it.
 pub(super) fn messages(
     unsent: Arc<Unsent>,
     unanswered: Arc<Unanswered>,
@@ -35,7 +36,7 @@ struct Outgoing {
     unsent: Arc<Unsent>,
     unanswered: Arc<Unanswered>,
     numbering: Numbering,
-    /// Whether the last message had no room for all.
+    /// Whether the previous message was full, so that requests remain in the queue.
     has_left_some: bool,
 }
 
@@ -45,16 +46,18 @@ impl Outgoing {
             if !self.has_left_some {
                 self.unsent.any().await?;
                 self.unanswered.tell_the_rest();
-                // To let nobody go first would wake the runtime's other threads all the same.
+                // Skip the yield for a single caller: it would batch nothing, but still wake the runtime's
+                // other threads.
                 if !self.unanswered.take_was_alone() || self.unsent.count() > 1 {
                     self.let_others_go_first().await;
                 }
             }
-            // In one step, so that a reminder finds each caller here or there.
+            // Move the callers under the queue's lock, so that a reminder finds each one either queued or in
+            // flight.
             let made = self.unsent.with_all(|waiting| {
                 let (message, callers) = self.numbering.message(waiting);
                 self.has_left_some = !waiting.is_empty();
-                // All of them may have gone.
+                // All callers may have cancelled their requests.
                 (!callers.is_empty()).then(|| self.unanswered.sent(callers).then_some(message))
             });
             if let Some(message) = made {
@@ -63,8 +66,8 @@ impl Outgoing {
         }
     }
 
-    /// Lets callers that are ready ask, too. The runtime comes back here after some dozen tasks, whether or not it has
-    /// run all: so it is let go on as long as that brings more.
+    /// Yields so that other ready callers can queue their requests. The runtime may resume this task after a
+    /// few dozen others, before it has run them all, so this yields again as long as the queue grows.
     async fn let_others_go_first(&self) {
         for _ in 0..YIELDS_MAX {
             let before = self.unsent.count();
@@ -76,7 +79,7 @@ impl Outgoing {
     }
 }
 
-/// The numbers that a stream has given to requests and groups.
+/// Builds messages, and assigns the stream's sequence numbers and group numbers.
 #[derive(Default)]
 struct Numbering {
     groups: Groups,
@@ -84,7 +87,8 @@ struct Numbering {
 }
 
 impl Numbering {
-    /// As much of what waits as fits into a message, and who has asked it.
+    /// Moves as many queued requests as fit into a message. Also returns their responders, with their
+    /// sequence numbers.
     fn message(&mut self, waiting: &mut VecDeque<Waiting>) -> (BatchRequest, Vec<(u64, Told)>) {
         let (mut message, mut callers) = (BatchRequest::default(), Vec::with_capacity(waiting.len()));
         self.groups.make_room();
@@ -162,22 +166,23 @@ impl Asked {
     }
 }
 
-/// The numbers that groups have in this stream.
+/// The numbers that stand for group names on this stream.
 #[derive(Default)]
 struct Groups {
     numbers: FxHashMap<String, u32>,
 }
 
 impl Groups {
-    /// Before a message: a number must not change its group within one.
+    /// Clears the table if the next message could overflow it. Call this only between messages, because a
+    /// number must identify one group throughout a message.
     fn make_room(&mut self) {
         if self.numbers.len() > GROUPS_MAX / 2 {
-            // Naming a group again costs little.
+            // Sending a group's name again is cheap.
             self.numbers.clear();
         }
     }
 
-    /// The number of a group, which is named if it is new.
+    /// Returns the group's number. A new number is also added to `announced`, which the message carries.
     fn number(&mut self, group: String, named: &mut Vec<NumberedGroup>) -> u32 {
         if let Some(number) = self.numbers.get(&group) {
             return *number;
@@ -201,7 +206,7 @@ mod tests {
     };
     use tokio::sync::oneshot;
 
-    /// A waker that takes the core from whoever wakes it, as another thread of the runtime may.
+    /// A waker that runs a closure immediately, to simulate another runtime thread preempting the waking one.
     struct Preempting(Mutex<Option<Box<dyn FnOnce() + Send>>>);
 
     impl Wake for Preempting {

@@ -1,4 +1,4 @@
-//! Callers that wait for an answer.
+//! Tracks the requests in flight on a batch stream, and delivers their answers to the callers.
 
 use crate::failed::Failed;
 use quorate_proto::v1::{BatchedAnswer, batched_answer};
@@ -13,29 +13,29 @@ use std::{
 };
 use tokio::sync::oneshot;
 
-/// Why a caller has no answer.
+/// The reason why a request got no answer.
 #[derive(Clone, Debug)]
 pub(crate) enum NotAnswered {
-    /// The request never left.
+    /// The request was never sent.
     Unsent,
-    /// Nobody can tell any more.
+    /// The request was sent, but its outcome can no longer be determined.
     Lost,
-    /// The stream ended so.
+    /// The stream ended with this error.
     Failed(Failed),
 }
 
-/// What comes of a request.
+/// The final result of a batched request.
 pub(crate) type Ending = Result<batched_answer::Result, NotAnswered>;
 
-/// What a caller is told.
+/// A message to a waiting caller.
 #[derive(Debug)]
 pub(super) enum Word {
     Answer(Ending),
-    /// To keep its own time. The answer comes here.
+    /// The caller must now set its own timer. The answer will arrive on this new receiver.
     Reminder(oneshot::Receiver<Word>),
 }
 
-/// A caller. Whatever happens, it is told something.
+/// The channel to a waiting caller. If it is dropped without an answer, the caller gets an error.
 #[derive(Debug)]
 pub(super) struct Told {
     reply: Option<oneshot::Sender<Word>>,
@@ -48,12 +48,12 @@ impl Told {
         Self { reply: Some(reply), is_sent: false, is_reminded: false }
     }
 
-    /// Whether the caller waits no longer.
+    /// Returns whether the caller has stopped waiting.
     pub(super) fn is_gone(&self) -> bool {
         self.reply.as_ref().is_none_or(oneshot::Sender::is_closed)
     }
 
-    /// Has the caller keep its own time, unless it does.
+    /// Reminds the caller to set its own timer, unless it was already reminded.
     pub(super) fn remind(&mut self) {
         if !mem::replace(&mut self.is_reminded, true) {
             let (reply, answer) = oneshot::channel();
@@ -68,7 +68,7 @@ impl Told {
 
     fn say(&mut self, word: Word) {
         if let Some(reply) = self.reply.take() {
-            // The caller may have gone.
+            // The caller may have stopped waiting.
             let _ = reply.send(word);
         }
     }
@@ -82,14 +82,14 @@ impl Drop for Told {
     }
 }
 
-/// The callers whose requests were sent over one stream.
+/// The callers whose requests were sent on one stream and are not answered yet.
 #[derive(Debug)]
 pub(super) struct Unanswered {
-    /// By the number of the request; none once the stream has ended.
+    /// The responders by sequence number, or `None` once the stream has ended.
     callers: Mutex<Option<FxHashMap<u64, Told>>>,
-    /// The callers that the last message has answered, and that are yet to be told.
+    /// The answers from the last response message that have not been delivered yet.
     answered: Mutex<vec::IntoIter<(Told, Option<batched_answer::Result>)>>,
-    /// Whether the last answer was the only one that anybody waited for.
+    /// Whether the last message answered exactly one caller, and no other was waiting.
     was_alone: AtomicBool,
 }
 
@@ -105,7 +105,8 @@ impl Unanswered {
         self.callers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// These are about to be sent. False when the stream has ended: then they are told that they were not.
+    /// Registers requests that are about to be sent. Returns `false` if the stream has ended, in which case
+    /// their callers get `NoAnswer::Unsent`.
     pub(super) fn sent(&self, requests: Vec<(u64, Told)>) -> bool {
         let mut callers = self.lock();
         let Some(callers) = callers.as_mut() else { return false };
@@ -116,12 +117,12 @@ impl Unanswered {
         true
     }
 
-    /// Whether the stream seems to have one caller, which is then taken as not known until the next answer.
+    /// Returns whether the stream seems to have a single caller, and clears that hint until the next answer.
     pub(super) fn take_was_alone(&self) -> bool {
         self.was_alone.swap(false, Ordering::Relaxed)
     }
 
-    /// Tells callers their answers. One task alone calls it.
+    /// Delivers answers to their callers. Only the stream's task calls this.
     pub(super) fn tell(&self, answers: Vec<BatchedAnswer>) {
         let mut told = Vec::with_capacity(answers.len());
         if let Some(callers) = self.lock().as_mut() {
@@ -133,22 +134,23 @@ impl Unanswered {
         self.tell_the_rest();
     }
 
-    /// Tells those whom [`tell`](Self::tell) has not come to yet. The thread that is woken for the first caller may take
-    /// the core from it, and would send that caller's next request alone, and so on for each of them.
+    /// Delivers the answers that [`deliver`](Self::deliver) has not reached yet. The thread that is woken for
+    /// the first caller may preempt the delivering task. Without this step, it would send each caller's next
+    /// request in a separate message.
     pub(super) fn tell_the_rest(&self) {
         let next = || self.answered.lock().unwrap_or_else(PoisonError::into_inner).next();
         while let Some((caller, result)) = next() {
-            // A result that this version does not know says as little as none.
+            // A result that this client version does not know leaves the outcome unknown.
             caller.tell(result.ok_or(NotAnswered::Lost));
         }
     }
 
-    /// Has all callers keep their own time.
+    /// Reminds all callers to set their own timers.
     pub(super) fn remind(&self) {
         self.lock().iter_mut().flat_map(FxHashMap::values_mut).for_each(Told::remind);
     }
 
-    /// The stream has ended: all that is without an answer ends so.
+    /// Marks the stream as ended, and fails all unanswered requests with `reason`.
     pub(super) fn end(&self, how: &NotAnswered) {
         let callers = self.lock().take();
         for caller in callers.into_iter().flat_map(FxHashMap::into_values) {

@@ -1,28 +1,29 @@
-//! The leader of the counter dies at half of the commands, and comes back before the end.
+//! Kills the counter's leader halfway through the commands, and restarts it before the end.
 
 use crate::{DemoError, groups::COUNTER, outcomes::Outcomes, progress::Phase, replicas, work::Work};
 use quorate_cluster::Cluster;
 use serde::Serialize;
 
-/// Which leader was killed, and when.
+/// Which leader was killed, and when it was killed and restarted.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Crash {
-    /// The node.
+    /// The ID of the killed node.
     pub node: u64,
-    /// The term in which it led.
+    /// The term in which the node was the leader.
     pub term: u64,
-    /// How many commands were decided by then.
+    /// The number of completed commands when the node was killed.
     pub killed_at: u64,
-    /// How many commands were decided when it was started again.
+    /// The number of completed commands when the node was restarted.
     pub started_at: u64,
 }
 
-/// How many of these commands may be sent before the leader is killed: some must be left for the next one.
+/// Returns how many of `total` commands may be sent before the leader is killed, so that some remain for its
+/// successor.
 pub(crate) fn allowed_before(total: u64) -> u64 {
     total / 4 * 3
 }
 
-/// Kills the leader at half of these commands and starts it again at three quarters.
+/// Kills the leader after half of `total` commands, and restarts it after three quarters.
 pub(crate) async fn crash(
     cluster: &mut Cluster,
     work: &Work,
@@ -38,7 +39,7 @@ pub(crate) async fn crash(
     let killed_at = outcomes.counts().decided();
     work.allow_all();
     phase.line(&format!("killed node {}, the leader of {COUNTER}, after {killed_at} commands", leader.node));
-    // Later, so that it has missed something.
+    // Delay the restart, so that the node has entries to catch up on.
     reached(outcomes, total / 4 * 3).await;
     cluster.node_mut(leader.node).try_start()?;
     let started_at = outcomes.counts().decided();

@@ -1,19 +1,18 @@
-//! What was found out, before anything is made of it.
+//! The raw observations of a demo run, from which the checks and the report are derived.
 
 use crate::{Crash, Packages, moved::Moved, outcomes::Counts, replicas::Settled, tenants::Neighbour};
 
-/// What a replica answers when it is asked on its own, without the others.
+/// One node's answers to queries with local consistency.
 #[derive(Clone, Debug)]
 pub(crate) struct Alone {
-    /// The node that holds it.
     pub(crate) node: u64,
-    /// The number of its counter.
+    /// The value of the counter.
     pub(crate) total: u64,
-    /// The pairs of its kv.
+    /// The contents of the kv group.
     pub(crate) pairs: Packages,
 }
 
-/// What is known of a group.
+/// The observations about one group.
 #[derive(Clone, Debug)]
 pub(crate) struct GroupFacts {
     pub(crate) name: &'static str,
@@ -22,19 +21,19 @@ pub(crate) struct GroupFacts {
     pub(crate) settled: Settled,
 }
 
-/// All that the checks and the report are made of.
+/// All inputs to the checks and the report.
 #[derive(Clone, Debug)]
 pub(crate) struct Facts {
-    /// What was to be stored.
+    /// The packages that were submitted to the kv group.
     pub(crate) packages: Packages,
-    /// How often was to be counted.
+    /// The number of increments that were submitted to the counter.
     pub(crate) increments: u64,
     pub(crate) crash: Crash,
     pub(crate) counter: GroupFacts,
     pub(crate) kv: GroupFacts,
-    /// The number of the counter.
+    /// The value of the counter, from a linearizable query.
     pub(crate) total: u64,
-    /// The pairs of the kv.
+    /// The contents of the kv group, from linearizable queries.
     pub(crate) pairs: Packages,
     pub(crate) alone: Vec<Alone>,
     pub(crate) neighbour: Neighbour,

@@ -1,7 +1,9 @@
+//! Listens for the signals that abort the demo.
+
 use crate::DemoError;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// The signals that end the demo.
+/// Listeners for SIGINT, SIGTERM and SIGHUP.
 pub(crate) struct Interruption {
     interrupt: Signal,
     terminate: Signal,
@@ -9,7 +11,7 @@ pub(crate) struct Interruption {
 }
 
 impl Interruption {
-    /// Hears all that come from now on.
+    /// Installs the signal handlers. Signals from now on are captured.
     pub(crate) fn listen() -> Result<Self, DemoError> {
         let listen = |kind| signal(kind).map_err(DemoError::Signals);
         Ok(Self {
@@ -19,7 +21,7 @@ impl Interruption {
         })
     }
 
-    /// Waits for one of them.
+    /// Waits for a signal, and returns the error that names it.
     pub(crate) async fn came(&mut self) -> DemoError {
         DemoError::Interrupted(tokio::select! {
             _ = self.interrupt.recv() => "SIGINT",

@@ -1,4 +1,5 @@
-//! Commands through pipelines, each until its outcome is sure or certainly unknown.
+//! Generates load through pipelines, retrying each command until it has an outcome or its outcome is reported
+//! as unknown.
 
 use crate::{DemoError, outcomes::Outcomes, work::Work};
 use bytes::Bytes;
@@ -10,19 +11,19 @@ use std::{
 };
 use tokio::task::JoinSet;
 
-/// When nothing was decided for so long, what was certainly not applied is not sent again.
+/// Retries stop once no command has completed for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(45);
 
-/// What is done about a command that may or may not have been applied.
+/// How to handle a command that may or may not have been applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WhenUnknown {
-    /// It is counted, and not sent again: it could be applied twice.
+    /// Count the command as unknown. A retry could apply it twice.
     Count,
-    /// It is sent again, since doing it twice is harmless.
+    /// Retry the command, because it is idempotent.
     SendAgain,
 }
 
-/// Commands for one group, and who sends them.
+/// A workload for one group, and the client that submits it.
 #[derive(Clone)]
 pub(crate) struct Load {
     pub(crate) client: Client,
@@ -33,9 +34,9 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    /// Sends all commands from so many clients at a time.
+    /// Submits all commands from `clients` concurrent tasks.
     pub(crate) async fn run(&self, clients: usize) -> Result<(), DemoError> {
-        // Aborts them all when dropped.
+        // Dropping the set aborts all tasks.
         let mut running = JoinSet::new();
         for _ in 0..clients {
             running.spawn(Sender::new(self.clone()).run());
@@ -47,10 +48,10 @@ impl Load {
     }
 }
 
-/// A command that is not decided.
+/// A command that has not completed yet.
 struct Command {
     bytes: Bytes,
-    /// When it was first on its way.
+    /// When the command was first submitted, or `None` if it has not been yet.
     first_sent: Option<Instant>,
 }
 
@@ -60,15 +61,15 @@ struct Sent {
     submission: Submission,
 }
 
-/// One client.
+/// One client task, which submits commands through its own pipeline.
 struct Sender {
     load: Load,
     pipeline: Pipeline,
-    /// The pipeline has ended; a new one is begun once all that was given to it is told.
+    /// Whether the pipeline has failed. A new one is opened once all its commands have an outcome.
     ended: bool,
-    /// There is no more work.
+    /// Whether the work queue is exhausted.
     all_taken: bool,
-    /// What was certainly not applied, in order, to be sent before all else.
+    /// Commands to retry, in order. They are sent before any new command.
     again: VecDeque<Command>,
     next: Option<Command>,
     sent: VecDeque<Sent>,
@@ -92,7 +93,7 @@ impl Sender {
             if self.ended && self.sent.is_empty() {
                 self.pipeline = self.load.client.pipeline(self.load.group);
                 self.ended = false;
-                // Its turn is behind those that were given back.
+                // The next command must follow the commands that the pipeline returned.
                 self.again.extend(self.next.take());
             }
             if self.next.is_none() && !self.ended {
@@ -123,7 +124,7 @@ impl Sender {
                     self.sent.push_back(Sent { command, first_sent, submission });
                 }
             }
-            // It was not submitted, and stays the next.
+            // The command was not submitted, so it stays in `next`.
             Err(_) => self.ended = true,
         }
     }
@@ -154,12 +155,12 @@ impl Sender {
     }
 }
 
-/// What becomes of a command that failed.
+/// How to handle a failed command.
 #[derive(Debug, PartialEq, Eq)]
 enum Fate {
     Unknown,
     SendAgain,
-    /// It would fail again.
+    /// A retry would fail again, so the load is aborted.
     Hopeless,
 }
 
@@ -188,7 +189,8 @@ async fn first(sent: &mut VecDeque<Sent>) -> Result<Submitted, ClientError> {
     }
 }
 
-/// Dropped before it is done, it has submitted nothing.
+/// Submits `next`, or stays pending if it is `None`. Cancel safe: nothing is submitted if the future is
+/// dropped.
 async fn give(pipeline: &mut Pipeline, next: Option<&Command>) -> Result<Submission, ClientError> {
     match next {
         Some(command) => pipeline.submit(command.bytes.clone()).await,
@@ -202,7 +204,8 @@ mod tests {
     use quorate_client::ClientConfig;
     use quorate_scripted_group::ScriptedGroup;
 
-    /// Sends the commands to a node that stands in; returns how that went, and what the node was given.
+    /// Submits the commands to a scripted group. Returns the result, the recorded outcomes, and the commands
+    /// that the group received.
     async fn sent(
         commands: &[&'static str],
         clients: usize,

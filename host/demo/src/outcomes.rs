@@ -1,4 +1,4 @@
-//! What became of the commands of one group, and how long it took.
+//! Records the outcomes and latencies of one group's commands.
 
 use crate::pause::LongestPause;
 use hdrhistogram::Histogram;
@@ -9,40 +9,40 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// Latencies above this are counted as this.
+/// Higher latencies are clamped to this value.
 const LATENCY_MICROSECONDS_MAX: u64 = 600_000_000;
 
-/// Decimal digits of a latency that are kept.
+/// The number of significant decimal digits of a recorded latency.
 const LATENCY_DIGITS: u8 = 3;
 
-/// What is counted.
+/// The command statistics of one group.
 #[derive(Clone, Debug)]
 pub(crate) struct Counts {
-    /// Commands with a reply.
+    /// Commands that got a reply.
     pub(crate) acknowledged: u64,
-    /// Commands that the plugin refused.
+    /// Commands that the plugin rejected.
     pub(crate) rejected: u64,
-    /// Commands on which the plugin broke.
+    /// Commands on which the plugin trapped.
     pub(crate) trapped: u64,
     /// Commands that may or may not have been applied.
     pub(crate) unknown: u64,
-    /// How often a command was sent once more.
+    /// The number of retries.
     pub(crate) sent_again: u64,
-    /// Of acknowledged commands, from the first time they were sent.
+    /// The latencies of acknowledged commands, measured from their first submission.
     pub(crate) latencies_microseconds: Histogram<u64>,
-    /// From the first command to the last answer.
+    /// The time from the start of the load to the last outcome.
     pub(crate) elapsed: Duration,
     /// The longest time without an acknowledged command after the leader was killed.
     pub(crate) failover: Option<Duration>,
 }
 
 impl Counts {
-    /// All commands whose fate was told, even if it was that nobody knows.
+    /// Returns the number of completed commands, including those with an unknown outcome.
     pub(crate) fn decided(&self) -> u64 {
         self.acknowledged + self.rejected + self.trapped + self.unknown
     }
 
-    /// Acknowledged commands in a second.
+    /// Returns the throughput, in acknowledged commands per second.
     pub(crate) fn per_second(&self) -> u64 {
         let milliseconds = self.elapsed.as_millis().max(1);
         u64::try_from(u128::from(self.acknowledged) * 1000 / milliseconds).unwrap_or(u64::MAX)
@@ -56,14 +56,14 @@ struct Inner {
     pause: Option<LongestPause>,
 }
 
-/// Counts, from several clients at a time.
+/// A thread-safe recorder of command outcomes, shared by the client tasks.
 pub(crate) struct Outcomes {
     inner: Mutex<Inner>,
     decided: watch::Sender<u64>,
 }
 
 impl Outcomes {
-    /// Nothing yet, and the clock runs.
+    /// Creates an empty recorder, and starts measuring the elapsed time.
     pub(crate) fn start() -> Self {
         let latencies_microseconds = Histogram::new_with_bounds(1, LATENCY_MICROSECONDS_MAX, LATENCY_DIGITS)
             .expect("the bounds are constants");
@@ -86,10 +86,10 @@ impl Outcomes {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The plugin answered a command that was sent first at this time.
+    /// Records the outcome of a command that was first submitted at `first_sent`.
     pub(crate) fn answered(&self, outcome: &Outcome, first_sent: Instant) {
         let mut inner = self.inner();
-        // Under the lock, so that one answer is never before another that was counted first.
+        // Read the clock under the lock, so that timestamps are recorded in order.
         let now = Instant::now();
         match outcome {
             Outcome::Reply(_) => {
@@ -107,7 +107,7 @@ impl Outcomes {
         self.decide(&mut inner, now);
     }
 
-    /// It is not known what became of a command.
+    /// Records a command whose outcome is unknown.
     pub(crate) fn lost(&self) {
         let mut inner = self.inner();
         inner.counts.unknown += 1;
@@ -119,27 +119,27 @@ impl Outcomes {
         self.decided.send_replace(inner.counts.decided());
     }
 
-    /// A command that was certainly not applied is sent once more.
+    /// Records a retry.
     pub(crate) fn sent_again(&self) {
         self.inner().counts.sent_again += 1;
     }
 
-    /// The leader is dead from now on.
+    /// Records that the leader was just killed, which starts the failover measurement.
     pub(crate) fn leader_killed(&self) {
         self.inner().pause = Some(LongestPause::since(Instant::now()));
     }
 
-    /// Since when nothing was decided.
+    /// Returns when a command last completed.
     pub(crate) fn silent_since(&self) -> Instant {
         self.inner().last_decided
     }
 
-    /// How many commands are decided, now and whenever there are more.
+    /// Subscribes to the number of completed commands.
     pub(crate) fn watch_decided(&self) -> watch::Receiver<u64> {
         self.decided.subscribe()
     }
 
-    /// What was counted so far.
+    /// Returns a copy of the current statistics.
     pub(crate) fn counts(&self) -> Counts {
         let inner = self.inner();
         Counts {

@@ -1,6 +1,8 @@
+//! Measures the longest gap between events, which gives the demo's failover time.
+
 use std::time::{Duration, Instant};
 
-/// The longest time from one event to the next, from a beginning on.
+/// Tracks the longest gap between consecutive events, including the gap from the start to the first event.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LongestPause {
     last: Instant,
@@ -8,12 +10,12 @@ pub(crate) struct LongestPause {
 }
 
 impl LongestPause {
-    /// Counts from here on.
+    /// Starts measuring at `start`.
     pub(crate) fn since(beginning: Instant) -> Self {
         Self { last: beginning, longest: None }
     }
 
-    /// An event. One from before the last, or the beginning, changes nothing.
+    /// Records an event. Ignores an event that precedes the previous one or the start.
     pub(crate) fn seen(&mut self, now: Instant) {
         if let Some(pause) = now.checked_duration_since(self.last) {
             self.last = now;
@@ -21,7 +23,7 @@ impl LongestPause {
         }
     }
 
-    /// The longest pause that has ended; none before the first event.
+    /// Returns the longest completed gap, or `None` before the first event.
     pub(crate) fn longest(&self) -> Option<Duration> {
         self.longest
     }

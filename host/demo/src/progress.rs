@@ -1,4 +1,4 @@
-//! What the person who waits is told: lines, and a bar where they are seen on a terminal.
+//! Shows the demo's progress on standard error: status lines, and a progress bar on a terminal.
 
 use crate::outcomes::Outcomes;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -7,52 +7,52 @@ use std::{
     time::Duration,
 };
 
-/// How often a bar is drawn.
+/// The interval between updates of the progress bar.
 const REFRESH: Duration = Duration::from_millis(100);
 
-/// Tells what happens.
+/// Prints status lines and creates progress bars.
 #[derive(Clone, Copy)]
 pub(crate) struct Progress {
     tells: bool,
 }
 
 impl Progress {
-    /// Tells it to standard error, or nobody.
+    /// Creates a printer whose status lines are discarded unless `enabled` is set.
     pub(crate) fn new(tells: bool) -> Self {
         Self { tells }
     }
 
-    /// Says what happens now.
+    /// Prints a status line.
     pub(crate) fn line(self, text: &str) {
         if self.tells {
-            // Standard error may be gone, which is no reason to end.
+            // A closed standard error must not abort the demo.
             let _ = writeln!(io::stderr().lock(), "{text}");
         }
     }
 
-    /// Something that takes so many commands.
+    /// Starts a progress bar for a phase of `total` commands.
     pub(crate) fn phase(self, total: u64) -> Phase {
         let style =
             ProgressStyle::with_template("{bar:30} {percent:>3}%  {human_pos} of {human_len}  {elapsed}");
-        // Nothing is drawn when standard error is no terminal.
+        // The bar is hidden if standard error is not a terminal.
         let bar = ProgressBar::new(total).with_style(style.expect("the template is a constant"));
         Phase { progress: self, bar }
     }
 }
 
-/// A bar, while it is drawn.
+/// The progress bar of one phase, which is cleared on drop.
 pub(crate) struct Phase {
     progress: Progress,
     bar: ProgressBar,
 }
 
 impl Phase {
-    /// Says what happened.
+    /// Prints a status line above the bar.
     pub(crate) fn line(&self, text: &str) {
         self.bar.suspend(|| self.progress.line(text));
     }
 
-    /// Draws how far it is, for ever.
+    /// Keeps updating the bar with the number of completed commands. Never returns.
     pub(crate) async fn draw(&self, outcomes: &Outcomes) {
         let mut decided = outcomes.watch_decided();
         loop {

@@ -1,4 +1,4 @@
-//! What the nodes say of their replicas of a group, each asked on its own.
+//! Fetches the status of a group's replica from each node, and waits for the replicas to converge.
 
 use crate::queries::{self, NotedLeader};
 use bytes::Bytes;
@@ -7,13 +7,13 @@ use quorate_client::{Client, LeaderSeen, ReplicaRole, ReplicaState, ReplicaStatu
 use quorate_cluster::{ClusterError, wait};
 use std::time::Duration;
 
-/// How long replicas may take to catch up, once nothing is sent any more.
+/// How long replicas may take to catch up after the load has stopped.
 const SETTLE_PATIENCE: Duration = Duration::from_secs(60);
 
-/// How long a group may be without a leader.
+/// How long to wait for a group to have a leader.
 const LEADER_PATIENCE: Duration = Duration::from_secs(30);
 
-/// A replica, as its node sees it.
+/// The status of a replica, as reported by its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Replica {
     pub(crate) node: u64,
@@ -41,7 +41,8 @@ impl Replica {
     }
 }
 
-/// Whether all have applied all that there is, and the same.
+/// Returns whether all replicas are running, have applied their whole log, and have the same index and
+/// digest.
 pub(crate) fn equal(replicas: &[Replica]) -> bool {
     let Some(one) = replicas.first() else { return false };
     !one.digest.is_empty()
@@ -52,16 +53,16 @@ pub(crate) fn equal(replicas: &[Replica]) -> bool {
         })
 }
 
-/// A group to which nothing is sent any more.
+/// The state of a group after the load has stopped.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Settled {
     pub(crate) replicas: Vec<Replica>,
-    /// As its plugin noted them.
+    /// The leader changes that the plugin recorded.
     pub(crate) leaders: Vec<NotedLeader>,
 }
 
 impl Settled {
-    /// Whether the last leader that the plugin noted is the one that leads.
+    /// Returns whether the last leader that the plugin recorded is that of the current term.
     pub(crate) fn leader_is_noted(&self) -> bool {
         let term = self.replicas.iter().map(|replica| replica.term).max();
         term.is_some() && term == self.leaders.last().map(|leader| leader.term)
@@ -72,8 +73,8 @@ impl Settled {
     }
 }
 
-/// Waits until the replicas are equal and the plugin has noted who leads. When that does not come, this is no
-/// failure: what was seen last tells.
+/// Waits until the replicas are equal and the plugin has recorded the current leader. On a timeout, returns
+/// the last observed state, so that the checks report the difference.
 pub(crate) async fn settled(each: &[(u64, Client)], client: &Client, group: &str) -> Settled {
     let mut last = Settled::default();
     let waited = wait::until("the replicas are equal", SETTLE_PATIENCE, async || {
@@ -85,12 +86,12 @@ pub(crate) async fn settled(each: &[(u64, Client)], client: &Client, group: &str
     last
 }
 
-/// The replica that leads a group.
+/// Waits for the group to have a leader, and returns that replica.
 pub(crate) async fn leader(each: &[(u64, Client)], group: &str) -> Result<Replica, ClusterError> {
     let what = format!("{group} has a leader");
     let leader = wait::until(&what, LEADER_PATIENCE, async || {
         let leading = asked(each, group).await?.into_iter().filter(|replica| replica.leads);
-        // One that was cut off may not know yet that there is another.
+        // A deposed leader may not yet know about its successor.
         leading.max_by_key(|replica| replica.term).ok_or_else(|| "no replica is the leader".to_owned())
     });
     Ok(leader.await?)

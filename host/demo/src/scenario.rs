@@ -1,4 +1,4 @@
-//! The demo from its first node to its last question.
+//! Runs the steps of the demo, from starting the nodes to the final queries.
 
 use crate::{
     Crash, Demo, DemoError, Packages, crash,
@@ -18,19 +18,21 @@ use quorate_client::{Client, ClientConfig, Consistency};
 use quorate_cluster::{Cluster, Node};
 use std::{sync::Arc, time::Duration};
 
-/// How long a call may take: longer than it takes to elect a leader on a busy machine.
+/// The deadline of each call. It outlasts a leader election on a busy machine.
 const CALL_DEADLINE: Duration = Duration::from_secs(20);
 
-/// The longest wait before a call is tried again: the cluster is measured, not the patience of a client.
+/// The maximum retry backoff. It is short, so that the measured failover time reflects the cluster and not
+/// the client.
 const RETRY_WAIT_MAX: Duration = Duration::from_millis(100);
 
-/// How many clients increment the counter at a time.
+/// The number of clients that increment the counter concurrently.
 const CLIENTS: usize = 4;
 
-/// How many commands of one of them are on their way at a time: those are unknown when the leader dies.
+/// The maximum number of commands in flight per client. Their outcomes become unknown when the leader is
+/// killed.
 const IN_FLIGHT_MAX: usize = 16;
 
-/// Does everything, and returns what was found out.
+/// Runs all steps, and returns the observations.
 pub(crate) async fn run(cluster: &mut Cluster, demo: &Demo, progress: Progress) -> Result<Facts, DemoError> {
     let Demo { plugins, packages, increments, .. } = demo;
     progress.line("starting three nodes with TLS");
@@ -66,7 +68,8 @@ pub(crate) async fn run(cluster: &mut Cluster, demo: &Demo, progress: Progress) 
     Ok(Facts { packages, increments, crash, counter, kv, total, pairs, alone, neighbour, moved })
 }
 
-/// Tells what to try meanwhile: by a node that is not going to be killed, and of all that may have counted.
+/// Prints `curl` commands to try while the demo runs. The query uses a node that will not be killed, and the
+/// metrics come from all nodes, because any of them may have handled commands.
 async fn invite(cluster: &Cluster, progress: Progress) -> Result<(), DemoError> {
     let leader = replicas::leader(&cluster.client_each(), COUNTER).await?;
     let stays = cluster.nodes().iter().find(|node| node.id() != leader.node).map_or("", Node::address);
@@ -94,7 +97,7 @@ async fn store(client: &Client, packages: &Packages, progress: Progress) -> Resu
         group: KV,
         work: Arc::new(Work::new(commands.into_iter(), u64::MAX)),
         outcomes: Arc::new(Outcomes::start()),
-        // Every key is put once, so it has the same value afterwards.
+        // Each key has only one value, so a repeated `put` is harmless.
         when_unknown: WhenUnknown::SendAgain,
     };
     tokio::select! {
@@ -104,7 +107,7 @@ async fn store(client: &Client, packages: &Packages, progress: Progress) -> Resu
     Ok(load.outcomes.counts())
 }
 
-/// Increments the counter, whose leader dies meanwhile.
+/// Increments the counter, while its leader is killed and restarted.
 async fn count(
     cluster: &mut Cluster,
     client: &Client,
@@ -129,7 +132,7 @@ async fn count(
     Ok((load.outcomes.counts(), crash))
 }
 
-/// Takes a snapshot of a group, waits until its replicas are equal, and puts together what is known of it.
+/// Takes a snapshot of a group, waits until its replicas converge, and returns the observations about it.
 async fn group(
     each: &[(u64, Client)],
     client: &Client,
@@ -141,7 +144,7 @@ async fn group(
     Ok(GroupFacts { name, counts, snapshot_bytes, settled })
 }
 
-/// Asks one node what it has itself.
+/// Queries one node with local consistency, using the longer deadline of `main_client`.
 async fn alone(node: u64, one: &Client, patient: &Client) -> Result<Alone, DemoError> {
     let one = one.with_config(*patient.config());
     let total = queries::total(&one, COUNTER, Consistency::Local).await?;

@@ -1,4 +1,4 @@
-//! The checks and the report, on facts as they should be and on others.
+//! Tests of the checks and the report, with correct and with faulty observations.
 
 use crate::{
     Check, Crash, DemoReport, Packages, checks,
@@ -32,7 +32,8 @@ fn group(name: &'static str, acknowledged: u64, unknown: u64) -> GroupFacts {
     GroupFacts { name, counts, snapshot_bytes: 2048, settled }
 }
 
-/// As it should be: 100 increments, 3 of them unknown, of which one was applied.
+/// Returns the observations of a correct run: 100 increments, of which 3 have unknown outcomes and 1 of those
+/// was applied.
 fn facts() -> Facts {
     let pairs = packages(&["a", "b"]);
     let alone = (1..=3).map(|node| Alone { node, total: 98, pairs: pairs.clone() }).collect();
@@ -50,7 +51,7 @@ fn facts() -> Facts {
     }
 }
 
-/// The checks that do not hold when something is spoilt.
+/// Returns the checks that fail after `mutate` has changed the observations of a correct run.
 fn broken(spoil: impl FnOnce(&mut Facts)) -> Vec<Check> {
     let mut facts = facts();
     spoil(&mut facts);

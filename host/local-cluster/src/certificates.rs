@@ -1,4 +1,4 @@
-//! What the nodes of a cluster show over TLS.
+//! Generates the TLS certificates of a local cluster.
 
 use crate::ClusterError;
 use quorate_tls::{Authority, Certified, TlsError, node_name};
@@ -9,14 +9,14 @@ use std::{
     time::Duration,
 };
 
-/// Longer than any cluster lives here.
+/// The validity period of node certificates, longer than the lifetime of any local cluster.
 const VALID: Duration = Duration::from_secs(30 * 24 * 3_600);
 
-/// An authority for the nodes of one cluster, and the folder with all files.
+/// The CA certificate of a cluster, and the directory with all its certificate and key files.
 #[derive(Debug)]
 pub(crate) struct Certificates {
     folder: PathBuf,
-    /// The authority, as clients are given it.
+    /// The CA certificate in PEM format, which clients trust.
     pub(crate) authority: String,
 }
 
@@ -25,7 +25,7 @@ fn write(path: &Path, text: &str) -> Result<(), ClusterError> {
 }
 
 impl Certificates {
-    /// Certifies nodes up to this number.
+    /// Creates a CA, and issues certificates for the node IDs 1 to `nodes`.
     pub(crate) fn make(folder: &Path, cluster: &str, nodes: u64) -> Result<Self, ClusterError> {
         let unmade = |error: TlsError| ClusterError::Certificates(error.to_string());
         let (authority, Certified { certificate, .. }) = Authority::create(cluster).map_err(unmade)?;
@@ -48,7 +48,7 @@ impl Certificates {
         self.folder.join("authorities.pem")
     }
 
-    /// What the configuration of a node says of them: nobody is served without TLS.
+    /// Returns the `[tls]` section of a node's configuration, which refuses connections without TLS.
     pub(crate) fn section(&self, node: u64) -> String {
         let [certificate, key] = ["pem", "key"].map(|kind| self.file(node, kind));
         format!(

@@ -1,4 +1,4 @@
-//! One `quorate serve` process.
+//! Controls one `quorate serve` process and its files.
 
 use crate::ClusterError;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
@@ -9,12 +9,12 @@ use std::{
     process::{Child, Command, ExitStatus, Stdio},
 };
 
-/// How much of its log is told of a node that ended by itself.
+/// The number of log lines included in the error for a node that exited unexpectedly.
 const ENDED_LINES: usize = 5;
-/// How much of each log is shown when a test fails.
+/// The number of lines of each log that are printed when a test fails.
 const FAILED_LINES: usize = 60;
 
-/// One node of a cluster, running or not. Its process ends with it.
+/// A node of a local cluster, which may or may not be running. Dropping it kills its process.
 #[derive(Debug)]
 pub struct Node {
     id: u64,
@@ -22,14 +22,14 @@ pub struct Node {
     binary: PathBuf,
     folder: PathBuf,
     environment: Vec<(OsString, OsString)>,
-    /// Variables that only one binary gets.
+    /// Environment variables that are set only when the node runs the given binary.
     binary_environment: Vec<(PathBuf, OsString, OsString)>,
     process: Option<Child>,
     starts: u32,
 }
 
 impl Node {
-    /// A node that is not started yet, with a folder of its own below this one.
+    /// Creates the node's directory under `directory` and writes its configuration, without starting it.
     pub(crate) fn prepare(
         id: u64,
         address: String,
@@ -55,47 +55,45 @@ impl Node {
         Ok(node)
     }
 
-    /// Its number.
     #[must_use]
     pub fn id(&self) -> u64 {
         self.id
     }
 
-    /// Where it listens, as `host:port`.
+    /// Returns the listen address, as `host:port`.
     #[must_use]
     pub fn address(&self) -> &str {
         &self.address
     }
 
-    /// The folder with its configuration, its data (`data`) and its logs.
+    /// Returns the directory that holds the node's configuration, data directory and logs.
     #[must_use]
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
-    /// Its data folder.
     #[must_use]
     pub fn data(&self) -> PathBuf {
         self.folder.join("data")
     }
 
-    /// Its configuration file.
+    /// Returns the path of the node's configuration file.
     #[must_use]
     pub fn configuration(&self) -> PathBuf {
         self.folder.join("quorate.toml")
     }
 
-    /// Replaces a text in its configuration file, which it reads when it starts.
+    /// Replaces `from` with `to` in the node's configuration file, which the node reads at start.
     ///
     /// # Panics
-    /// When that text is not there, or the file cannot be written.
+    /// If the file does not contain `from`, or cannot be written.
     pub fn reconfigure(&self, from: &str, to: &str) {
         let before = fs::read_to_string(self.configuration()).expect("its configuration can be read");
         assert!(before.contains(from), "{from:?} is not in the configuration of node {}: {before}", self.id);
         fs::write(self.configuration(), before.replace(from, to)).expect("its configuration can be written");
     }
 
-    /// Has it listen at another address from its next start on.
+    /// Configures the node to listen on and advertise `address` from its next start.
     pub(crate) fn move_to(&mut self, address: String) {
         let before = fs::read_to_string(self.configuration()).expect("its configuration can be read");
         let is_place = |line: &&str| line.starts_with("listen = ") || line.starts_with("advertise = ");
@@ -105,28 +103,27 @@ impl Node {
         self.address = address;
     }
 
-    /// Whether its process was started, and neither killed nor stopped since.
+    /// Returns whether the process was started and has not been killed or waited for since.
     #[must_use]
     pub fn is_running(&self) -> bool {
         self.process.is_some()
     }
 
-    /// The number of its process, when it runs.
+    /// Returns the process ID, or `None` if the node is not running.
     #[must_use]
     pub fn process(&self) -> Option<u32> {
         self.process.as_ref().map(Child::id)
     }
 
-    /// Has it run another `quorate` from its next start on, such as one of another version.
+    /// Sets the `quorate` binary for later starts, for example to run another version.
     pub fn set_binary(&mut self, binary: &Path) {
         binary.clone_into(&mut self.binary);
     }
 
-    /// A node that lives in a copy of the data folder of this one, below this folder and at this address. This
-    /// one must not run.
+    /// Creates a node under `parent` that listens on `address` and uses a copy of this node's data directory.
     ///
     /// # Panics
-    /// When the folder cannot be copied.
+    /// If this node is running, or the directory cannot be copied.
     pub(crate) fn copy(&self, below: &Path, address: String) -> Self {
         assert!(!self.is_running(), "a folder in use cannot be copied whole");
         let before = fs::read_to_string(self.configuration()).expect("its configuration can be read");
@@ -141,7 +138,8 @@ impl Node {
         copy
     }
 
-    /// Its process finds these variables in its environment beside those of this one, from its next start on.
+    /// Sets the variables that the node's process gets in addition to the inherited environment, from its
+    /// next start.
     pub fn set_environment<K: Into<OsString>>(&mut self, variables: impl IntoIterator<Item = (K, OsString)>) {
         self.environment = variables.into_iter().map(|(name, value)| (name.into(), value)).collect();
     }
@@ -152,21 +150,21 @@ impl Node {
         self.binary_environment.push((self.binary.clone(), name.into(), value.into()));
     }
 
-    /// Starts its process; does not wait for anything.
+    /// Starts the node's process, without waiting for it to be ready.
     ///
     /// # Panics
-    /// When it runs already, or cannot be started.
+    /// If the node is already running, or cannot be started.
     pub fn start(&mut self) {
         self.try_start().unwrap_or_else(|error| panic!("{error}"));
     }
 
-    /// Starts its process, as [`Node::start`] does.
+    /// Like [`Node::start`], but returns an error instead of panicking if the process cannot be started.
     ///
     /// # Errors
-    /// When its log cannot be written, or the binary does not run.
+    /// If the log file cannot be created, or the binary cannot be executed.
     ///
     /// # Panics
-    /// When it runs already.
+    /// If the node is already running.
     pub fn try_start(&mut self) -> Result<(), ClusterError> {
         assert!(self.process.is_none(), "node {} runs already", self.id);
         self.starts += 1;
@@ -175,7 +173,7 @@ impl Node {
         let (output, errors) = log.map_err(|source| ClusterError::Write { path, source })?;
         let for_binary = self.binary_environment.iter().filter(|(binary, ..)| *binary == self.binary);
         let process = Command::new(&self.binary)
-            // Nothing is written to its input, which ends with this process, however that ends.
+            // The node's standard input closes when this process ends for any reason, which stops the node.
             .args(["serve", "--stop-with-input", "--config"])
             .arg(self.configuration())
             .envs(for_binary.map(|(_, name, value)| (name, value)))
@@ -189,7 +187,7 @@ impl Node {
         Ok(())
     }
 
-    /// Ends its process with SIGKILL and waits until it is gone. Nothing happens when it does not run.
+    /// Sends SIGKILL and waits for the process to exit. Does nothing if the node is not running.
     pub fn kill(&mut self) {
         if self.is_running() {
             self.signal(Signal::KILL);
@@ -197,10 +195,10 @@ impl Node {
         }
     }
 
-    /// Asks its process to end, with SIGTERM, and waits until it has.
+    /// Sends SIGTERM and waits for the process to exit.
     ///
     /// # Panics
-    /// When it does not run.
+    /// If the node is not running.
     pub fn terminate(&mut self) -> ExitStatus {
         self.signal(Signal::TERM);
         self.wait()
@@ -214,40 +212,40 @@ impl Node {
         self.signal(Signal::TERM);
     }
 
-    /// Has its process stand still, with SIGSTOP, as on a machine that hangs.
+    /// Suspends the process with SIGSTOP, to simulate a hung machine.
     ///
     /// # Panics
-    /// When it does not run.
+    /// If the node is not running.
     pub fn pause(&self) {
         self.signal(Signal::STOP);
     }
 
-    /// Has a paused process go on, with SIGCONT.
+    /// Resumes a paused process with SIGCONT.
     ///
     /// # Panics
-    /// When it does not run.
+    /// If the node is not running.
     pub fn resume(&self) {
         self.signal(Signal::CONT);
     }
 
-    /// Waits until its process ends by itself, and returns how, with what it had said.
+    /// Waits for the process to exit by itself, and returns its exit status and log.
     ///
     /// # Panics
-    /// When it does not run.
+    /// If the node is not running.
     pub fn ended(&mut self) -> (ExitStatus, String) {
         (self.wait(), self.log())
     }
 
-    /// What its process has said since it was last started.
+    /// Returns the output of the process since its last start.
     #[must_use]
     pub fn log(&self) -> String {
         fs::read_to_string(self.log_file(self.starts)).unwrap_or_default()
     }
 
-    /// Fails when its process has ended by itself.
+    /// Returns an error if the process has exited unexpectedly.
     pub(crate) fn check_alive(&self) -> Result<(), ClusterError> {
         let Some(process) = &self.process else { return Ok(()) };
-        // It is left to be waited for.
+        // `NOWAIT` leaves the process to be reaped later by `wait`.
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         match waitid(WaitId::Pid(Pid::from_child(process)), options) {
             Ok(Some(_)) => {
@@ -265,7 +263,7 @@ impl Node {
 
     fn wait(&mut self) -> ExitStatus {
         let mut process = self.process.take().expect("the node runs");
-        // Waiting would close it, and so stop a process that is to end by itself.
+        // `Child::wait` closes standard input, which would stop a node that is expected to exit by itself.
         let _input = process.stdin.take();
         process.wait().expect("a child can be waited for once")
     }
@@ -274,7 +272,7 @@ impl Node {
         self.folder.join(format!("start-{start}.log"))
     }
 
-    /// Shows the end of every log, for a test that failed.
+    /// Prints the end of each of the node's logs, to diagnose a failed test.
     #[expect(clippy::print_stderr, reason = "what a failed test shows")]
     pub(crate) fn show_logs(&self) {
         for start in 1..=self.starts {

@@ -1,31 +1,30 @@
-//! Waiting for a condition.
+//! Polls a condition until it holds or a timeout expires.
 
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// After so long without the condition a cluster is taken to hang. Nothing here is about how long something
-/// takes, so this is generous: the machine may be busy with other things.
+/// The default timeout, after which a cluster is considered hung. It is generous because it does not test
+/// performance, and the machine may be busy.
 pub const PATIENCE: Duration = Duration::from_secs(120);
 
-/// How long to wait before asking once more.
+/// The delay between polls.
 const PAUSE: Duration = Duration::from_millis(25);
 
-/// A condition that did not come to hold in time.
+/// The error for a condition that did not hold before the timeout.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("timed out after {patience:?} waiting until {what}: {last}")]
 pub struct TimedOut {
-    /// What was waited for.
+    /// A description of the awaited condition.
     pub what: String,
-    /// For how long.
     pub patience: Duration,
-    /// Why it did not hold when it was last asked for.
+    /// The error of the last completed poll.
     pub last: String,
 }
 
-/// Asks until there is an answer, for as long as the patience lasts.
+/// Polls `check` until it returns `Ok`, for at most `timeout`.
 ///
 /// # Errors
-/// With the last reason why not, when there is none by then.
+/// If the timeout expires. The error includes the last error from `check`.
 pub async fn until<T>(
     what: &str,
     patience: Duration,
@@ -37,7 +36,7 @@ pub async fn until<T>(
         match timeout_at(end, ask()).await {
             Ok(Ok(answer)) => return Ok(answer),
             Ok(Err(why)) => last = why,
-            // What was met before says more than that this took too long.
+            // An earlier error is more informative than the timeout of the last poll.
             Err(_) if last.is_empty() => "no response".clone_into(&mut last),
             Err(_) => {}
         }

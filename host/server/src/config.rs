@@ -34,24 +34,24 @@ use std::{
 };
 use toml::Spanned;
 
-/// A configuration file may not be larger.
+/// The maximum size of a configuration file.
 pub const CONFIG_BYTES_MAX: u64 = 1024 * 1024;
-/// How many nodes may found a cluster: all of them vote in the catalog.
+/// The maximum number of initial nodes, all of which become voters of the catalog.
 pub const FOUNDING_NODES_MAX: usize = 7;
 const MILLION: u32 = 1_000_000;
-/// The port nodes listen on when nothing else is said.
+/// The default port that a node listens on.
 pub const PORT_DEFAULT: u16 = 7300;
 
-/// Everything `quorate serve` is told.
+/// The validated configuration of `quorate serve`.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// What the node is told.
+    /// The settings for the node's runtime.
     pub node: NodeConfig,
-    /// Where it listens, as `host:port`.
+    /// The listen address, as `host:port`.
     pub listen: String,
 }
 
-/// Checks the origin of a web page.
+/// Validates a browser origin, such as `https://console.example`.
 pub(crate) fn parse_origin(text: &str) -> Result<String, &'static str> {
     match text.split_once("://") {
         Some(("http" | "https", authority)) if !authority.is_empty() && !authority.contains('/') => {
@@ -62,30 +62,30 @@ pub(crate) fn parse_origin(text: &str) -> Result<String, &'static str> {
 }
 
 impl Config {
-    /// Reads a file and the `QUORATE_CONFIG_` variables of this process. A relative path in the file starts at
-    /// the file's directory.
+    /// Reads a file and the `QUORATE_CONFIG_` variables of this process. Relative paths in the file are
+    /// resolved against the file's directory.
     ///
     /// # Errors
-    /// If the file cannot be read, is not TOML, has a key that is not known or a value that cannot be.
+    /// If the file cannot be read or is not TOML, or has an unknown key or an invalid value.
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
         ConfigSource::of_process(Some(path.to_owned()))?.load()
     }
 
-    /// The values in the text of a file, without the environment and regardless of which keys are explicit.
-    /// `path` is named in errors, and relative paths start at its directory.
+    /// Parses the text of a configuration file, ignoring the environment and which keys are explicit. `path`
+    /// appears in errors, and relative paths are resolved against its directory.
     ///
     /// # Errors
-    /// As [`load`](Self::load).
+    /// Same as [`load`](Self::load).
     pub fn parse(text: &str, path: &Path) -> Result<Self, ConfigError> {
         let source = Source { text, path: Some(path), environment: &Environment::default() };
         source.config(&source.document()?)
     }
 }
 
-/// A file's text and the variables, for errors that point at them.
+/// The file's text and the environment variables, so that a validation error can name its line or variable.
 struct Source<'a> {
     text: &'a str,
-    /// None if there is no file.
+    /// `None` if there is no file.
     path: Option<&'a Path>,
     environment: &'a Environment,
 }
@@ -113,7 +113,7 @@ impl Source<'_> {
         self.error(value.span(), why.into())
     }
 
-    /// The number of a node, counted from 1.
+    /// Validates a node ID, which must be at least 1.
     fn node_id(&self, key: &str, number: &Spanned<u64>) -> Result<NodeId, ConfigError> {
         match *number.get_ref() {
             0 => Err(self.refuse(number, format!("{key} is 0, but must be 1 to {}", u64::MAX))),
@@ -165,7 +165,7 @@ impl Source<'_> {
     fn http(&self, section: &HttpSection, node: &mut NodeConfig) -> Result<(), ConfigError> {
         if let Some(advertise) = &section.advertise {
             node.http_address = self.reachable("advertise", advertise)?;
-            // Whoever is sent there calls the node so.
+            // Redirected clients use this host name, so it must be allowed.
             node.http_hosts.extend(node.http_address.rsplit_once(':').map(|(host, _)| host.to_owned()));
         }
         for host in &section.hosts {
@@ -222,7 +222,8 @@ impl Source<'_> {
         })
     }
 
-    /// A relative path starts at the file's directory, or at the working directory if a variable sets it.
+    /// Resolves a relative path against the file's directory, or against the working directory if a variable
+    /// sets it.
     fn beside(&self, path: &Spanned<PathBuf>) -> PathBuf {
         let file = self.path.filter(|_| !self.is_from_variable(&path.span()));
         file.and_then(Path::parent).unwrap_or(Path::new("")).join(path.get_ref())
@@ -251,7 +252,7 @@ impl Source<'_> {
 
     fn cluster(&self, cluster: &Spanned<String>) -> Result<String, ConfigError> {
         let name = cluster.get_ref();
-        // The rules of one part of a name.
+        // A cluster name follows the same rules as one component of a group name.
         match format!("{name}/x").parse::<GroupName>() {
             Ok(_) => Ok(name.clone()),
             Err(error) => Err(self.refuse(cluster, format!("cluster: {error}"))),
@@ -291,7 +292,7 @@ impl Source<'_> {
         Ok(founders)
     }
 
-    /// `host:port`, without asking a name server.
+    /// Validates the syntax `host:port`, without a DNS lookup.
     fn address(&self, key: &str, address: &Spanned<String>) -> Result<String, ConfigError> {
         let text = address.get_ref();
         let fits = text.rsplit_once(':').is_some_and(|(host, port)| {
@@ -311,7 +312,7 @@ impl Source<'_> {
         Err(self.refuse(address, why))
     }
 
-    /// An address that others use: neither port 0 nor "all addresses" can be connected to.
+    /// Validates an address that others connect to, which excludes port 0 and wildcard addresses.
     fn reachable(&self, key: &str, address: &Spanned<String>) -> Result<String, ConfigError> {
         let text = self.address(key, address)?;
         if text.ends_with(":0") || text.starts_with("0.0.0.0:") || text.starts_with("[::]:") {

@@ -1,4 +1,4 @@
-//! The binary `quorate`: a node, and the commands for a cluster.
+//! The implementation of the `quorate` binary: the node server and the command-line client.
 
 pub mod cli;
 pub mod config;

@@ -1,4 +1,4 @@
-//! `quorate cluster`: from a cluster that serves everybody to one that asks for tokens.
+//! Implements `quorate cluster`, in particular the switch from open access to token authentication.
 
 use super::{
     arguments::ServerArguments,
@@ -15,7 +15,7 @@ use quorate_proto::reason;
 use serde::Serialize;
 use std::{collections::BTreeSet, time::Duration};
 
-/// How often the nodes are asked while the command waits.
+/// The interval at which the nodes are polled while the command waits.
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
 
 /// `quorate cluster`
@@ -36,7 +36,7 @@ pub(crate) enum ClusterCommand {
     Upgrade(super::cluster_upgrade::UpgradeCommand),
 }
 
-/// Commands about the whole cluster.
+/// The arguments of commands that apply to the whole cluster.
 #[derive(Args, Debug)]
 pub(crate) struct ClusterArguments {
     #[command(flatten)]
@@ -107,7 +107,7 @@ async fn secure(arguments: &ClusterSecureArguments, output: Output) -> Result<Ex
             return output.print(&report).map(|()| Exit::Failed);
         }
         if !output.is_json() {
-            // Each once: clients call again and again, and this may last for days.
+            // Print each blocker only once, because clients call repeatedly and the wait may last for days.
             let new = waits.into_iter().filter(|wait| told.insert(wait.on.clone()));
             new.for_each(|wait| note(&format!("waiting: {}", wait.why)));
         }
@@ -116,7 +116,8 @@ async fn secure(arguments: &ClusterSecureArguments, output: Output) -> Result<Ex
     }
 }
 
-/// Whoever shows no token would wait for its own calls, and could not change back what it has done.
+/// Returns the error for running `cluster secure` without a token. The command would wait forever for its own
+/// unauthenticated calls to stop, and the caller could not undo the change.
 fn nobody() -> Failure {
     Failure::new(reason::TOKEN_MISSING, "enabling authentication requires an admin token")
         .cause("without a token, you would be locked out")
@@ -126,7 +127,7 @@ fn nobody() -> Failure {
         )
 }
 
-/// Waits until all nodes that answer have taken a step, and keep it on their disks.
+/// Waits until every responding node has reached `step` and persisted it.
 async fn settled(client: &Client, step: SecurityStep) -> Result<SecurityReport, Failure> {
     loop {
         let report = look(client).await?;
@@ -139,7 +140,7 @@ async fn settled(client: &Client, step: SecurityStep) -> Result<SecurityReport, 
     }
 }
 
-/// Asks every node.
+/// Fetches the authentication status of every node.
 async fn look(client: &Client) -> Result<SecurityReport, Failure> {
     let nodes = client.list_nodes().await?.nodes;
     let asked = nodes.iter().map(|node| async move {
@@ -158,14 +159,15 @@ fn name(step: SecurityStep) -> &'static str {
     }
 }
 
-/// Something that speaks against refusing clients without a token.
+/// A condition that must clear before tokens can be required.
 struct Wait {
-    /// The same for as long as it is the same client or node that is waited for.
+    /// Identifies the client or node that is waited for. Stable across polls, so that each blocker is printed
+    /// once.
     on: String,
     why: String,
 }
 
-/// A client that showed no token.
+/// A client that called without a token.
 #[derive(Debug, Serialize)]
 struct ClientRow {
     address: String,
@@ -174,16 +176,16 @@ struct ClientRow {
     calls: u64,
 }
 
-/// What a node does with clients that show no token.
+/// A node's authentication mode, and the unauthenticated clients that it has served.
 #[derive(Debug, Serialize)]
 struct NodeSecurity {
     id: u64,
     step: Option<&'static str>,
-    /// Whether the node knows it after a restart.
+    /// Whether the node has persisted `step`, so that it survives a restart.
     is_kept: bool,
     listed_since_ms: Option<u64>,
     clients: Vec<ClientRow>,
-    /// Whether only a certificate lets anybody speak to it as another node; none: it does not say.
+    /// Whether peers must authenticate to this node with a certificate. `None` if the node did not respond.
     nodes_prove: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<Failure>,
@@ -218,7 +220,7 @@ impl NodeSecurity {
         }
     }
 
-    /// What speaks against refusing clients without a token from now on.
+    /// Returns the conditions on this node that must clear before tokens can be required.
     fn waits_for(&self, quiet: Duration) -> Vec<Wait> {
         let id = self.id;
         if let Some(error) = &self.error {
@@ -252,11 +254,11 @@ impl NodeSecurity {
     }
 }
 
-/// `quorate cluster`
+/// The output of `cluster security`, `cluster secure` and `cluster open`.
 #[derive(Debug, Serialize)]
 struct SecurityReport {
     nodes: Vec<NodeSecurity>,
-    /// What speaks against the next step.
+    /// The conditions that block the next step.
     waits_for: Vec<String>,
 }
 

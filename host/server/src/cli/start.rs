@@ -20,7 +20,7 @@ use std::{env, future, io, net::IpAddr, path::PathBuf, time::Duration};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-/// Names the folder for compiled plugins when no argument does.
+/// The environment variable with the cache directory for compiled plugins, used if `--compiled` is absent.
 const COMPILED_VARIABLE: &str = "QUORATE_COMPILED";
 
 /// `quorate serve`
@@ -43,7 +43,7 @@ pub(crate) struct ServeArguments {
     pub(crate) stop_with_input: bool,
 }
 
-/// Every key of the configuration file.
+/// Returns the long help text, which lists every key of the configuration file.
 fn serve_help() -> String {
     let example = crate::config::example();
     let lines: Vec<String> = example.lines().map(|line| format!("  {line}").trim_end().to_owned()).collect();
@@ -55,10 +55,10 @@ fn serve_help() -> String {
     )
 }
 
-/// The pause before a node that found no room on its disk is started again.
+/// The delay before retrying a start that failed because the disk was full.
 const FULL_DISK_PAUSE: Duration = Duration::from_secs(10);
 
-/// `quorate serve`
+/// Runs `quorate serve`.
 pub(super) async fn serve(arguments: &ServeArguments) -> Result<(), Failure> {
     let source = ConfigSource::of_process(arguments.config.clone())?.with_labels(arguments.labels.clone());
     let mut config = source.load()?;
@@ -80,26 +80,27 @@ pub(super) fn stop_token(stops_with_input: bool) -> Result<CancellationToken, Fa
     Ok(stop)
 }
 
-/// The host of `host:port`.
+/// Returns the host part of `host:port`.
 fn host(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']'])
 }
 
-/// Whether a node that listens at this name is reached by its own machine alone, and nobody meant that.
-/// Debian gives the machine's own name the address 127.0.1.1.
+/// Returns whether `listen` has a host name that resolved to a loopback address, probably by accident. For
+/// example, Debian maps the machine's own name to 127.0.1.1.
 fn is_hidden(listen: &str, bound: IpAddr) -> bool {
     let host = host(listen);
     bound.is_loopback() && host.parse::<IpAddr>().is_err() && host != "localhost"
 }
 
-/// Whether this address leads everybody to their own machine. A name that only this machine takes for itself
-/// does not.
+/// Returns whether `address` is a loopback address on every machine. A host name that resolves to loopback
+/// only on this machine does not count.
 fn is_everybodys_own(address: &str) -> bool {
     let host = host(address);
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
-/// What keeps other machines from reaching the node, once it listens at this address.
+/// Returns a warning for each setting that prevents other machines from reaching the node, given the address
+/// it is bound to.
 fn obstacles(config: &Config, bound: IpAddr) -> Vec<String> {
     let (listen, address) = (&config.listen, &config.node.address);
     let mut obstacles = Vec::new();
@@ -119,7 +120,8 @@ fn obstacles(config: &Config, bound: IpAddr) -> Vec<String> {
     obstacles
 }
 
-/// Runs a node until it is told to stop. A reload reads `source`. `ready` is called once it can serve requests.
+/// Runs a node until `stop` is cancelled. A configuration reload reads `source`. Calls `ready` once the node
+/// can serve requests.
 pub(super) async fn run(
     mut config: Config,
     listener: TcpListener,
@@ -181,7 +183,8 @@ pub(super) async fn run(
     Ok(())
 }
 
-/// Starts this node again after a pause. Whoever makes room on its disk need not think of the node.
+/// Restarts the process after a delay, so that the node recovers without intervention once disk space is
+/// freed.
 async fn begin_once_there_is_room(error: &StorageError, stop: &CancellationToken) -> Result<(), Failure> {
     tracing::error!("{error}: free up space on that disk; retrying every {FULL_DISK_PAUSE:?}");
     match stop.run_until_cancelled(tokio::time::sleep(FULL_DISK_PAUSE)).await {
@@ -190,7 +193,7 @@ async fn begin_once_there_is_room(error: &StorageError, stop: &CancellationToken
     }
 }
 
-/// Starts this node again in the place of this process. Returns only if that fails.
+/// Replaces this process with a new instance of the node. Returns only if that fails.
 fn started_again() -> Failure {
     logging::end(None);
     let error = begin_anew();
@@ -198,7 +201,8 @@ fn started_again() -> Failure {
         .cure("start the node again")
 }
 
-/// Ends a node that takes no part because its disk was full, once there is room: it can begin anew then.
+/// Shuts down a node that became unavailable because its disk was full, once there is free space again, so
+/// that it restarts.
 async fn end_if_there_is_room_again(node: NodeHandle, ending: CancellationToken) {
     if ending.run_until_cancelled(node.nodes.has_room_again()).await.is_some() {
         tracing::info!("disk space is available again; restarting the node");
@@ -206,7 +210,7 @@ async fn end_if_there_is_room_again(node: NodeHandle, ending: CancellationToken)
     }
 }
 
-/// Ends a node whose data directory got a new node ID, so that it restarts under that ID.
+/// Shuts down a node whose data directory got a new node ID, so that it restarts under that ID.
 async fn end_if_renumbered(renumbered: impl Future<Output = ()>, ending: CancellationToken) {
     if ending.run_until_cancelled(renumbered).await.is_some() {
         ending.cancel();
@@ -252,7 +256,8 @@ impl From<StartError> for Failure {
 
 fn engine_failure(error: &EngineError) -> Failure {
     match error {
-        // What the configuration asks for is more than the machine gives; the error names the keys.
+        // The configuration requires more resources than the machine provides. The error names the relevant
+        // keys.
         EngineError::MapLimit { .. } | EngineError::Refused { .. } => {
             Failure::new(reason::CONFIG_INVALID, error.to_string()).exit(Exit::Usage)
         }
@@ -303,7 +308,7 @@ mod tests {
         assert!(
             hidden[0].starts_with("one:7300 resolves to 127.0.1.1, ") && hidden[0].contains("/etc/hosts")
         );
-        // Others may know it by another address.
+        // Other machines may resolve the name to a different address.
         assert_eq!(told("one:7300", "two:7300", "listen = \"0.0.0.0:7300\"", "0.0.0.0"), [""; 0]);
 
         let advertise = "listen = \"0.0.0.0:7300\"\nadvertise = \"127.0.0.1:7300\"";

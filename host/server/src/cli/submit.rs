@@ -1,4 +1,4 @@
-//! `quorate submit`
+//! Implements `quorate submit`, which sends commands to a group.
 
 use super::{
     arguments::ServerArguments,
@@ -52,7 +52,7 @@ pub(crate) struct SubmitArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// Where commands come from.
+/// The source of the commands.
 #[derive(Args, Debug)]
 #[group(required = true, multiple = false)]
 pub(crate) struct SubmitInput {
@@ -68,8 +68,8 @@ pub(crate) struct SubmitInput {
     pub(crate) lines: Option<PathBuf>,
 }
 
-/// The shortest and the longest time-out of the session of one command. It lasts twice as long as there is
-/// time for the command.
+/// The minimum and maximum timeout of a single-command session. Within these bounds, the timeout is twice the
+/// command's deadline.
 const SESSION_TIMEOUTS: [Duration; 2] = [Duration::from_secs(60), Duration::from_secs(3_600)];
 
 pub(super) async fn run(arguments: SubmitArguments, output: Output) -> Result<Exit, Failure> {
@@ -107,7 +107,7 @@ pub(super) async fn run(arguments: SubmitArguments, output: Output) -> Result<Ex
     Ok(answer.exit())
 }
 
-/// Submits a command in a session that is there for it alone.
+/// Submits a command exactly once, in a session that is opened only for that command.
 pub(super) async fn submit_once(
     client: &Client,
     group: &str,
@@ -117,7 +117,8 @@ pub(super) async fn submit_once(
     let timeout = client.config().deadline.saturating_mul(2).clamp(shortest, longest);
     let session = client.open_session(group, timeout).await?;
     let submitted = session.submit(command).await;
-    // One that is not closed ends by itself; and after an unknown outcome there is nobody to ask.
+    // An unclosed session expires by itself. After an error, closing is skipped because the group is probably
+    // unreachable.
     if submitted.as_ref().is_ok()
         && let Err(error) = session.close().await
     {

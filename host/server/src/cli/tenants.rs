@@ -1,4 +1,4 @@
-//! `quorate tenant`
+//! Implements `quorate tenant`, which creates, inspects, changes and deletes tenants.
 
 mod quota;
 
@@ -38,7 +38,7 @@ pub(crate) enum TenantCommand {
     Delete(TenantDeleteArguments),
 }
 
-/// Commands about one tenant.
+/// The arguments of commands that apply to one tenant.
 #[derive(Args, Debug)]
 pub(crate) struct TenantArguments {
     /// The tenant.
@@ -146,7 +146,8 @@ async fn delete(arguments: &TenantDeleteArguments, output: Output) -> Result<Exi
     if !arguments.yes {
         return output.print(&report).map(|()| Exit::Failed);
     }
-    // Whoever may not delete the tenant, or cannot since others run its plugins, hears so while all is there.
+    // Try to delete the tenant first. If the caller lacks permission, or other tenants run its plugins, the
+    // command then fails before any group is deleted.
     match client.delete_tenant(name.as_str()).await {
         Err(refused) if is_needed_by_one_of(&refused, &report.groups) => {
             for group in &report.groups {
@@ -159,13 +160,13 @@ async fn delete(arguments: &TenantDeleteArguments, output: Output) -> Result<Exi
     output.print(&report).map(|()| Exit::Done)
 }
 
-/// Whether nothing but these groups is in the way of deleting a tenant.
+/// Returns whether only the tenant's own `groups` block its deletion.
 fn is_needed_by_one_of(refused: &ClientError, groups: &[String]) -> bool {
     let by = refused.metadata.get(reason::metadata::GROUP);
     refused.reason == reason::TENANT_IN_USE && by.is_none_or(|by| groups.contains(by))
 }
 
-/// What another admin has deleted meanwhile is as good as deleted here.
+/// Treats a not-found error as success, because another admin may have deleted the resource concurrently.
 fn unless_gone<T>(deleted: Result<T, ClientError>, gone: &str) -> Result<(), ClientError> {
     match deleted {
         Err(error) if error.reason != gone => Err(error),
@@ -173,7 +174,7 @@ fn unless_gone<T>(deleted: Result<T, ClientError>, gone: &str) -> Result<(), Cli
     }
 }
 
-/// A tenant with what it has and may have.
+/// A tenant's state, resource usage and quotas.
 #[derive(Debug, Serialize)]
 struct TenantReport {
     name: String,
@@ -189,7 +190,7 @@ struct TenantReport {
     commands_per_second_max: Option<u64>,
     fuel_per_second: Option<u64>,
     fuel_per_second_max: Option<u64>,
-    /// On the node that has most, as the connections and the memory.
+    /// The highest count on any node. The same applies to `connections` and `plugin_memory_bytes`.
     watches: Option<u64>,
     watches_max: Option<u64>,
     connections: Option<u64>,
@@ -251,7 +252,7 @@ impl TenantReport {
         Self::used(Some(self.plugin_bytes), self.plugin_bytes_max, size)
     }
 
-    /// What it uses and may use, told in this way.
+    /// Describes a usage and its quota, formatting each number with `format_value`.
     fn used(used: Option<u64>, max: Option<u64>, tell: fn(u64) -> String) -> String {
         match (used.map(tell), max.map(tell)) {
             (Some(used), Some(max)) => format!("{used} of {max}"),
@@ -290,10 +291,10 @@ impl Report for TenantReport {
     }
 }
 
-/// `tenant list`
+/// The output of `tenant list`.
 #[derive(Debug, Serialize)]
 struct TenantList {
-    /// In the order of their names.
+    /// Sorted by name.
     tenants: Vec<TenantReport>,
 }
 
@@ -311,11 +312,11 @@ impl Report for TenantList {
     }
 }
 
-/// `tenant delete`
+/// The output of `tenant delete`.
 #[derive(Debug, Serialize)]
 struct TenantDeleted {
     name: String,
-    /// Whether it was; if not, this is what would go.
+    /// Whether the tenant was deleted. If not, the report lists what `--yes` would delete.
     deleted: bool,
     groups: Vec<String>,
     plugins: Vec<String>,

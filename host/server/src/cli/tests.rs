@@ -1,3 +1,5 @@
+//! Tests of command-line parsing and help texts.
+
 use super::{
     arguments::{Arguments, Command, OutputFormat},
     group::GroupCommand,
@@ -92,7 +94,7 @@ fn usage_names_arguments_in_the_order_in_which_they_are_given() {
 
 #[test]
 fn no_argument_takes_what_nobody_else_may_see() {
-    // Everybody on a machine sees the arguments of its processes.
+    // Every user of a machine can see the arguments of its processes.
     fn check(command: &clap::Command) {
         let is_of_token = |argument: &&clap::Arg| {
             argument.get_id().as_str().contains("token") && argument.get_action().takes_values()
@@ -118,7 +120,7 @@ fn a_token_that_is_valid_for_no_time_is_not_made_for_ever() {
 
 #[test]
 fn a_token_for_a_tenant_without_a_name_is_not_one_of_the_cluster() {
-    // As a script writes it whose variable is empty: the last argument is there, and has no letter.
+    // A script with an empty variable passes an empty string as the last argument.
     assert_eq!(refused("token create ada --role admin --tenant "), ErrorKind::ValueValidation);
     command("token create ada --role admin --tenant acme");
 }

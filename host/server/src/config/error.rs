@@ -1,65 +1,58 @@
+//! Configuration errors, and the source excerpts that show their location.
+
 use std::{fmt, ops::Range, path::PathBuf};
 
-/// Why a configuration cannot be used.
+/// An error in loading or validating the configuration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     /// The file cannot be read.
     #[error("failed to read the configuration file {}: {why}", path.display())]
     Unreadable {
-        /// The file.
         path: PathBuf,
-        /// What the operating system says.
+        /// The I/O, size or encoding error.
         why: String,
     },
-    /// Something in the file is wrong.
+    /// The file has a syntax error, an unknown key or an invalid value.
     #[error("{}:{}:{}: {why}\n{place}", path.display(), place.line, place.column)]
     At {
-        /// The file.
         path: PathBuf,
-        /// Where.
         place: SourceLocation,
-        /// What is wrong there.
         why: String,
     },
     /// An environment variable is unknown, or its value is invalid.
     #[error("environment variable {name}: {why}")]
     Variable {
-        /// The variable.
         name: String,
-        /// What is wrong with it.
         why: String,
     },
     /// A command-line flag is invalid.
     #[error("{name}: {why}")]
     Flag {
-        /// The flag.
         name: &'static str,
-        /// What is wrong with it.
         why: String,
     },
     /// There is no file, and the variables do not replace one.
     #[error("the configuration is incomplete: {why}")]
     Incomplete {
-        /// What is missing.
         why: String,
     },
 }
 
-/// A place in a text; shown as the line with what is meant underlined.
+/// A location in a configuration file. It is displayed as the source line with the span underlined.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SourceLocation {
-    /// The line, from 1.
+    /// The 1-based line number.
     pub line: usize,
-    /// The column in characters, from 1.
+    /// The 1-based column, in characters.
     pub column: usize,
-    /// How many characters of the line are meant, at least 1.
+    /// The length of the span on this line, in characters. At least 1.
     pub width: usize,
-    /// The line itself.
+    /// The text of the line.
     pub text: String,
 }
 
 impl SourceLocation {
-    /// Where these bytes are. Of more than one line, the first is shown.
+    /// Locates the byte range `span` in `text`. A span of several lines is cut off after the first.
     #[must_use]
     pub fn of(text: &str, span: Range<usize>) -> Self {
         let start = text.floor_char_boundary(span.start.min(text.len()));
@@ -79,7 +72,7 @@ impl fmt::Display for SourceLocation {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let number = self.line.to_string();
         let margin = " ".repeat(number.len());
-        // Tabs are kept, so that the mark stands below what it means.
+        // Preserve tabs, so that the carets line up with the span.
         let before: String = self
             .text
             .chars()

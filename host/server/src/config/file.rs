@@ -1,69 +1,68 @@
-//! The file as it is written, before its values are checked.
+//! The structure of the configuration file as deserialized, before its values are validated.
 
 use serde::Deserialize;
 use std::{collections::BTreeMap, path::PathBuf};
 use toml::Spanned;
 
-/// The keys of the file. Those of its sections are [`NodeConfig::KEYS`](quorate_runtime::NodeConfig::KEYS).
+/// The top-level keys of the file. The keys of each `Section` are in
+/// [`NodeConfig::KEYS`](quorate_runtime::NodeConfig::KEYS).
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ConfigFile {
     /// The name of the cluster, the same on all its nodes.
     pub(super) cluster: Spanned<String>,
-    /// The number of this node, one of `[[nodes]]`; or `"ordinal"`.
+    /// This node's ID, or `"ordinal"` to derive it from the host name.
     pub(super) node: Spanned<toml::Value>,
-    /// Where this node keeps its data.
+    /// The node's data directory.
     pub(super) folder: Spanned<PathBuf>,
-    /// Where it listens; its address in `[[nodes]]` when missing.
+    /// The listen address. Defaults to this node's address in `[[nodes]]`.
     pub(super) listen: Option<Spanned<String>>,
-    /// Where others reach it; its address in `[[nodes]]` when missing.
+    /// The address advertised to other nodes and clients. Defaults to this node's address in `[[nodes]]`.
     pub(super) advertise: Option<Spanned<String>>,
-    /// The nodes that found the cluster.
+    /// The initial nodes, which bootstrap the cluster.
     pub(super) nodes: Spanned<Vec<NodeEntry>>,
-    /// Who may call it over HTTP.
+    /// The allowed hosts, origins and proxies for HTTP requests.
     #[serde(default)]
     pub(super) http: HttpSection,
-    /// How it speaks TLS, if it does.
+    /// `None` disables TLS.
     pub(super) tls: Option<TlsSection>,
-    /// Which traces are recorded, and where.
+    /// The trace collector and sampling rate.
     #[serde(default)]
     pub(super) traces: TracesSection,
-    /// What the placement driver needs to know about this node.
+    /// This node's labels and other inputs to the placement driver.
     #[serde(default)]
     pub(super) placement: PlacementSection,
-    /// How long things may take.
     #[serde(default)]
     pub(super) timeouts: Section,
-    /// How much there may be.
     #[serde(default)]
     pub(super) limits: Section,
-    /// When snapshots are taken.
+    /// The snapshot schedule and transfer limits.
     #[serde(default)]
     pub(super) snapshots: Section,
-    /// How replicas are kept from being wrong.
+    /// The detection and rebuilding of diverged replicas.
     #[serde(default)]
     pub(super) replicas: Section,
     /// Limits on exports and log archiving.
     #[serde(default)]
     pub(super) backups: Section,
-    /// The pace of splits and merges.
+    /// Rate limits for splits and merges.
     #[serde(default)]
     pub(super) resharding: Section,
 }
 
-/// A table of keys that all have a default.
+/// A TOML table whose keys all have a default.
 pub(super) type Section = BTreeMap<Spanned<String>, Spanned<toml::Value>>;
 
-/// The table `[http]`.
+/// The `[http]` section.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct HttpSection {
-    /// Where clients reach the node; where others do when missing.
+    /// The address used in HTTP redirects to this node. Defaults to the node's advertised address.
     pub(super) advertise: Option<Spanned<String>>,
-    /// Names by which the node is called, beside those in the addresses of the cluster.
+    /// Allowed host names, in addition to those in the addresses of the cluster's nodes.
     #[serde(default)]
     pub(super) hosts: Vec<Spanned<String>>,
-    /// Web pages that may call it.
+    /// Allowed browser origins (CORS).
     #[serde(default)]
     pub(super) origins: Vec<Spanned<String>>,
     /// The proxies whose `X-Forwarded-For` header is trusted.
@@ -71,35 +70,35 @@ pub(super) struct HttpSection {
     pub(super) trusted_proxies: Vec<Spanned<String>>,
 }
 
-/// The table `[tls]`. Its files are in PEM.
+/// The `[tls]` section. All files are in PEM format.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct TlsSection {
-    /// The certificate of the node.
+    /// The node's certificate.
     pub(super) certificate: Spanned<PathBuf>,
-    /// The key of that.
+    /// The private key of `certificate`.
     pub(super) key: Spanned<PathBuf>,
-    /// The authorities of all nodes.
+    /// The trusted CA certificates for all nodes.
     pub(super) authorities: Spanned<PathBuf>,
-    /// A second server certificate, for clients. Empty or missing: none.
+    /// An optional second server certificate, for clients. An empty path counts as unset.
     pub(super) public_certificate: Option<Spanned<PathBuf>>,
-    /// Its private key.
+    /// The private key of `public_certificate`.
     pub(super) public_certificate_key: Option<Spanned<PathBuf>>,
-    /// Who may speak without TLS.
+    /// Who may connect without TLS: `everybody`, `clients` or `nobody`.
     pub(super) plain: Option<Spanned<String>>,
 }
 
-/// The table `[traces]`.
+/// The `[traces]` section.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct TracesSection {
-    /// The collector that takes them; empty, as when missing: none.
+    /// The URL of the OpenTelemetry collector. Tracing is disabled if it is empty or missing.
     pub(super) collector: Option<Spanned<String>>,
-    /// Of a million requests that belong to no trace, so many begin one.
+    /// The sampling rate: traces started per million requests that have no trace context.
     pub(super) begun_per_million: Option<Spanned<u32>>,
 }
 
-/// The table `[placement]`.
+/// The `[placement]` section.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct PlacementSection {
@@ -108,12 +107,11 @@ pub(super) struct PlacementSection {
     pub(super) disk_capacity_bytes: Option<Spanned<toml::Value>>,
 }
 
-/// One of `[[nodes]]`.
+/// An entry of `[[nodes]]`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NodeEntry {
-    /// Its number.
     pub(super) id: Spanned<u64>,
-    /// Where it is reached.
+    /// The node's address, as `host:port`.
     pub(super) address: Spanned<String>,
 }

@@ -1,4 +1,4 @@
-//! The key `node`: a number, or `"ordinal"` for a pod of a StatefulSet.
+//! Parses the key `node`, which is a node ID, or `"ordinal"` for a pod of a StatefulSet.
 
 use super::{ConfigError, Source};
 use quorate_runtime::config::first_id;
@@ -6,7 +6,7 @@ use quorate_types::NodeId;
 use toml::{Spanned, Value};
 
 impl Source<'_> {
-    /// The ID that an empty data directory takes.
+    /// Returns the node ID that is assigned to an empty data directory.
     pub(super) fn own_id(&self, node: &Spanned<Value>) -> Result<NodeId, ConfigError> {
         match node.get_ref() {
             Value::Integer(number) if *number >= 0 => {
@@ -27,7 +27,7 @@ impl Source<'_> {
     }
 }
 
-/// The number that ends the first label of a host name.
+/// Returns the number at the end of a host name's first label.
 fn ordinal(host: &str) -> Option<u64> {
     host.split('.').next()?.rsplit_once('-')?.1.parse().ok()
 }

@@ -1,4 +1,5 @@
-//! The sections of the file, whose keys all have a default.
+//! Validates and applies the configuration sections whose keys all have a default, such as `[timeouts]` and
+//! `[limits]`.
 
 use super::{
     ConfigError, Source,
@@ -8,7 +9,7 @@ use quorate_runtime::{NodeConfig, config::Value};
 use std::time::Duration;
 use toml::Spanned;
 
-/// A leader that misses one heartbeat must not be taken for dead.
+/// Ensures that one missed heartbeat does not trigger an election.
 const HEARTBEATS_PER_ELECTION_MIN: u32 = 3;
 
 impl Source<'_> {
@@ -60,7 +61,7 @@ impl Source<'_> {
         known.set(node, written).map_err(|why| self.refuse(value, why))
     }
 
-    /// What the times must be to each other.
+    /// Checks the constraints between timeouts.
     fn check_timeouts(&self, section: &Section, node: &NodeConfig) -> Result<(), ConfigError> {
         let refuse = |keys: &[&str], why: String| {
             let spans = keys.iter().filter_map(|key| section.get(*key)).map(Spanned::span);

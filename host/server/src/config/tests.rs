@@ -1,3 +1,5 @@
+//! Tests of parsing and validating the configuration file, and of the generated example.
+
 use super::*;
 use std::{env, fs, time::Duration};
 
@@ -42,7 +44,7 @@ fn parse(text: &str) -> Result<Config, ConfigError> {
     Config::parse(text, Path::new("/etc/quorate/node.toml"))
 }
 
-/// Parses `GOOD` with one text replaced, and returns line, column and message of the error.
+/// Parses `VALID_CONFIG` with `from` replaced by `to`, and returns the line, column and message of the error.
 fn error(from: &str, to: &str) -> (usize, usize, String) {
     assert!(GOOD.contains(from), "{from}");
     match parse(&GOOD.replacen(from, to, 1)) {
@@ -96,7 +98,7 @@ fn the_example_says_the_defaults() {
 
 #[test]
 fn the_example_says_every_key_and_section() {
-    // The error for a key that is not known lists those that are.
+    // The error for an unknown key lists all known keys.
     let (_, _, why) = error("cluster =", "nothing = 1\ncluster =");
     let known: Vec<&str> = why.split('`').skip(3).step_by(2).collect();
     assert!(known.contains(&"cluster") && known.contains(&"limits"), "{why}");
@@ -110,7 +112,7 @@ fn the_example_says_every_key_and_section() {
 
 #[test]
 fn the_example_fits_the_help() {
-    // Which is indented, and wrapped behind 100 columns.
+    // The help indents the example by 2 columns, and wraps at 100.
     for line in example().lines() {
         assert!(line.chars().count() <= 98, "{line}");
     }

@@ -1,3 +1,5 @@
+//! The output of `plugin upload` and `plugin list`.
+
 use super::kind_name;
 use crate::{
     cli::output::Report, cli::output::size, cli::output::table, cli::output::table_text, cli::payload::hex,
@@ -5,7 +7,7 @@ use crate::{
 use quorate_proto::v1;
 use serde::Serialize;
 
-/// One published plugin.
+/// A published plugin.
 #[derive(Debug, Serialize)]
 pub(crate) struct PluginReport {
     reference: String,
@@ -41,10 +43,10 @@ impl Report for PluginReport {
     }
 }
 
-/// `plugin list`
+/// The output of `plugin list`.
 #[derive(Debug, Serialize)]
 pub(crate) struct PluginList {
-    /// In the order of their references.
+    /// Sorted by plugin reference.
     pub(crate) plugins: Vec<PluginReport>,
 }
 

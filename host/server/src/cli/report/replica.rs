@@ -1,3 +1,5 @@
+//! Formats the status of replicas for `group describe` and `node status`.
+
 use super::{or_dash, retained::Retained, some_node};
 use crate::{cli::output::size, cli::output::table, cli::output::table_text, cli::payload::hex};
 use quorate_proto::v1;
@@ -7,7 +9,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-/// One replica, as its node sees it.
+/// The status of a replica, as reported by its node.
 #[derive(Debug, Serialize)]
 pub(crate) struct ReplicaReport {
     group: u64,
@@ -137,7 +139,7 @@ impl TrappedTimerRow {
 }
 
 impl ReplicaReport {
-    /// The timers of the group, as the replica of these that has come furthest has them; none when none is
+    /// Summarizes the group's timers according to the most advanced replica. Returns `None` if no timer is
     /// set.
     #[must_use]
     pub(crate) fn timers(replicas: &[Self]) -> Option<String> {
@@ -146,8 +148,8 @@ impl ReplicaReport {
         Some(format!("{} pending, the first due {next}", replica.timers_pending))
     }
 
-    /// One alarm for each trapped timer. A replica that restarted may have forgotten them, so they come from the most
-    /// advanced replica that reports any.
+    /// Returns one alarm for each trapped timer. A replica may lose this information when it restarts, so the
+    /// alarms come from the most advanced replica that reports any.
     #[must_use]
     pub(crate) fn timer_alarms(replicas: &[Self]) -> Vec<String> {
         let reporting = replicas.iter().filter(|replica| !replica.trapped_timers.is_empty());
@@ -155,8 +157,8 @@ impl ReplicaReport {
         newest.into_iter().flat_map(|replica| &replica.trapped_timers).map(TrappedTimerRow::alarm).collect()
     }
 
-    /// The sessions of the group, as the replica of these that has come furthest has them; none when none is
-    /// open.
+    /// Summarizes the group's sessions according to the most advanced replica. Returns `None` if no session
+    /// is open.
     #[must_use]
     pub(crate) fn sessions(replicas: &[Self]) -> Option<String> {
         let replica = replicas.iter().max_by_key(|replica| replica.applied)?;
@@ -164,14 +166,14 @@ impl ReplicaReport {
         (replica.sessions > 0).then(|| format!("{} open, {kept} of replies retained", replica.sessions))
     }
 
-    /// The retained events and idempotency keys of the most advanced replica.
+    /// Returns the retained events and idempotency keys of the most advanced data replica.
     pub(super) fn retained(replicas: &[Self]) -> Option<&Retained> {
         let with_data = replicas.iter().filter(|replica| replica.role != "witness");
         Some(&with_data.max_by_key(|replica| replica.applied)?.retained)
     }
 
-    /// What is done about commands that trap, as the replica of these that has come furthest has it; none
-    /// when nothing is.
+    /// Describes whether the group is frozen, or after how many consecutive traps it will be, according to
+    /// the most advanced replica. Returns `None` if freezing is disabled.
     #[must_use]
     pub(crate) fn poison(replicas: &[Self]) -> Option<String> {
         let replica = replicas.iter().max_by_key(|replica| replica.applied)?;
@@ -183,7 +185,8 @@ impl ReplicaReport {
         }
     }
 
-    /// Replicas as a table; of one group (which is not named then) or of one node.
+    /// Formats the replicas as a table. If `is_node_view` is set, they belong to one node and the first
+    /// column is the group. Otherwise they belong to one group and the first column is the node.
     #[must_use]
     pub(crate) fn table(replicas: &[Self], of_node: bool) -> String {
         let first = if of_node { "GROUP" } else { "NODE" };
@@ -241,10 +244,11 @@ impl ReplicaReport {
     }
 }
 
-/// The last millisecond of the year 9999: later ones have no date.
+/// The last millisecond of the year 9999. Later timestamps cannot be formatted as RFC 3339.
 const DATED_MS_MAX: u64 = 253_402_300_799_999;
 
-/// A point in time; plugins may set timers for ever.
+/// Formats a Unix timestamp. Accepts any value, because a plugin can set a timer arbitrarily far in the
+/// future.
 pub(crate) fn time(since_epoch_ms: u64) -> String {
     if since_epoch_ms > DATED_MS_MAX {
         return format!("at {since_epoch_ms} ms, after the year 9999");

@@ -1,29 +1,30 @@
+//! The summary that `submit --lines` prints.
+
 use super::{Answer, AnswerKind};
 use crate::{cli::exit::Exit, cli::output::Report, cli::output::count};
 use serde::Serialize;
 use std::time::Duration;
 
-/// What became of many commands, counted.
+/// The number of submitted commands by outcome.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Summary {
-    /// Lines that held a command.
+    /// The number of input lines that contained a command.
     pub(crate) commands: u64,
-    /// Commands the plugin did.
+    /// Commands that the plugin applied and replied to.
     pub(crate) replies: u64,
-    /// Commands the plugin refused.
+    /// Commands that the plugin rejected.
     pub(crate) rejections: u64,
-    /// Commands on which the plugin broke.
+    /// Commands on which the plugin trapped.
     pub(crate) trapped: u64,
-    /// Commands that were not applied and will not be.
+    /// Commands that were not applied and never will be.
     pub(crate) failures: u64,
-    /// Commands that may or may not be applied.
+    /// Commands that may or may not have been applied.
     pub(crate) unknown: u64,
-    /// How long it took.
     pub(crate) elapsed_ms: u64,
 }
 
 impl Summary {
-    /// Counts an answer.
+    /// Counts the outcome of one command.
     pub(crate) fn count(&mut self, answer: &Answer) {
         self.commands += 1;
         *match answer.kind {
@@ -35,12 +36,11 @@ impl Summary {
         } += 1;
     }
 
-    /// Says how long it took.
     pub(crate) fn took(&mut self, elapsed: Duration) {
         self.elapsed_ms = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX);
     }
 
-    /// How the process ends: the gravest of all outcomes counts.
+    /// Returns the exit status for the most severe outcome.
     #[must_use]
     pub(crate) fn exit(&self) -> Exit {
         if self.unknown > 0 {

@@ -1,3 +1,5 @@
+//! Formats the result of replaying a group's recent log with a candidate plugin version.
+
 use super::answer::trap_name;
 use crate::{
     cli::output::Report, cli::output::count, cli::output::table, cli::output::table_text,
@@ -9,28 +11,28 @@ use quorate_schema::BreakingChange;
 use serde::Serialize;
 use std::fmt;
 
-/// `group upgrade --verify`
+/// The output of `group upgrade --verify`.
 #[derive(Debug, Serialize)]
 pub(crate) struct VerificationReport {
     name: String,
-    /// What was tried.
+    /// The candidate plugin version.
     plugin: String,
-    /// The copies began with the state as of this entry.
+    /// The index of the state from which the replay started.
     from_index: u64,
     /// The last entry that was replayed.
     through_index: u64,
     entries: u64,
-    /// How many commands and timers were compared.
+    /// The number of commands and timers whose outcomes were compared.
     commands: u64,
-    /// How many of them ended otherwise.
+    /// The number of commands and timers whose outcomes differ.
     differing: u64,
-    /// The first of those.
+    /// The first few differences.
     differences: Vec<DifferenceRow>,
-    /// Why the version could not take the state over.
+    /// Why the candidate version failed to migrate the state.
     activation_failure: Option<String>,
-    /// Why not all entries were replayed.
+    /// Why the replay stopped before the last entry.
     stopped: Option<String>,
-    /// Absent if the descriptions were not compared.
+    /// `None` if the descriptions of the two versions were not compared.
     #[serde(skip_serializing_if = "Option::is_none")]
     breaking_changes: Option<Vec<ChangeRow>>,
     /// Why the descriptions could not be compared.
@@ -55,18 +57,18 @@ impl From<&BreakingChange> for ChangeRow {
     }
 }
 
-/// A command or timer that ended otherwise.
+/// A command or timer whose outcome differs between the two versions.
 #[derive(Debug, Serialize)]
 struct DifferenceRow {
     index: u64,
     ordinal: u32,
-    /// None of a timer.
+    /// `None` for a timer.
     command: Option<Payload>,
     before: Ended,
     after: Ended,
 }
 
-/// How it ended.
+/// The outcome of a replayed command or timer.
 #[derive(Debug, Serialize)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
 enum Ended {

@@ -1,11 +1,13 @@
+//! Tests of `submit --lines` against a scripted group.
+
 use super::*;
 use crate::{cli::arguments::OutputFormat, cli::lines};
 use quorate_client::ClientConfig;
 use quorate_scripted_group::ScriptedGroup;
 use std::{future, io::Write, time::Duration};
 
-/// Sends the lines to a group that fails as they say; returns what was told, and what the group was given in
-/// order.
+/// Submits the lines to a scripted group, where a command's text selects how it fails. Returns the reporter,
+/// and the commands that the group received, in order.
 async fn sent(text: &str) -> (Told, Vec<String>) {
     let (group, address) = ScriptedGroup::serve().await;
     let config = ClientConfig { deadline: Duration::from_millis(500), ..ClientConfig::default() };
@@ -13,7 +15,7 @@ async fn sent(text: &str) -> (Told, Vec<String>) {
     (told, group.given())
 }
 
-/// What is told of the lines when they are sent to this address until there is an interruption.
+/// Submits the lines to `address` until `interrupted` completes, and returns the reporter.
 async fn told(address: String, config: ClientConfig, text: &str, interrupted: impl Future) -> Told {
     let config = ClientConfig { pipeline_commands_max: 4, ..config };
     let client = Client::lazy([address], config).expect("an address");
@@ -37,7 +39,7 @@ async fn every_line_is_sent_in_order_and_counted() {
 #[tokio::test]
 async fn an_interruption_waits_for_what_is_on_its_way_and_names_the_line_to_go_on_from() {
     let mut lines: Vec<String> = (1..=3000).map(|number| format!("put {number}")).collect();
-    // The interruption comes when this one is on its way, and others behind it.
+    // The interruption occurs while this command and later ones are in flight.
     "held".clone_into(&mut lines[2]);
     let (group, address) = ScriptedGroup::serve().await;
     let told = told(address, ClientConfig::default(), &lines.join("\n"), group.allow_held()).await;

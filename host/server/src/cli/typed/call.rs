@@ -1,4 +1,4 @@
-//! `quorate call`
+//! Implements `quorate call`, which invokes a method of a typed plugin.
 
 use super::{describe, usage};
 use crate::cli::{
@@ -127,7 +127,8 @@ fn read_object(argument: &str) -> Result<String, Failure> {
     }
 }
 
-/// The JSON output of `submit`, with the plugin's JSON as a value instead of a string. `None` if there is no such JSON.
+/// Returns the same JSON output as `submit`, but with the plugin's reply or rejection embedded as a value
+/// instead of a string. Returns `None` if the payload is absent or not JSON.
 fn embedded(answer: &Answer) -> Option<String> {
     let (key, payload) = match &answer.kind {
         AnswerKind::Reply { reply } => ("reply", reply),

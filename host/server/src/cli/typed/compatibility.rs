@@ -16,7 +16,7 @@ pub(crate) enum Compatibility {
     /// The running version is untyped, so there is nothing to compare.
     Untyped,
     Compared(Vec<BreakingChange>),
-    /// It is unknown whether the running version is typed.
+    /// The comparison was skipped, because it is unknown whether the running version is typed.
     Skipped(Failure),
     /// The running version is typed, but one of the descriptions is unavailable.
     Failed(Failure),
@@ -49,7 +49,7 @@ async fn running(client: &Client, name: &GroupName) -> Result<Option<Description
     }
 }
 
-/// Converts the failure for an untyped plugin to `None`.
+/// Converts the error for an untyped plugin to `Ok(None)`.
 fn if_typed(described: Result<Description, Failure>) -> Result<Option<Description>, Failure> {
     match described {
         Err(failure) if failure.reason == reason::PLUGIN_NOT_TYPED => Ok(None),

@@ -1,4 +1,4 @@
-//! `quorate client generate`
+//! Implements `quorate client generate`, which generates a client for a typed plugin.
 
 use super::{ClientFile, client_file, describe, usage};
 use crate::cli::{

@@ -1,4 +1,4 @@
-//! `placement explain`
+//! The output of `placement explain`.
 
 use super::{
     NodeLabels, Note, Preferences, cores,
@@ -72,7 +72,7 @@ impl ExplainReport {
 
     fn summary(&self) -> String {
         let mut lines = vec![line("group", &self.group), line("placed", &self.placement)];
-        // The driver does not measure the catalog.
+        // The placement driver does not measure the size or load of the catalog.
         if self.group != CATALOG {
             let (state, commands, queries) =
                 (size(self.state_bytes), cores(self.command_load), cores(self.query_load));

@@ -1,4 +1,4 @@
-//! The driver's mode, pause and settings.
+//! Formats the placement driver's mode, pause and settings.
 
 use super::duration;
 use crate::cli::{
@@ -8,7 +8,7 @@ use crate::cli::{
 use quorate_proto::v1;
 use serde::Serialize;
 
-/// `placement pause` and `placement resume`
+/// The output of `placement pause` and `placement resume`.
 #[derive(Debug, Serialize)]
 pub(crate) struct DriverStatus {
     pub(super) mode: &'static str,
@@ -66,7 +66,8 @@ impl DriverStatus {
         ))
     }
 
-    /// For output in which the reader would otherwise expect automatic repairs.
+    /// Returns a notice if the driver is in advise mode, for output whose reader would otherwise expect
+    /// automatic repairs.
     pub(crate) fn advise_notice(&self) -> Option<&'static str> {
         (self.mode == ADVISE).then_some(
             "placement is in advise mode, and does not replace the replicas of dead nodes; review `quorate \
@@ -74,7 +75,7 @@ impl DriverStatus {
         )
     }
 
-    /// Why the driver does not execute its plan, and how to change that.
+    /// Returns why the driver does not execute its plan and how to change that, or `None` if it does.
     pub(super) fn notice(&self) -> Option<String> {
         let advising =
             "placement only advises; let it execute its plan with `quorate placement set --mode act`";
@@ -88,7 +89,7 @@ impl Report for DriverStatus {
     }
 }
 
-/// `placement set`
+/// The output of `placement set`.
 #[derive(Debug, Serialize)]
 pub(crate) struct SettingsReport(pub(crate) DriverStatus);
 

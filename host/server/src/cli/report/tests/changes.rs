@@ -1,4 +1,4 @@
-//! Changes of members.
+//! Tests of the output for membership changes.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Fields that programs seldom see: what they are called is held here, as no healthy cluster shows them.
+//! Pins the names of the JSON fields that a healthy cluster never outputs.
 
 use super::*;
 
