@@ -117,8 +117,8 @@ mod tests {
     fn a_token_is_shown_with_each_call_and_printed_by_none() {
         let credentials = Credentials::default();
         let shown = || {
-            let request = credentials.clone().call(Request::new(())).expect("it is let through");
-            request.metadata().get("authorization").map(|value| value.to_str().expect("plain").to_owned())
+            let request = credentials.clone().call(Request::new(())).expect("the interceptor accepts the request");
+            request.metadata().get("authorization").map(|value| value.to_str().expect("an ASCII header").to_owned())
         };
         assert_eq!(shown(), None);
         for token in ["quorate_1\n", "quorate_2"] {

@@ -305,7 +305,7 @@ mod tests {
         for status in [timer, Status::cancelled("Timeout expired")] {
             let error = ClientError::of_grpc("a:1", &status);
             assert_eq!(error.message, "the node at a:1 did not respond in time");
-            assert_eq!(error.reason, reason::UNREACHABLE, "programs tell it by that");
+            assert_eq!(error.reason, reason::UNREACHABLE, "programs match on the reason");
         }
         let error = ClientError::of_grpc("a:1", &Status::cancelled("?"));
         assert_eq!(error.message, "the node at a:1 cannot be reached: ?");

@@ -211,7 +211,7 @@ mod tests {
 
     impl Wake for Preempting {
         fn wake(self: Arc<Self>) {
-            self.0.lock().expect("no panic").take().expect("it is woken once")();
+            self.0.lock().expect("no panic").take().expect("woken only once")();
         }
     }
 
@@ -226,7 +226,7 @@ mod tests {
         let asks_again = move || {
             assert!(requests.add(Waiting::of_group(0).0).is_none());
             messages.next().now_or_never();
-            tell.send(second_answer.try_recv().is_ok()).expect("the test listens");
+            tell.send(second_answer.try_recv().is_ok()).expect("the test holds the receiver");
         };
         let waker = Arc::new(Preempting(Mutex::new(Some(Box::new(asks_again))))).into();
         assert!(first_answer.poll_unpin(&mut Context::from_waker(&waker)).is_pending());
@@ -243,7 +243,7 @@ mod tests {
             let mut message = numbering.message(&mut waiting).0;
             while !message.commands.is_empty() {
                 for NumberedGroup { number, name } in message.groups {
-                    assert!(usize::try_from(number).expect("small") < GROUPS_MAX);
+                    assert!(usize::try_from(number).expect("fits in usize") < GROUPS_MAX);
                     known.insert(number, name);
                 }
                 for command in message.commands {

@@ -49,5 +49,5 @@ pub(crate) async fn crash(
 
 async fn reached(outcomes: &Outcomes, count: u64) {
     let mut decided = outcomes.watch_decided();
-    decided.wait_for(|&decided| decided >= count).await.expect("what sends it is borrowed here");
+    decided.wait_for(|&decided| decided >= count).await.expect("`outcomes` owns the sender and is still borrowed");
 }

@@ -42,7 +42,7 @@ impl Load {
             running.spawn(Sender::new(self.clone()).run());
         }
         while let Some(ended) = running.join_next().await {
-            ended.expect("a client neither panics nor is aborted")?;
+            ended.expect("a client task neither panics nor is aborted")?;
         }
         Ok(())
     }
@@ -228,14 +228,14 @@ mod tests {
     #[tokio::test]
     async fn several_clients_share_the_work() {
         let (ended, outcomes, given) = sent(&["a"; 1000], 3).await;
-        ended.expect("all are sent");
+        ended.expect("all commands are submitted");
         assert_eq!((outcomes.counts().acknowledged, given.len()), (1000, 1000));
     }
 
     #[tokio::test]
     async fn what_may_have_been_applied_is_counted_and_the_rest_is_sent_again_in_order() {
         let (ended, outcomes, given) = sent(&["a", "lost", "b", "c", "d", "e", "f"], 1).await;
-        ended.expect("all are sent");
+        ended.expect("all commands are submitted");
         let counts = outcomes.counts();
         assert_eq!((counts.acknowledged, counts.unknown), (6, 1));
         assert_eq!(given, ["a", "lost", "b", "c", "d", "e", "f"]);

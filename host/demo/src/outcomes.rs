@@ -168,8 +168,8 @@ mod tests {
         let counts = outcomes.counts();
         assert_eq!((counts.acknowledged, counts.rejected, counts.trapped, counts.unknown), (1, 1, 1, 1));
         assert_eq!((counts.decided(), *decided.borrow(), counts.sent_again), (4, 4, 1));
-        assert_eq!(counts.latencies_microseconds.len(), 1, "only of what was acknowledged");
-        assert_eq!(counts.failover, None, "nobody was killed");
+        assert_eq!(counts.latencies_microseconds.len(), 1, "only acknowledged commands have a latency");
+        assert_eq!(counts.failover, None, "no leader was killed");
     }
 
     #[test]

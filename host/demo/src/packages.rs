@@ -76,7 +76,7 @@ mod tests {
     fn versions_of_one_name_are_joined() {
         let text =
             ["version = 4\n", &package("b", "2.0.0+x"), &package("a", "0.3.1"), &package("b", "1.0.0")];
-        let packages = packages(&text.concat()).expect("a good file");
+        let packages = packages(&text.concat()).expect("a valid file");
         assert_eq!(
             packages.into_iter().collect::<Vec<_>>(),
             [("a".to_owned(), "0.3.1".to_owned()), ("b".to_owned(), "1.0.0,2.0.0+x".to_owned())]
@@ -86,7 +86,7 @@ mod tests {
     #[test]
     fn the_same_version_from_two_places_is_one() {
         let text = package("a", "1.0.0") + &package("a", "1.0.0");
-        assert_eq!(packages(&text).expect("a good file")["a"], "1.0.0");
+        assert_eq!(packages(&text).expect("a valid file")["a"], "1.0.0");
     }
 
     #[test]

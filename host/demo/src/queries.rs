@@ -103,12 +103,12 @@ mod tests {
             pairs.into_iter().map(|(name, versions)| name + " " + &versions).collect::<Vec<_>>(),
             ["a 1", "b 2", "c 3,4"]
         );
-        assert_eq!(take_page("", &mut Packages::new()), Ok(None), "nothing is there");
+        assert_eq!(take_page("", &mut Packages::new()), Ok(None), "an empty page is valid");
     }
 
     #[test]
     fn a_page_that_makes_no_sense_is_refused() {
         assert_eq!(take_page("a", &mut Packages::new()), Err("a"));
-        assert_eq!(take_page("a 1\na 1", &mut Packages::new()), Err("a 1"), "it would never end");
+        assert_eq!(take_page("a 1\na 1", &mut Packages::new()), Err("a 1"), "a repeated key would loop forever");
     }
 }

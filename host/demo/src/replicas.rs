@@ -144,7 +144,7 @@ pub(crate) mod tests {
         }
         let mut without = all();
         without.iter_mut().for_each(|replica| replica.digest.clear());
-        assert!(!equal(&without), "nothing that could be compared");
+        assert!(!equal(&without), "empty digests cannot be compared");
     }
 
     #[test]

@@ -26,7 +26,7 @@ fn group(name: &'static str, acknowledged: u64, unknown: u64) -> GroupFacts {
         failover: (name == COUNTER).then_some(Duration::from_millis(1540)),
         ..Outcomes::start().counts()
     };
-    counts.latencies_microseconds.record_n(900, acknowledged).expect("in the bounds");
+    counts.latencies_microseconds.record_n(900, acknowledged).expect("within the histogram's bounds");
     let leaders = vec![NotedLeader { term: 2, index: 5 }, NotedLeader { term: 4, index: 60 }];
     let settled = Settled { replicas: vec![replica(1), replica(2), replica(3)], leaders };
     GroupFacts { name, counts, snapshot_bytes: 2048, settled }
@@ -71,7 +71,7 @@ fn all_checks_hold_when_all_is_as_it_should_be() {
             facts.alone.iter_mut().for_each(|alone| alone.total = total);
             facts.moved.total = total + 1;
         });
-        assert_eq!(holds, [], "unknown commands may have been applied or not");
+        assert_eq!(holds, [], "commands with unknown outcomes may or may not have been applied");
     }
 }
 
@@ -149,7 +149,7 @@ fn a_replica_that_answers_otherwise_on_its_own_is_found() {
     assert_eq!(names(&total), ["same_answers_alone"]);
     assert!(total[0].detail.contains("node 1"), "{}", total[0].detail);
     assert_eq!(names(&broken(|facts| facts.alone[2].pairs.clear())), ["same_answers_alone"]);
-    assert_eq!(names(&broken(|facts| facts.alone.clear())), ["same_answers_alone"], "nobody was asked");
+    assert_eq!(names(&broken(|facts| facts.alone.clear())), ["same_answers_alone"], "no node was queried");
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn leaders_that_the_plugin_did_not_see_are_found() {
 
 #[test]
 fn the_report_in_json_has_stable_names() {
-    let report = serde_json::to_value(DemoReport::from(&facts())).expect("it is plain");
+    let report = serde_json::to_value(DemoReport::from(&facts())).expect("the report is serializable");
     assert_eq!(report["held"], true);
     assert_eq!(report["groups"][1]["name"], COUNTER);
     assert_eq!(report["groups"][1]["failover_ms"], 1540);

@@ -71,6 +71,6 @@ mod tests {
         assert!(work.next().await.is_some());
         assert_eq!(work.next().now_or_never(), None);
         let (next, ()) = join(work.next(), async { work.allow_all() }).await;
-        assert_eq!(next.expect("it is allowed")[0], 1, "the one that was waited for in vain is not lost");
+        assert_eq!(next.expect("the limit is removed")[0], 1, "a cancelled call loses no command");
     }
 }

@@ -82,7 +82,7 @@ impl Cluster {
         for id in 1..=founders {
             let address = ports.address(id);
             write!(founding, "\n[[nodes]]\nid = {id}\naddress = \"{address}\"\n")
-                .expect("a string takes all");
+                .expect("writing to a string cannot fail");
         }
         let made = settings.encrypted.then(|| Certificates::make(folder.path(), name, settings.nodes));
         let certificates = made.transpose()?;
@@ -148,7 +148,7 @@ impl Cluster {
             ..ClientConfig::default()
         };
         let client = |node: &Node| self.client_of(&[node.address().to_owned()], config);
-        let client = |node: &Node| (node.id(), client(node).expect("an address of ours"));
+        let client = |node: &Node| (node.id(), client(node).expect("the address is valid"));
         self.nodes.iter().map(client).collect()
     }
 
@@ -209,7 +209,7 @@ impl Cluster {
     #[must_use]
     pub fn copy_node(&self, id: u64, place: u64) -> Node {
         let below = self.folder.path().join("copies");
-        fs::create_dir_all(&below).expect("there is room for another folder");
+        fs::create_dir_all(&below).expect("the directory for copies is created");
         self.node(id).copy(&below, self.ports.address(place))
     }
 

@@ -88,18 +88,18 @@ impl Node {
     /// # Panics
     /// If the file does not contain `from`, or cannot be written.
     pub fn reconfigure(&self, from: &str, to: &str) {
-        let before = fs::read_to_string(self.configuration()).expect("its configuration can be read");
+        let before = fs::read_to_string(self.configuration()).expect("the configuration is readable");
         assert!(before.contains(from), "{from:?} is not in the configuration of node {}: {before}", self.id);
-        fs::write(self.configuration(), before.replace(from, to)).expect("its configuration can be written");
+        fs::write(self.configuration(), before.replace(from, to)).expect("the configuration is writable");
     }
 
     /// Configures the node to listen on and advertise `address` from its next start.
     pub(crate) fn move_to(&mut self, address: String) {
-        let before = fs::read_to_string(self.configuration()).expect("its configuration can be read");
+        let before = fs::read_to_string(self.configuration()).expect("the configuration is readable");
         let is_place = |line: &&str| line.starts_with("listen = ") || line.starts_with("advertise = ");
         let others: Vec<&str> = before.lines().filter(|line| !is_place(line)).collect();
         let after = format!("listen = {address:?}\nadvertise = {address:?}\n{}\n", others.join("\n"));
-        fs::write(self.configuration(), after).expect("its configuration can be written");
+        fs::write(self.configuration(), after).expect("the configuration is writable");
         self.address = address;
     }
 
@@ -125,15 +125,15 @@ impl Node {
     /// # Panics
     /// If this node is running, or the directory cannot be copied.
     pub(crate) fn copy(&self, below: &Path, address: String) -> Self {
-        assert!(!self.is_running(), "a folder in use cannot be copied whole");
-        let before = fs::read_to_string(self.configuration()).expect("its configuration can be read");
+        assert!(!self.is_running(), "cannot copy the data directory of a running node");
+        let before = fs::read_to_string(self.configuration()).expect("the configuration is readable");
         let data = |folder: &Path| format!("{:?}", folder.join("data"));
         let folder = below.join(format!("node-{}", self.id));
         let configuration = before.replace(&data(&self.folder), &data(&folder));
         let copy = Self::prepare(self.id, address.clone(), &self.binary, below, &configuration);
-        let mut copy = copy.expect("there is room for another node");
+        let mut copy = copy.expect("the copy's files are created");
         let copied = Command::new("cp").arg("-a").args([self.data(), copy.data()]).status();
-        assert!(copied.is_ok_and(|status| status.success()), "the data folder cannot be copied");
+        assert!(copied.is_ok_and(|status| status.success()), "failed to copy the data directory");
         copy.move_to(address);
         copy
     }
@@ -166,7 +166,7 @@ impl Node {
     /// # Panics
     /// If the node is already running.
     pub fn try_start(&mut self) -> Result<(), ClusterError> {
-        assert!(self.process.is_none(), "node {} runs already", self.id);
+        assert!(self.process.is_none(), "node {} is already running", self.id);
         self.starts += 1;
         let path = self.log_file(self.starts);
         let log = File::create(&path).and_then(|log| Ok((log.try_clone()?, log)));
@@ -256,16 +256,16 @@ impl Node {
     }
 
     fn signal(&self, signal: Signal) {
-        let process = self.process.as_ref().expect("the node runs");
+        let process = self.process.as_ref().expect("the node is running");
         kill_process(Pid::from_child(process), signal)
-            .expect("a child can be sent signals until it is waited for");
+            .expect("a child can be signaled until it is reaped");
     }
 
     fn wait(&mut self) -> ExitStatus {
-        let mut process = self.process.take().expect("the node runs");
+        let mut process = self.process.take().expect("the node is running");
         // `Child::wait` closes standard input, which would stop a node that is expected to exit by itself.
         let _input = process.stdin.take();
-        process.wait().expect("a child can be waited for once")
+        process.wait().expect("the child has not been reaped yet")
     }
 
     fn log_file(&self, start: u32) -> PathBuf {

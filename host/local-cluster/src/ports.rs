@@ -32,7 +32,7 @@ impl Ports {
         // new one.
         static CLAIMS: AtomicU32 = AtomicU32::new(0);
         let begin = process::id().wrapping_add(CLAIMS.fetch_add(1, Ordering::Relaxed)) % u32::from(BLOCKS);
-        let begin = u16::try_from(begin).expect("it is less than the number of blocks");
+        let begin = u16::try_from(begin).expect("the index is less than the number of blocks");
         let mut last = io::Error::from(io::ErrorKind::AddrInUse);
         for number in (begin..BLOCKS).chain(0..begin) {
             match Self::claim_block(number) {
@@ -57,7 +57,7 @@ impl Ports {
     /// If `node` is not between 1 and 9.
     #[must_use]
     pub fn address(&self, node: u64) -> String {
-        assert!((1..u64::from(BLOCK_PORTS)).contains(&node), "a cluster here has at most nine nodes");
+        assert!((1..u64::from(BLOCK_PORTS)).contains(&node), "a local cluster has at most nine nodes");
         format!("{}:{}", Ipv4Addr::LOCALHOST, u64::from(self.first) + node)
     }
 }
@@ -68,7 +68,7 @@ mod tests {
 
     #[test]
     fn two_clusters_at_a_time_share_no_port() {
-        let (one, other) = (Ports::claim().expect("a free block"), Ports::claim().expect("another one"));
+        let (one, other) = (Ports::claim().expect("a free block"), Ports::claim().expect("a second free block"));
         assert!(one.first.abs_diff(other.first) >= BLOCK_PORTS, "{one:?} {other:?}");
     }
 

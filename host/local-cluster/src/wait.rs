@@ -72,7 +72,7 @@ mod tests {
                 }
                 Err::<(), _>("not ready".to_owned())
             });
-            let timed_out = waited.await.expect_err("it never holds");
+            let timed_out = waited.await.expect_err("the condition never holds");
             assert_eq!((timed_out.what.as_str(), timed_out.last.as_str()), ("the end", "not ready"));
         }
     }

@@ -225,7 +225,7 @@ impl NodeSecurity {
         let id = self.id;
         if let Some(error) = &self.error {
             let why = format!("failed to get unauthenticated clients from node {id}: {}", error.message);
-            return vec![Wait { on: format!("word of node {id}"), why }];
+            return vec![Wait { on: format!("response of node {id}"), why }];
         }
         if self.step == Some(name(SecurityStep::Required)) {
             return Vec::new();
@@ -322,8 +322,8 @@ mod tests {
     fn nobody_is_refused_before_all_have_been_silent_for_long_enough() {
         let waits = |node: &NodeSecurity| node.waits_for(Duration::from_secs(10)).len();
         assert_eq!(waits(&node(&[], 90_000)), 0);
-        assert_eq!(waits(&node(&[], 90_001)), 1, "it has not listened for long enough");
-        assert_eq!(waits(&node(&[], 0)), 1, "it does not listen");
+        assert_eq!(waits(&node(&[], 90_001)), 1, "the node has not recorded clients for long enough");
+        assert_eq!(waits(&node(&[], 0)), 1, "the node does not record clients");
         assert_eq!(waits(&node(&[95_000, 50_000, 99_000], 1)), 2);
         let silent = NodeSecurity::new(1, Err(Failure::new("UNREACHABLE", "nobody is there")));
         assert_eq!(waits(&silent), 1);

@@ -127,9 +127,9 @@ mod tests {
 
     #[test]
     fn a_file_with_a_token_goes_before_the_environment() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a temporary directory");
         let file = folder.path().join("token");
-        std::fs::write(&file, "quorate_1\n").expect("room");
+        std::fs::write(&file, "quorate_1\n").expect("written");
         let variable = || Some("quorate_2".to_owned());
         assert_eq!(token(Some(&file), variable()), Ok(Some("quorate_1".to_owned())));
         assert_eq!(token(None, variable()), Ok(Some("quorate_2".to_owned())));
@@ -140,21 +140,21 @@ mod tests {
 
     #[test]
     fn a_token_is_read_from_files_as_people_save_them() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a temporary directory");
         let file = folder.path().join("token");
         let read = |bytes: &[u8]| {
-            std::fs::write(&file, bytes).expect("room");
+            std::fs::write(&file, bytes).expect("written");
             token(Some(&file), None)
         };
         for text in ["\u{feff}quorate_1\r\n", "\"quorate_1\"", "\u{201c}quorate_1\u{201d}\n"] {
             assert_eq!(read(text.as_bytes()), Ok(Some("quorate_1".to_owned())), "{text:?}");
         }
         for text in ["", "root.token", "Bearer quorate_1", "QUORATE_TOKEN=quorate_1"] {
-            let refused = read(text.as_bytes()).expect_err("whoever has this would call without a token");
+            let refused = read(text.as_bytes()).expect_err("the calls would be unauthenticated");
             assert!(refused.message.ends_with("token does not contain a token"), "{}", refused.message);
         }
         let wide: Vec<u8> = "\u{feff}quorate_1".encode_utf16().flat_map(u16::to_le_bytes).collect();
-        let refused = read(&wide).expect_err("nobody gave that out");
+        let refused = read(&wide).expect_err("UTF-16 is not a valid token");
         assert!(refused.message.ends_with("the input is UTF-16"), "{}", refused.message);
     }
 
@@ -167,7 +167,7 @@ mod tests {
         let client = Client::lazy([address], ClientConfig::default()).expect("an address");
         for (patience, option) in [(Duration::ZERO, "--timeout"), (Duration::from_millis(200), "--server")] {
             let submitted = client.with_deadline(patience).submit("acme/count", "add 1").await;
-            let cure = Failure::from(submitted.expect_err("nobody is there")).cure.expect("a cure");
+            let cure = Failure::from(submitted.expect_err("no server is listening")).cure.expect("a remedy");
             assert_eq!(cure.matches(option).count(), 1, "{cure}");
         }
     }

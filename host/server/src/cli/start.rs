@@ -300,7 +300,7 @@ mod tests {
                 "cluster = \"c\"\nnode = 1\nfolder = \"data\"\n{more}\n\
                  nodes = [{{ id = 1, address = {own:?} }}, {{ id = 2, address = {other:?} }}]"
             );
-            let config = Config::parse(&text, Path::new("node.toml")).expect("a good file");
+            let config = Config::parse(&text, Path::new("node.toml")).expect("a valid configuration");
             obstacles(&config, bound.parse().expect("an address"))
         };
         let hidden = told("one:7300", "two:7300", "", "127.0.1.1");
@@ -318,12 +318,12 @@ mod tests {
             hidden[0].contains("address 127.0.0.1:7300 is") && hidden[0].contains("`advertise`"),
             "{hidden:?}"
         );
-        assert_eq!(told("127.0.0.1:7300", "localhost:7301", "", "127.0.0.1"), [""; 0], "all are here");
+        assert_eq!(told("127.0.0.1:7300", "localhost:7301", "", "127.0.0.1"), [""; 0], "all nodes are local");
     }
 
     #[test]
     fn a_file_that_is_wrong_ends_with_the_exit_code_of_wrong_use() {
-        let error = Config::parse("cluster = 1", Path::new("node.toml")).expect_err("not text");
+        let error = Config::parse("cluster = 1", Path::new("node.toml")).expect_err("the cluster name is not a string");
         let failure = Failure::from(error);
         assert_eq!((failure.reason.as_str(), failure.exit), (reason::CONFIG_INVALID, Exit::Usage));
         assert!(failure.message.starts_with("node.toml:1:11: "), "{}", failure.message);
@@ -331,11 +331,11 @@ mod tests {
 
     #[test]
     fn what_the_system_refuses_comes_with_a_cure() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a temporary directory");
         let link = folder.path().join("data");
         std::os::unix::fs::symlink("/nowhere/at/all", &link).expect("a link");
         let identity = quorate_storage::NodeIdentity { cluster: "c".to_owned(), node: NodeId(1) };
-        let error = quorate_storage::DataFolder::open(&link, identity).expect_err("it leads nowhere");
+        let error = quorate_storage::DataFolder::open(&link, identity).expect_err("the link is dangling");
         let failure = Failure::from(StartError::Storage(error));
         assert!(failure.cure.as_ref().is_some_and(|cure| cure.contains("symbolic link")), "{failure:?}");
 

@@ -100,7 +100,7 @@ mod tests {
         let (input, mut other_end) = io::pipe().expect("a pipe");
         let stop = CancellationToken::new();
         stop_with(input, stop.clone()).expect("a thread");
-        other_end.write_all(b"no end yet").expect("room");
+        other_end.write_all(b"no end yet").expect("written");
         assert!(!stop.is_cancelled());
         drop(other_end);
         stop.cancelled().await;

@@ -127,10 +127,10 @@ fn a_token_for_a_tenant_without_a_name_is_not_one_of_the_cluster() {
 
 #[test]
 fn output_and_log_may_stand_anywhere() {
-    let arguments = parse("node list --output json --log debug").expect("good");
+    let arguments = parse("node list --output json --log debug").expect("valid");
     assert_eq!((arguments.output, arguments.log.as_deref()), (OutputFormat::Json, Some("debug")));
-    assert_eq!(parse("--output json node list").expect("good").output, OutputFormat::Json);
-    assert_eq!(parse("node list").expect("good").output, OutputFormat::Human);
+    assert_eq!(parse("--output json node list").expect("valid").output, OutputFormat::Json);
+    assert_eq!(parse("node list").expect("valid").output, OutputFormat::Human);
     assert_eq!(refused("node list --output xml"), ErrorKind::InvalidValue);
 }
 
@@ -254,7 +254,7 @@ fn the_other_commands_are_there() {
 #[test]
 fn the_help_of_serve_shows_every_key_of_the_configuration() {
     let mut command = Arguments::command();
-    let serve = command.find_subcommand_mut("serve").expect("it is there");
+    let serve = command.find_subcommand_mut("serve").expect("the subcommand exists");
     let help = serve.render_long_help().to_string();
     for key in quorate_runtime::NodeConfig::KEYS {
         assert!(help.contains(&format!("  {} = ", key.name)), "{}: {help}", key.name);

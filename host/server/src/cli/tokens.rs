@@ -410,7 +410,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_file_without_a_token_is_removed_when_somebody_interrupts() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a temporary directory");
         let path = folder.path().join("new.token");
         let interrupted = async {
             while !path.exists() {
@@ -424,14 +424,14 @@ mod tests {
         };
         let failure = unless(interrupted, made).await.expect_err("no token");
         assert_eq!(failure.exit, Exit::Unknown);
-        assert!(!path.exists(), "the next try makes it again");
+        assert!(!path.exists(), "a leftover file would block the next attempt");
     }
 
     #[tokio::test]
     async fn a_node_is_asked_for_a_token_once_there_is_a_file_for_it() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a temporary directory");
         let [old, new] = ["old.token", "new.token"].map(|name| folder.path().join(name));
-        fs::write(&old, "quorate_1").expect("room");
+        fs::write(&old, "quorate_1").expect("written");
         for (out, said) in [(&old, "old.token"), (&new, quorate_api::LOCAL_SOCKET)] {
             let arguments = TokenRecoverArguments {
                 folder: folder.path().to_owned(),
@@ -439,8 +439,8 @@ mod tests {
                 out: Some(out.clone()),
             };
             let refused = recover(arguments, Output::new(OutputFormat::Json)).await;
-            assert!(refused.expect_err("no node runs there").message.contains(said));
+            assert!(refused.expect_err("no node is running").message.contains(said));
         }
-        assert!(old.exists() && !new.exists(), "nothing is left of a file that holds no token");
+        assert!(old.exists() && !new.exists(), "a file without a token is removed");
     }
 }

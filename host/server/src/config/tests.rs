@@ -55,7 +55,7 @@ fn error(from: &str, to: &str) -> (usize, usize, String) {
 
 #[test]
 fn a_good_file_is_read_whole() {
-    let config = parse(GOOD).expect("a good file");
+    let config = parse(GOOD).expect("a valid file");
     assert_eq!(config.node.cluster, "production");
     assert_eq!(config.node.node, NodeId(2));
     assert_eq!(config.node.data_folder, Path::new("/etc/quorate/data"));
@@ -92,7 +92,7 @@ fn what_is_not_said_has_a_default() {
 fn the_example_says_the_defaults() {
     let example = example();
     let (head, _) = example.split_once("\n[timeouts]").expect("a section");
-    let (whole, short) = (parse(&example).expect("good"), parse(head).expect("the rest has defaults"));
+    let (whole, short) = (parse(&example).expect("valid"), parse(head).expect("the rest has defaults"));
     assert_eq!(format!("{whole:?}"), format!("{short:?}"));
 }
 
@@ -121,9 +121,9 @@ fn the_example_fits_the_help() {
 #[test]
 fn the_page_shows_the_example() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/configuration.md");
-    let page = fs::read_to_string(&path).expect("the page is there");
+    let page = fs::read_to_string(&path).expect("the page exists");
     let (before, rest) = page.split_once("```toml\n").expect("an example");
-    let (_, rest) = rest.split_once("```").expect("its end");
+    let (_, rest) = rest.split_once("```").expect("a closing fence");
     // The table of keys ends the page.
     let (between, _) = rest.split_once("| key |").expect("a table");
     let row = |key: keys::Key| {
@@ -136,7 +136,7 @@ fn the_page_shows_the_example() {
         example()
     );
     if env::var_os("QUORATE_WRITE_DOCS").is_some() {
-        fs::write(path, expected).expect("it can be written");
+        fs::write(path, expected).expect("the page is writable");
     } else {
         assert_eq!(page, expected, "QUORATE_WRITE_DOCS=1 cargo test -p quorate-server writes it");
     }
@@ -144,23 +144,23 @@ fn the_page_shows_the_example() {
 
 #[test]
 fn snapshots_can_be_kept_from_being_taken_by_time() {
-    let config = parse(&GOOD.replacen("interval_ms = 60000", "interval_ms = 0", 1)).expect("good");
+    let config = parse(&GOOD.replacen("interval_ms = 60000", "interval_ms = 0", 1)).expect("valid");
     assert_eq!(config.node.snapshot_interval, None);
 }
 
 #[test]
 fn a_group_can_be_kept_from_sleeping() {
-    let config = parse(&GOOD.replacen("after_ms = 60000", "after_ms = 0", 1)).expect("good");
+    let config = parse(&GOOD.replacen("after_ms = 60000", "after_ms = 0", 1)).expect("valid");
     assert_eq!(config.node.hibernate_after, None);
 }
 
 #[test]
 fn advertise_is_where_others_are_told_to_go() {
     let config =
-        parse(&GOOD.replacen("listen =", "advertise = \"nat.example:9\"\nlisten =", 1)).expect("good");
+        parse(&GOOD.replacen("listen =", "advertise = \"nat.example:9\"\nlisten =", 1)).expect("valid");
     assert_eq!(config.node.address, "nat.example:9");
     assert_eq!(config.node.founders[1].1, "nat.example:9");
-    let config = parse(&format!("{GOOD}[http]\nadvertise = \"outside.example:80\"\n")).expect("good").node;
+    let config = parse(&format!("{GOOD}[http]\nadvertise = \"outside.example:80\"\n")).expect("valid").node;
     assert_eq!(
         (config.address.as_str(), config.http_address.as_str()),
         ("two.example:7300", "outside.example:80")
@@ -171,7 +171,7 @@ fn advertise_is_where_others_are_told_to_go() {
 #[test]
 fn the_files_for_tls_are_meant_from_where_the_configuration_is() {
     let section = "[tls]\ncertificate = \"own.pem\"\nkey = \"/keys/own.key\"\nauthorities = \"all.pem\"\n";
-    let tls = parse(&format!("{GOOD}{section}")).expect("good").node.tls.expect("a section");
+    let tls = parse(&format!("{GOOD}{section}")).expect("valid").node.tls.expect("a section");
     assert_eq!((tls.cluster.as_str(), tls.plain), ("production", Plain::Everybody));
     assert_eq!(tls.certificate, Path::new("/etc/quorate/own.pem"));
     assert_eq!(tls.key, Path::new("/keys/own.key"));
@@ -183,7 +183,7 @@ fn the_files_for_tls_are_meant_from_where_the_configuration_is() {
         [public.certificate, public.key],
         ["/etc/quorate/web.pem", "/etc/quorate/web.key"].map(Path::new)
     );
-    let refused = parse(&format!("{GOOD}{section}plain = \"all\"\n")).expect_err("nobody is called so");
+    let refused = parse(&format!("{GOOD}{section}plain = \"all\"\n")).expect_err("not a valid value of plain");
     assert!(refused.to_string().contains("everybody, clients or nobody"), "{refused}");
 }
 
@@ -197,7 +197,7 @@ fn a_file_that_is_not_toml_is_refused_at_its_line() {
 
 #[test]
 fn a_file_is_read_as_people_save_it() {
-    let clean = format!("{:?}", parse(GOOD).expect("a good file"));
+    let clean = format!("{:?}", parse(GOOD).expect("a valid file"));
     for text in [format!("\u{feff}{GOOD}"), GOOD.replace('\n', "\r\n"), GOOD.trim_end().to_owned()] {
         assert_eq!(format!("{:?}", parse(&text).expect("the same file")), clean, "{text:?}");
     }
@@ -206,11 +206,11 @@ fn a_file_is_read_as_people_save_it() {
     let (_, _, why) = error("folder = \"data\"", "folder = data");
     assert!(!why.contains("use straight quotes"), "{why}");
 
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let path = folder.path().join("node.toml");
     let wide: Vec<u8> = format!("\u{feff}{GOOD}").encode_utf16().flat_map(u16::to_le_bytes).collect();
-    fs::write(&path, wide).expect("room");
-    let error = Config::load(&path).expect_err("no TOML");
+    fs::write(&path, wide).expect("written");
+    let error = Config::load(&path).expect_err("not UTF-8");
     assert!(error.to_string().contains("invalid encoding; save it as UTF-8"), "{error}");
 }
 

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use std::time::Duration;
 
 fn json_of(report: &impl Report) -> Value {
-    serde_json::to_value(report).expect("reports are plain values")
+    serde_json::to_value(report).expect("reports are serializable")
 }
 
 #[test]
@@ -244,7 +244,7 @@ fn nodes_are_shown_also_when_one_does_not_answer() {
     assert!(text.ends_with("node 2 at two:1 did not answer: nobody listens"), "{text}");
     let json = json_of(&list);
     assert_eq!(json["nodes"][0]["replicas"][0]["applied"], 19);
-    assert!(json["nodes"][0].get("certificate_ends_ms").is_none(), "it speaks no TLS");
+    assert!(json["nodes"][0].get("certificate_ends_ms").is_none(), "the node does not use TLS");
     assert_eq!(json["nodes"][1]["error"]["reason"], reason::UNREACHABLE);
     assert_eq!(list.exit(), Exit::Failed);
 }

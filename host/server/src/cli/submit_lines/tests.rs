@@ -20,11 +20,11 @@ async fn told(address: String, config: ClientConfig, text: &str, interrupted: im
     let config = ClientConfig { pipeline_commands_max: 4, ..config };
     let client = Client::lazy([address], config).expect("an address");
     let mut file = tempfile::NamedTempFile::new().expect("a temporary file");
-    file.write_all(text.as_bytes()).expect("room");
-    let source = lines::open(file.path()).expect("it is there");
+    file.write_all(text.as_bytes()).expect("written");
+    let source = lines::open(file.path()).expect("the file exists");
     let output = Output::new(OutputFormat::Json);
     let lines = Lines::new(&client, "acme/there", source, false, output);
-    lines.run(interrupted).await.expect("it can be told")
+    lines.run(interrupted).await.expect("the outcomes are printed")
 }
 
 #[tokio::test]
@@ -75,7 +75,7 @@ async fn a_command_that_fails_for_as_long_as_is_allowed_stops_at_its_line() {
     let failure = told.stopped_by.expect("stopped");
     assert_eq!(failure.reason, reason::OVERLOADED);
     assert!(failure.message.starts_with("stopped at line 3: "), "{}", failure.message);
-    assert!(failure.cure.expect("a cure").ends_with("resume from line 3"));
+    assert!(failure.cure.expect("a remedy").ends_with("resume from line 3"));
     assert_eq!((told.summary.replies, told.summary.failures), (1, 1));
     assert_eq!(given, ["a"]);
 }

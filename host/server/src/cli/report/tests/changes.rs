@@ -8,7 +8,7 @@ fn members_are_listed_with_what_becomes_of_them() {
     let (voter, learner) = (v1::MemberRole::Voter, v1::MemberRole::Learner);
     let settled = MembersReport::new(&group(), &[]);
     assert_eq!(settled.waits_for(), None);
-    assert_eq!(json_of(&settled)["members"][1]["alive"], Value::Null, "no leader has said");
+    assert_eq!(json_of(&settled)["members"][1]["alive"], Value::Null, "liveness is unknown without a leader's report");
 
     let wanted = vec![member(11, 1, voter), member(13, 3, voter), member(14, 4, learner)];
     let change = Some(v1::MembersChange { wanted, began_ms: 5 });

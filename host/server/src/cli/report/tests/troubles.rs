@@ -17,7 +17,7 @@ fn what_is_wrong_with_replicas_keeps_its_names() {
         evidence: vec!["/data/evidence/7".to_owned()],
         ..replica(1)
     };
-    let json = serde_json::to_value(ReplicaReport::from(failed)).expect("a plain value");
+    let json = serde_json::to_value(ReplicaReport::from(failed)).expect("serializable");
     assert_eq!(json["state_reason"], "its log is damaged");
     assert_eq!(json["evidence"], json!(["/data/evidence/7"]));
 }
@@ -35,5 +35,5 @@ fn a_repeated_command_and_a_tried_migration_keep_their_names() {
         first_trap: None,
         migration: Some("came to the same".to_owned()),
     };
-    assert_eq!(serde_json::to_value(trial).expect("a plain value")["migration"], "came to the same");
+    assert_eq!(serde_json::to_value(trial).expect("serializable")["migration"], "came to the same");
 }
