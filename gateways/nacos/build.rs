@@ -1,4 +1,4 @@
-//! Compiles what Nacos' clients send, with protox, so that no protoc is needed.
+//! Compiles the Nacos gRPC protocol with protox, so that no `protoc` is needed.
 
 use std::error::Error;
 

@@ -1,4 +1,4 @@
-//! The command line.
+//! Defines the gateway's command line, and reads the files and environment variables that it refers to.
 
 use crate::callers::Secret;
 use crate::division::{Division, GROUPS_MAX};
@@ -12,17 +12,17 @@ use std::time::Duration;
 use std::{env, fs, io};
 
 const SERVER_VARIABLE: &str = "QUORATE_SERVER";
-/// Names the file with the authorities of the nodes when the command line does not.
+/// The environment variable that names the CA certificate file if `--authorities` is not given.
 const AUTHORITIES_VARIABLE: &str = "QUORATE_AUTHORITIES";
 const DEFAULT_SERVER: &str = "127.0.0.1:7300";
 const TOKEN_VARIABLE: &str = "QUORATE_TOKEN";
-/// Connections of each protocol, unless more or fewer are asked for.
+/// The default connection limit for each protocol.
 const DEFAULT_CONNECTIONS: u32 = 10_000;
 const CONNECTIONS_MAX: u32 = 1_000_000;
 /// Longer than the 60 seconds for which load balancers commonly keep an idle connection.
 const DEFAULT_IDLE_TIMEOUT_S: u64 = 120;
 const DURATION_S_MAX: u64 = 86_400;
-/// What may stand around a token that was copied out of a script or a letter.
+/// Quotation marks that may surround a token copied from a script or an email.
 const QUOTES: [char; 7] = ['"', '\'', '\u{201c}', '\u{201d}', '\u{201e}', '\u{2018}', '\u{2019}'];
 
 /// Serve Nacos clients from a Quorate cluster.
@@ -97,46 +97,40 @@ impl HttpOptions {
     }
 }
 
-/// Why the command line is refused.
+/// An error in an argument, or in a file or environment variable that it refers to.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ArgumentError {
-    /// The file with the authorities cannot be read.
+    /// The CA certificate file cannot be read.
     #[error("failed to read CA certificates from {}: {error}; check --authorities", .file.display())]
     UnreadableAuthorities {
-        /// The file.
         file: PathBuf,
-        /// Why not.
         error: io::Error,
     },
-    /// The file with the token cannot be read.
+    /// The token file cannot be read.
     #[error("failed to read the token from {}: {error}; check --token-file", .file.display())]
     UnreadableToken {
-        /// The file.
         file: PathBuf,
-        /// Why not.
         error: io::Error,
     },
-    /// The file with the password cannot be read.
+    /// The password file cannot be read.
     #[error("failed to read the password from {}: {error}; check --password-file", .file.display())]
     UnreadablePassword {
-        /// The file.
         file: PathBuf,
-        /// Why not.
         error: io::Error,
     },
-    /// There is something else. It is not said, since it may nearly be a token.
+    /// The text is not a token. The message omits the text, because it may be a mistyped secret.
     #[error(
         "{place} does not contain a token (tokens start with quorate_); create one with `quorate token \
          create`"
     )]
     NoToken {
-        /// Where it was looked for.
+        /// The file or environment variable that was read.
         place: String,
     },
 }
 
 impl Arguments {
-    /// The nodes of the cluster.
+    /// Returns the addresses of the cluster's nodes, and the CA certificates if TLS is configured.
     pub(crate) fn nodes(&self) -> Result<Nodes, ArgumentError> {
         let named = self.authorities.clone().or_else(|| env::var_os(AUTHORITIES_VARIABLE).map(PathBuf::from));
         let read = |file: PathBuf| {
@@ -146,17 +140,18 @@ impl Arguments {
         Ok(Nodes { addresses: self.servers(), authorities })
     }
 
-    /// Over how many groups of each kind data is divided if nobody has begun yet.
+    /// Returns the partitioning to use if the tenant has no Nacos groups yet.
     pub(crate) fn division(&self) -> Division {
         Division::of(self.groups)
     }
 
-    /// How many connections of each protocol are served at once.
+    /// Returns the limit on concurrent connections for each protocol.
     pub(crate) fn connections_max(&self) -> usize {
         usize::try_from(self.connections_max).unwrap_or(usize::MAX)
     }
 
-    /// The gateway's own token. On the command line everybody on the machine would see it.
+    /// Reads the gateway's own token from its file or the environment. There is no flag for the token itself,
+    /// because every user of the machine can see a command line.
     pub(crate) fn token(&self) -> Result<Option<Secret>, ArgumentError> {
         let Some(file) = &self.token_file else {
             let text = env::var(TOKEN_VARIABLE).unwrap_or_default();
@@ -171,7 +166,8 @@ impl Arguments {
         read_token(&text, &file.display().to_string()).map(Some)
     }
 
-    /// Nodes of the cluster, found as `quorate` finds them.
+    /// Returns the node addresses from `--server`, the environment or the default, with the same precedence
+    /// as in `quorate`.
     fn servers(&self) -> Vec<String> {
         if !self.server.is_empty() {
             return self.server.clone();
@@ -181,7 +177,7 @@ impl Arguments {
     }
 }
 
-/// The password in a file. Quotes may be a part of it.
+/// Reads a password from a file. Quotes are not stripped, because they may be part of the password.
 pub(crate) fn read_password(file: &Path) -> Result<String, ArgumentError> {
     text_file::read(file).map_err(|error| ArgumentError::UnreadablePassword { file: file.to_owned(), error })
 }

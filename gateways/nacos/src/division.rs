@@ -1,20 +1,21 @@
-//! Over how many groups the data is divided, so that more nodes share its load. A namespace is in one of them, always
-//! the same.
+//! Partitions a tenant's namespaces over several groups, so that more nodes share the load. A namespace
+//! always maps to the same partition.
 //!
-//! Who creates the first group decides how many there are, and their names say it. Groups have numbers that rise, so
-//! where two gateways began at the same time, the lowest number tells everybody which of them was first.
+//! The gateway that creates the first group chooses the partition count, which is encoded in the group names.
+//! Group IDs increase, so if two gateways start concurrently, the group with the lowest ID determines the
+//! count for all of them.
 
 use quorate_client::Group;
 use std::sync::Arc;
 
-/// More would be more to watch than there is to gain.
+/// The maximum partition count. Beyond it, watching the groups would cost more than partitioning gains.
 pub(crate) const GROUPS_MAX: u32 = 64;
 
-/// So many groups for each kind of data.
+/// The number of partitions, which is the number of groups for each kind of data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Division(u32);
 
-/// A kind of data; a plugin of this name keeps it.
+/// A kind of Nacos data. The plugin of the same name stores it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Data {
     Naming,
@@ -33,12 +34,13 @@ impl Data {
 }
 
 impl Division {
-    /// So many groups, at least one.
+    /// Creates a partitioning with `groups` partitions, clamped to the range from 1 to `GROUPS_MAX`.
     pub(crate) fn of(groups: u32) -> Self {
         Self(groups.clamp(1, GROUPS_MAX))
     }
 
-    /// What the name of a group says, without its tenant; none: it is no group of a gateway.
+    /// Parses the partition count from a group name without its tenant. Returns `None` if it is not a Nacos
+    /// group.
     fn said_by(name: &str) -> Option<Self> {
         let rest = Data::ALL.into_iter().find_map(|kind| name.strip_prefix(kind.name()))?;
         if rest.is_empty() {
@@ -49,29 +51,29 @@ impl Division {
         ((2..=GROUPS_MAX).contains(&count) && (1..=count).contains(&place)).then_some(Self(count))
     }
 
-    /// What was decided, by a tenant's groups; none: nobody has begun.
+    /// Determines the partitioning from a tenant's oldest Nacos group. Returns `None` if it has none yet.
     pub(crate) fn found(groups: &[Group]) -> Option<Self> {
         let said = |group: &Group| Some((group.id, Self::said_by(group.name.split_once('/')?.1)?));
         groups.iter().filter_map(said).min_by_key(|(id, _)| *id).map(|(_, division)| division)
     }
 
-    /// How many groups of each kind there are.
+    /// Returns the number of groups of each kind.
     pub(crate) fn count(self) -> u32 {
         self.0
     }
 
-    /// What each of the groups has.
     pub(crate) fn parts(self) -> impl Iterator<Item = Part> {
         (0..self.0).map(move |place| Part { division: self, place })
     }
 
-    /// Which of the groups has a namespace. What is stored depends on it: it may never change.
+    /// Returns the index of the partition that holds `namespace`. Stored data depends on this mapping, so it
+    /// must never change.
     fn place_of(self, namespace: &str) -> u32 {
         crc32c::crc32c(namespace.as_bytes()) % self.0
     }
 }
 
-/// What there is once for each group of a kind.
+/// One `T` for each partition.
 #[derive(Debug)]
 pub(crate) struct Divided<T> {
     division: Division,
@@ -83,18 +85,18 @@ impl<T> Divided<T> {
         Self { division, all: division.parts().map(of).map(Arc::new).collect() }
     }
 
-    /// That of the group which has a namespace.
+    /// Returns the value of the partition that holds `namespace`.
     pub(crate) fn of(&self, namespace: &str) -> &Arc<T> {
         &self.all[usize::try_from(self.division.place_of(namespace)).unwrap_or_default()]
     }
 
-    /// All of them, each with what it has.
+    /// Iterates over the partitions and their values.
     pub(crate) fn all(&self) -> impl Iterator<Item = (Part, &Arc<T>)> {
         self.division.parts().zip(&self.all)
     }
 }
 
-/// The namespaces that one group of each kind has.
+/// A subset of the namespaces, stored in one group of each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Part {
     division: Division,
@@ -106,7 +108,7 @@ impl Part {
         self.division.place_of(namespace) == self.place
     }
 
-    /// The name of the group of a kind.
+    /// Returns the name of this partition's group for `kind`, including the tenant.
     pub(crate) fn group(self, tenant: &str, kind: Data) -> String {
         let (name, Division(count)) = (kind.name(), self.division);
         match count {

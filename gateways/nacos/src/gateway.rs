@@ -1,3 +1,5 @@
+//! Holds the gateway's shared state, and handles the connects and disconnects of gRPC clients.
+
 use crate::callers::Callers;
 use crate::configs::Configs;
 use crate::connections::{Connection, Connections};
@@ -11,7 +13,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-/// What all requests share.
+/// The state shared by all request handlers and background tasks.
 #[derive(Debug)]
 pub(crate) struct Gateway {
     pub(crate) callers: Callers,
@@ -20,16 +22,16 @@ pub(crate) struct Gateway {
     pub(crate) connections: Connections,
     pub(crate) grpc_places: Places,
     pub(crate) http_places: Places,
-    /// The last number of a client or a long poll.
+    /// The last ID assigned to a connection or a long poll.
     last_number: AtomicU64,
     /// Shutdown has begun: the gateway reports that it is not ready, but still serves.
     pub(crate) draining: CancellationToken,
-    /// The gateway stops, and its clients move on.
+    /// Cancelled when the gateway stops serving, and redirects its clients to other gateways.
     pub(crate) stopping: CancellationToken,
 }
 
 impl Gateway {
-    /// A gateway to what a tenant has, with so many connections over gRPC, and as many over HTTP.
+    /// Creates a gateway for the data of `tenant`. `connections_max` applies to gRPC and HTTP separately.
     pub(crate) fn new(
         callers: Callers,
         tenant: &str,
@@ -55,7 +57,8 @@ impl Gateway {
         self.last_number.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// A client has connected over gRPC. One that is too many is only told so; none: not even that.
+    /// Admits a new gRPC connection. A connection over the limit is kept only to return an error. Returns
+    /// `None` if it must be closed immediately.
     pub(crate) fn connected(&self, remote: SocketAddr) -> Option<(Arc<Connection>, Place)> {
         let place = self.grpc_places.take()?;
         let connection = Connection::new(self.next_number(), remote);
@@ -67,15 +70,16 @@ impl Gateway {
         let connection = Arc::new(connection.refused(self.grpc_places.refusal()));
         let refused = connection.clone();
         tokio::spawn(async move {
-            // Most go by themselves once they know.
+            // Most clients disconnect by themselves once they receive the error.
             timeout(REFUSED_PATIENCE, refused.ended().cancelled()).await.ok();
             refused.end();
         });
         Some((connection, place))
     }
 
-    /// Lets go of clients as they go. What they published goes with them, unless the gateway itself stops: then
-    /// they are about to come back elsewhere, and the gateway's lease keeps it until then.
+    /// Cleans up after each disconnected client, and deregisters its instances. During shutdown the instances
+    /// are kept: their clients are about to reconnect to another gateway, and this gateway's lease covers the
+    /// gap.
     pub(crate) async fn let_go(&self, mut gone: mpsc::UnboundedReceiver<Arc<Connection>>) {
         while let Some(connection) = gone.recv().await {
             self.connections.remove(&connection);
@@ -90,7 +94,8 @@ impl Gateway {
             }
             for (part, naming) in self.naming.all() {
                 if published_in.iter().any(|namespace| part.holds(namespace)) {
-                    // Others do not wait until what this client asked for last is done.
+                    // Spawned, so that waiting for this client's in-flight operations does not delay other
+                    // cleanups.
                     let (naming, connection) = (naming.clone(), connection.clone());
                     tokio::spawn(async move { naming.close(&connection).await });
                 }

@@ -1,5 +1,5 @@
-//! Whether persistent instances work: their ports are connected to. Each is checked by one gateway, and only in
-//! networks that the gateway was given, since anybody may register any address.
+//! Runs TCP health checks on persistent instances. Each instance is checked by one gateway, and only within
+//! the configured networks, because any client can register any address.
 
 use crate::naming::Naming;
 use crate::network::Network;
@@ -16,21 +16,22 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 const PERIOD: Duration = Duration::from_secs(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const CHECKS_AT_ONCE_MAX: usize = 64;
-/// So many checks in a row have to say the same, unless a port refuses.
+/// The number of consecutive equal results that changes an instance's health. A refused connection counts
+/// immediately.
 const RESULTS_IN_A_ROW: u32 = 3;
 
-/// An instance of a service.
+/// Identifies an instance by its service and address.
 type Checked = (ServiceName, Address);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Result {
     Connected,
-    /// Nothing listens there.
+    /// Nothing listens on the port.
     Refused,
     Silent,
 }
 
-/// What the last checks of an instance said.
+/// Counts the consecutive equal results of an instance's latest checks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Results {
     connected: u32,
@@ -38,7 +39,7 @@ struct Results {
 }
 
 impl Results {
-    /// What the instance's health is now, if it changes.
+    /// Records a result, and returns the instance's new health if it changes.
     fn add(&mut self, result: Result, is_healthy: bool) -> Option<bool> {
         *self = match result {
             Result::Connected => Self { connected: self.connected + 1, silent: 0 },
@@ -62,20 +63,20 @@ async fn connect(address: SocketAddr) -> Result {
     }
 }
 
-/// Whether this gateway checks an address: the one that wins does.
+/// Returns whether the gateway called `name` checks `address`, as determined by rendezvous hashing.
 fn is_mine(address: &SocketAddr, name: &str, gateways: &[String]) -> bool {
     let score =
         |gateway: &str| (crc32c::crc32c(format!("{gateway} {address}").as_bytes()), gateway.to_owned());
     gateways.iter().map(|gateway| score(gateway)).max().is_none_or(|highest| highest.1 == name)
 }
 
-/// Where to connect to; names are never looked up.
+/// Returns the address to check, if it is an IP address within `networks`. Host names are never resolved.
 fn reached(instance: &Instance, networks: &[Network]) -> Option<SocketAddr> {
     let ip: IpAddr = instance.ip.parse().ok()?;
     networks.iter().any(|network| network.contains(ip)).then(|| SocketAddr::new(ip, instance.port))
 }
 
-/// Checks the instances of a registry for ever.
+/// Checks the persistent instances of one naming group periodically. Returns only if `networks` is empty.
 pub(crate) async fn check(naming: Arc<Naming>, networks: Vec<Network>) {
     if networks.is_empty() {
         return;
@@ -126,7 +127,7 @@ pub(crate) async fn check(naming: Arc<Naming>, networks: Vec<Network>) {
     }
 }
 
-/// Connects to all, some at a time.
+/// Checks all targets, with at most `CONCURRENT_CHECKS_MAX` connection attempts in flight.
 async fn connect_all(all: Vec<(Checked, bool, SocketAddr)>) -> Vec<(Checked, bool, Result)> {
     let mut results = Vec::with_capacity(all.len());
     let mut under_way = JoinSet::new();

@@ -1,14 +1,16 @@
+//! Limits how often a recurring problem is logged.
+
 use std::time::{Duration, Instant};
 
-/// The time between two lines of the log about the same.
+/// The minimum time between two log messages about the same problem.
 const INTERVAL: Duration = Duration::from_secs(60);
 
-/// When something was last logged that may happen all the time.
+/// Remembers when a recurring problem was last logged.
 #[derive(Debug, Default)]
 pub(crate) struct LogInterval(Option<Instant>);
 
 impl LogInterval {
-    /// Whether it is to be logged now. Then it is not for a while.
+    /// Returns whether to log now. After returning `true`, returns `false` for `INTERVAL`.
     pub(crate) fn is_over(&mut self) -> bool {
         let is_over = self.0.is_none_or(|logged| logged.elapsed() >= INTERVAL);
         if is_over {

@@ -1,17 +1,17 @@
-//! How the nodes of the cluster are reached.
+//! Creates clients for the Quorate cluster.
 
 use quorate_client::{Client, ClientConfig, ClientError};
 
-/// The addresses of some nodes, and who has certified them where they speak TLS.
+/// The addresses of some of the cluster's nodes, and the CA certificates to trust if they use TLS.
 #[derive(Clone, Debug)]
 pub(crate) struct Nodes {
     pub(crate) addresses: Vec<String>,
-    /// In PEM; without it there is no TLS.
+    /// The CA certificates in PEM format. `None` disables TLS.
     pub(crate) authorities: Option<Vec<u8>>,
 }
 
 impl Nodes {
-    /// A client of its own, which connects when it is first used.
+    /// Creates a separate client, which connects on first use.
     pub(crate) fn client(&self) -> Result<Client, ClientError> {
         let client = Client::lazy(&self.addresses, ClientConfig::default())?;
         if let Some(authorities) = &self.authorities {

@@ -1,4 +1,5 @@
-//! How many connections of a protocol are served at once. Those beyond are told so, as far as there are few of them.
+//! Limits the concurrent connections of a protocol. A bounded number of excess connections receive an error,
+//! and the rest are closed.
 
 use crate::guarded::Guarded;
 use crate::log_interval::LogInterval;
@@ -8,32 +9,33 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// So many at a time are told that there is no place for them; more are closed without a word.
+/// The maximum number of excess connections that are kept open to receive an error. Further ones are closed
+/// immediately.
 pub(crate) const REFUSED_AT_ONCE_MAX: usize = 64;
-/// How long whoever has no place may take to ask for something and to hear that.
+/// How long an excess connection stays open to send a request and receive the error.
 pub(crate) const REFUSED_PATIENCE: Duration = Duration::from_secs(3);
 
-/// The places for connections of one protocol.
+/// Enforces the connection limit of one protocol.
 #[derive(Debug)]
 pub(crate) struct Places {
     protocol: &'static str,
     max: usize,
     free: Arc<Semaphore>,
-    /// For those that are told that there is none.
+    /// The permits for excess connections, which only receive an error.
     refusing: Arc<Semaphore>,
     refused: Guarded<Refused>,
 }
 
-/// Connections that there was no place for.
+/// Counts and logs the connections refused because of the limit.
 #[derive(Debug, Default)]
 struct Refused {
     count: u64,
-    /// How many there were when it was last logged.
+    /// The value of `count` at the last log message.
     logged: u64,
     log_interval: LogInterval,
 }
 
-/// What a connection has for as long as it lasts.
+/// A permit that a connection holds for its lifetime.
 #[derive(Debug)]
 pub(crate) struct Place {
     is_served: bool,
@@ -41,7 +43,7 @@ pub(crate) struct Place {
 }
 
 impl Place {
-    /// Whether the connection is served, and not only told that it cannot be.
+    /// Returns whether the connection is within the limit. Otherwise it only receives an error.
     pub(crate) fn is_served(&self) -> bool {
         self.is_served
     }
@@ -58,7 +60,7 @@ impl Places {
         }
     }
 
-    /// A connection comes; none: it is to be closed at once.
+    /// Acquires a permit for a new connection. Returns `None` if the connection must be closed immediately.
     pub(crate) fn take(&self) -> Option<Place> {
         if let Ok(permit) = self.free.clone().try_acquire_owned() {
             return Some(Place { is_served: true, _permit: permit });
@@ -77,7 +79,7 @@ impl Places {
         }
     }
 
-    /// What a connection is told that has no place.
+    /// Returns the error for a connection that exceeds the limit.
     pub(crate) fn refusal(&self) -> Refusal {
         let Self { protocol, max, .. } = self;
         Kind::Unavailable.because(format!(
@@ -94,12 +96,12 @@ impl Places {
         self.max as u64
     }
 
-    /// How many connections are served.
+    /// Returns the number of connections currently being served.
     pub(crate) fn taken(&self) -> u64 {
         self.max.saturating_sub(self.free.available_permits()) as u64
     }
 
-    /// How many connections there was no place for.
+    /// Returns the total number of connections refused because of the limit.
     pub(crate) fn refused(&self) -> u64 {
         self.refused.lock().count
     }

@@ -1,4 +1,4 @@
-//! What the program `quorate-nacos` does when it is called.
+//! Implements the entry point of `quorate-nacos`: logging, signals and subcommands.
 
 use crate::arguments::{Arguments, Command, read_password};
 use crate::fields::contains_token;
@@ -17,13 +17,13 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::EnvFilter;
 
-/// The gateway's command-line definition. `--version` prints `release`.
+/// Returns the gateway's command-line definition. `--version` prints `release`.
 #[must_use]
 pub fn command(release: &'static str) -> clap::Command {
     Arguments::command().version(release)
 }
 
-/// Parses the command line, does what it says and returns how it went. `--version` prints `release`.
+/// Parses the command line, runs the command and returns the exit code. `--version` prints `release`.
 #[must_use]
 pub fn main(release: &'static str) -> ExitCode {
     // Checked before parsing, because usage errors and logs quote arguments.
@@ -60,9 +60,9 @@ async fn run(arguments: &Arguments) -> Result<(), Box<dyn std::error::Error>> {
     });
     if arguments.stop_with_input {
         let stopping = stop.clone();
-        // A thread of its own, which the end of the process does not wait for.
+        // Use a detached thread, so that the blocking read does not delay the process's exit.
         thread::spawn(move || {
-            // An input that cannot be read has ended.
+            // A read error counts as the end of the input.
             io::copy(&mut io::stdin(), &mut io::sink()).ok();
             stopping.cancel();
         });

@@ -1,4 +1,4 @@
-//! A gateway from its start to its end.
+//! Starts the gateway's servers and background tasks, and shuts them down gracefully.
 
 use crate::arguments::{ArgumentError, Arguments};
 use crate::callers::Callers;
@@ -22,38 +22,36 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Server;
 
-/// Clients look for gRPC so far above HTTP.
+/// Nacos clients derive the gRPC port by adding this offset to the HTTP port.
 const GRPC_PORT_OFFSET: u16 = 1000;
-/// Clients send messages of this size at most.
+/// The largest gRPC message that clients send.
 const MESSAGE_BYTES_MAX: usize = 10 * 1024 * 1024 + 64 * 1024;
-/// How long to wait when no connection can be taken.
+/// The delay after a failed `accept`.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// How long clients have to move on when the gateway stops.
+/// How long clients have to switch to another gateway during shutdown.
 const MOVE_PATIENCE: Duration = Duration::from_secs(1);
-/// How long what they asked may still take.
+/// How long shutdown waits for requests in flight.
 const STOP_PATIENCE: Duration = Duration::from_secs(3);
 
-/// Why a gateway does not serve.
+/// An error that prevents the gateway from starting, or stops it.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StartError {
-    /// An address cannot be listened on.
+    /// A listen address cannot be bound.
     #[error("cannot listen on {address}: {error}")]
     Listen {
-        /// The address.
         address: SocketAddr,
-        /// Why not.
         error: io::Error,
     },
-    /// There is no port for gRPC.
+    /// The HTTP port is too high to derive a gRPC port from it.
     #[error("the gRPC port, {0} plus 1000, is out of range; choose a lower port for --listen")]
     Port(u16),
-    /// The command line is refused.
+    /// An argument is invalid.
     #[error(transparent)]
     Argument(#[from] ArgumentError),
     /// The groups cannot be created or found.
     #[error("{0}; {cure}", cure = .0.cure)]
     Cluster(#[from] ClientError),
-    /// The server broke.
+    /// The gRPC server failed.
     #[error("the server failed: {0}")]
     Failed(#[from] tonic::transport::Error),
 }
@@ -62,17 +60,18 @@ async fn bind(address: SocketAddr) -> Result<TcpListener, StartError> {
     TcpListener::bind(address).await.map_err(|error| StartError::Listen { address, error })
 }
 
-/// Serves Nacos' clients until it is told to stop.
+/// Serves Nacos clients until `stop` is cancelled.
 ///
 /// # Errors
-/// When an address cannot be listened on, or the cluster refuses what is needed.
+/// If a listen address cannot be bound, or the groups cannot be set up.
 pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Result<(), StartError> {
     let port = arguments.listen.port();
     let grpc_port = port.checked_add(GRPC_PORT_OFFSET).ok_or(StartError::Port(port))?;
     let http_listener = bind(arguments.listen).await?;
     let grpc_listener = bind(SocketAddr::new(arguments.listen.ip(), grpc_port)).await?;
     let callers = Callers::new(arguments.nodes()?, arguments.token()?.as_ref())?;
-    // Before the cluster is contacted, so that an unavailable cluster does not fail the unit.
+    // Report readiness before contacting the cluster, so that an unavailable cluster does not fail the
+    // systemd unit.
     systemd::ready(stop.clone());
     let tenant = &arguments.tenant;
     let set_up = setup::set_up(callers.itself().client(), tenant, arguments.division());
@@ -121,7 +120,7 @@ pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Res
     Ok(())
 }
 
-/// Takes connections for gRPC, for ever.
+/// Accepts gRPC connections, and passes them to the server until it stops.
 async fn accept(
     gateway: Arc<Gateway>,
     listener: TcpListener,
@@ -168,7 +167,8 @@ async fn serve_grpc(
         () = gateway.stopping.cancelled() => {}
     }
     tracing::info!("shutting down; redirecting clients to other gateways");
-    // Concurrently, so that a client that does not read delays neither the others nor the shutdown.
+    // Send the resets concurrently, so that a client that does not read delays neither the others nor the
+    // shutdown.
     let mut resets = JoinSet::new();
     for connection in gateway.connections.all() {
         resets
@@ -177,7 +177,7 @@ async fn serve_grpc(
     sleep(MOVE_PATIENCE).await;
     ended.cancel();
     gateway.connections.all().iter().for_each(|connection| connection.end());
-    // Whoever hangs is left behind.
+    // Requests that are still running after the timeout are abandoned.
     timeout(STOP_PATIENCE, served).await.unwrap_or(Ok(()))?;
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The groups that hold everything, which the first gateway creates.
+//! Creates the tenant's `naming` and `config` groups, if no gateway has done so yet.
 
 use crate::division::{Data, Division};
 use crate::upgrade;
@@ -13,18 +13,19 @@ const VERSION: u32 = 3;
 const PAUSE: Duration = Duration::from_secs(1);
 /// The longest that a node waits for a plugin to compile. The gateway cannot serve without its plugins anyway.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(3600);
-/// Longer, because a node compiles the plugin for each attempt.
+/// Longer than `RETRY_DELAY`, because a node compiles the plugin for each attempt.
 const FINALIZATION_PAUSE: Duration = Duration::from_secs(5);
 const FINALIZE_REMEDY: &str = "the built-in config plugin needs a finalized cluster: start all nodes with the gateway's \
     release, then run `quorate cluster finalize`";
 
-/// Whether an upload failed because the cluster does not offer `caller` yet. Older nodes do not know the import.
+/// Returns whether an upload failed because the cluster does not offer the `caller` import yet. Older nodes
+/// do not know that import.
 fn needs_finalization(error: &ClientError) -> bool {
     [reason::NOT_FINALIZED, reason::PLUGIN_FOREIGN_IMPORT].contains(&error.reason.as_str())
 }
 
 impl Data {
-    /// The plugin that keeps it.
+    /// Returns the built-in plugin that stores this kind of data.
     fn component(self) -> &'static [u8] {
         match self {
             Self::Naming => include_bytes!("../components/naming.wasm"),
@@ -45,22 +46,23 @@ impl Data {
         }
     }
 
-    /// Whether a group runs an earlier version of the built-in plugin.
+    /// Returns whether a group runs an earlier version of the built-in plugin.
     pub(crate) fn is_outdated(self, tenant: &str, group: &Group) -> bool {
         (1..VERSION).any(|version| group.plugin == format!("{tenant}/{}@{version}", self.name()))
     }
 
     fn command_bytes_max(self) -> usize {
         match self {
-            // The instances of a connection are published at once, with their metadata.
+            // A connection publishes all its instances of a service in one operation, including their
+            // metadata.
             Self::Naming => 4 * 1024 * 1024,
             Self::Config => CONTENT_BYTES_MAX + LINE_BYTES_MAX,
         }
     }
 }
 
-/// Creates what is missing, once the cluster answers. Returns over how many groups a tenant's data is divided; that is
-/// as wanted only if nobody has begun yet.
+/// Creates the missing groups, retrying while the cluster is unavailable. Returns the tenant's partitioning.
+/// `wanted` applies only if the tenant has no Nacos groups yet.
 pub(crate) async fn set_up(client: &Client, tenant: &str, wanted: Division) -> Result<Division, ClientError> {
     loop {
         match create_missing(client, tenant, wanted).await {
@@ -91,7 +93,8 @@ async fn create_missing(client: &Client, tenant: &str, wanted: Division) -> Resu
     Ok(division)
 }
 
-/// Over how many groups the data is divided, and the groups that are there.
+/// Returns the tenant's partitioning and its existing groups. If it has no Nacos group yet, creates the first
+/// one.
 async fn decide(
     client: &Client,
     tenant: &str,
@@ -101,7 +104,7 @@ async fn decide(
     loop {
         let groups = client.list_groups(Some(tenant)).await?;
         let Some(division) = Division::found(&groups) else {
-            // The node that is asked next may not have heard of it yet.
+            // Create the group only once: the node that answers the next listing may not know of it yet.
             if created.is_none() {
                 let first = wanted.parts().take(1).map(|part| part.group(tenant, Data::Config));
                 created = Some(create(client, tenant, Data::Config, first.collect()).await?);
@@ -125,7 +128,7 @@ async fn decide(
     }
 }
 
-/// Creates groups for some data. Returns those that were not there.
+/// Creates the named groups for one kind of data. Returns the names of those that did not already exist.
 async fn create(
     client: &Client,
     tenant: &str,
@@ -144,7 +147,7 @@ async fn create(
         let (plugin, limits) = (plugin.clone(), Some(limits));
         let request = CreateGroupRequest { name: name.clone(), plugin, limits, ..Default::default() };
         match client.create_group(request).await {
-            // Another gateway was faster.
+            // Another gateway created the group first.
             Err(error) if error.code == Code::AlreadyExists => {}
             done => {
                 done?;

@@ -14,7 +14,7 @@ const VERSION_1_REFUSALS: [&str; 4] =
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Why not all groups were upgraded.
+/// An error that prevented some groups from being upgraded.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum UpgradeError {
     #[error(transparent)]

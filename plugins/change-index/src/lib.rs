@@ -1,21 +1,22 @@
-//! Which names changed since a revision: an index in the store of a machine.
+//! Maintains an index, in a plugin's store, of the names that have changed since a given revision.
 //!
-//! Whoever watches a machine may miss events. With this index nothing is lost by that: it remembers the last
-//! revision that it knows all of, and asks for the names behind it.
+//! A watcher may miss events. To catch up, it remembers the last revision that it has seen completely, and
+//! queries the names that changed after it.
 //!
-//! The keys begin with `r`, a revision of 8 bytes and the name's own key; the value is the name. Each name has one,
-//! which moves with every change.
+//! Each key consists of `r`, an 8-byte revision and the name's own key, and its value is the name. Each name
+//! has one row, which moves with every change.
 //!
-//! Revisions are consecutive, except that the first change after a restore skips those of the discarded history.
+//! Revisions are consecutive, except that the first change after a restore skips those of the discarded
+//! history.
 
 use nacos_rules::changes::{Changed, Changes, TOPIC};
 use quorate_guest::{Context, Store, StoreView};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// The names of one event have at most so many bytes; a group allows 64 KiB unless set otherwise.
+/// The limit on the total size of the names in one event. A group's default event size limit is 64 KiB.
 const EVENT_BYTES_MAX: usize = 32 * 1024;
-/// So many names are told at a time, and the rest of the last revision.
+/// A reply ends after this many names, but always includes all names of its last revision.
 const NAMES_PER_ANSWER: usize = 1000;
 
 const PREFIX: &[u8] = b"r";
@@ -26,16 +27,17 @@ const RESTORED_INDEX_MIN: u64 = 1_000_000_000_000_000;
 /// jumps at least this far. Mistaking as many entries without a change for a restore only makes readers reload.
 const RESTORE_JUMP_ENTRIES_MIN: u64 = 1_000_000;
 
-/// How far the index goes.
+/// The range of revisions that the index covers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Revisions {
-    /// The last revision; 0 before the first.
+    /// The latest revision, or 0 before the first change.
     #[serde(default)]
     pub last: u64,
-    /// What changed up to here may have been forgotten.
+    /// Changes up to this revision may be missing from the index.
     #[serde(default)]
     pub floor: u64,
-    /// Absent until the group is restored, so that other groups store what earlier versions did.
+    /// The log position of the latest change. `None` until the group is restored, so that other groups store
+    /// the same bytes as earlier plugin versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     changed_at: Option<LogPosition>,
 }
@@ -47,16 +49,16 @@ struct LogPosition {
     index: u64,
 }
 
-/// A name that changes.
+/// A change to one name.
 #[derive(Clone, Debug)]
 pub struct Entry<'name, Name> {
-    /// What is told.
+    /// The name as it is reported to watchers.
     pub name: &'name Name,
-    /// What tells it from others.
+    /// The bytes that uniquely identify the name.
     pub key: &'name [u8],
-    /// The revision of its last change; 0: there was none.
+    /// The revision of the name's previous change, or 0 if there was none.
     pub before: u64,
-    /// Whether there is anything of that name any more.
+    /// Whether the named item still exists after the change.
     pub exists: bool,
 }
 
@@ -65,7 +67,7 @@ fn row(revision: u64, key: &[u8]) -> Vec<u8> {
 }
 
 impl Revisions {
-    /// The revision that [`change`](Self::change) assigns next during this command.
+    /// Returns the revision that [`record_change`](Self::record_change) assigns next during this command.
     #[must_use]
     pub fn upcoming(mut self, context: &Context) -> u64 {
         self.advance(context.position().index, || context.group().id);
@@ -88,7 +90,7 @@ impl Revisions {
         self.last += 1;
     }
 
-    /// Gives these names, each once, the next revision, and emits the event.
+    /// Assigns the next revision to `entries`, which must be distinct, and emits the change event.
     pub fn change<Name: Serialize + Clone>(
         &mut self,
         context: &Context,
@@ -121,16 +123,17 @@ impl Revisions {
         context.emit(TOPIC, serde_json::to_vec(&event).unwrap_or_default());
     }
 
-    /// Forgets a name, whose last change was in this revision.
+    /// Removes the row of a name that last changed in `revision`. Watchers that have not seen that revision
+    /// must reload everything.
     pub fn forget(&mut self, store: &mut Store, key: &[u8], revision: u64) {
         store.delete(row(revision, key));
         self.floor = self.floor.max(revision);
     }
 
-    /// What changed behind a revision.
+    /// Returns the names that changed after revision `since`.
     #[must_use]
     pub fn since<Name: DeserializeOwned>(&self, store: &StoreView, since: u64) -> Changes<Name> {
-        // One that is ahead comes from another life of the group.
+        // A future revision comes from before the group was re-created or restored.
         if since < self.floor || since > self.last {
             return Changes { revision: self.last, names: Vec::new(), all: true, more: false };
         }

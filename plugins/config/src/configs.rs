@@ -1,4 +1,4 @@
-//! Configurations: what a command changes, and what is written behind it.
+//! Publishes and removes configurations, and updates the change index, history and counts accordingly.
 
 use crate::record::{Clock, line, read};
 use crate::{grays, keys};
@@ -8,7 +8,7 @@ use nacos_rules::config::{
 };
 use quorate_guest::{Caller, Context, Store};
 
-/// The timer for the history that is old first.
+/// The ID of the timer that fires when the oldest history entry expires.
 const TIMER: u64 = 0;
 
 const KINDS: [&str; 7] = ["text", "json", "xml", "yaml", "html", "properties", "toml"];
@@ -38,7 +38,7 @@ impl Precondition {
     }
 }
 
-/// All configurations at the time of a command.
+/// Access to all configurations for the duration of one command or timer call.
 pub(crate) struct Configs<'call> {
     pub(crate) context: &'call Context,
     pub(crate) store: &'call mut Store,
@@ -52,14 +52,15 @@ impl<'call> Configs<'call> {
         Self { context, store, clock_before: clock.clone(), clock }
     }
 
-    /// Writes what counts for all.
+    /// Writes the global state back to the store if it has changed.
     pub(crate) fn finish(self) {
         if self.clock != self.clock_before {
             self.store.put(keys::CLOCK, line(&self.clock));
         }
     }
 
-    /// Has the timer fire then, or earlier. One that is set is left alone: a busy group would put it off for ever.
+    /// Makes the history timer fire no later than `at_ms`. An earlier timer is kept, because a busy group
+    /// would otherwise postpone it forever.
     pub(crate) fn wake_at(&mut self, at_ms: u64) {
         if self.clock.timer_ms.is_none_or(|set_ms| set_ms > at_ms) {
             self.context.set_timer(TIMER, at_ms);
@@ -103,7 +104,7 @@ impl<'call> Configs<'call> {
         Ok(Answer::Published { md5: head.md5 })
     }
 
-    /// The head of the version that replaces `before`.
+    /// Builds the head of the version that replaces `previous`.
     pub(crate) fn next_head(
         &mut self,
         config: ConfigName,
@@ -176,7 +177,8 @@ pub(crate) fn check_content(content: &[u8]) -> Result<(), Refused> {
     str::from_utf8(content).map(drop).map_err(|_| Refusal::Invalid.because("the content is not UTF-8"))
 }
 
-/// What is left out of `app` and `tags` stays as it was; the rest is replaced.
+/// Normalizes the type, and keeps the previous `app` and `tags` if they are omitted. All other metadata is
+/// replaced.
 fn complete(about: About, before: Option<&Head>) -> About {
     let before = before.map(|head| &head.about);
     let kind = about.kind.to_ascii_lowercase();

@@ -1,4 +1,4 @@
-//! What configurations were: for 30 days, and of each only so much.
+//! Maintains the history of each configuration, bounded by age (30 days), entry count and size.
 
 use crate::configs::Configs;
 use crate::keys;
@@ -6,14 +6,14 @@ use crate::record::{Kept, Old, line, parse, past, read};
 use nacos_rules::config::{ConfigName, Past};
 use quorate_guest::{Pair, Range};
 
-/// So long the history goes back.
+/// How long history entries are retained.
 pub(crate) const HISTORY_MS: u64 = 30 * 24 * 60 * 60 * 1000;
-/// Of one configuration so many entries are kept, and so many bytes of contents.
+/// The limits on one configuration's history: the number of entries, and the total size of their contents.
 pub(crate) const ENTRIES_MAX: u64 = 1000;
 pub(crate) const BYTES_MAX: u64 = 64 * 1024 * 1024;
-/// So many old entries are forgotten in one call.
+/// The maximum number of expired entries deleted in one timer call.
 const FORGOTTEN_PER_CALL_MAX: usize = 100;
-/// Entries may be large, so few are read at a time.
+/// The page size for scans of the history. It is small because entries may be large.
 const PAGE: u32 = 4;
 
 impl Configs<'_> {
@@ -29,7 +29,7 @@ impl Configs<'_> {
         self.wake_at(past.at_ms + HISTORY_MS);
     }
 
-    /// Forgets the oldest entries until the rest is few enough.
+    /// Deletes the oldest entries until the history is within its limits. Returns the new size.
     fn forget_surplus(&mut self, config: &ConfigName, mut kept: Kept) -> Kept {
         let mut surplus = Vec::new();
         for pair in self.store.prefix(keys::history(config)).page(PAGE) {
@@ -45,7 +45,8 @@ impl Configs<'_> {
         kept
     }
 
-    /// Begins behind those that are gone: the store would walk over them.
+    /// Iterates over the expiry index, oldest first. Starts after the deleted rows, which the store would
+    /// otherwise have to skip.
     fn old(&self) -> Range<'_> {
         let end = keys::old(u64::MAX, u64::MAX);
         self.store.range(keys::old(self.clock.forgotten_ms, 0), Some(&end))
@@ -70,7 +71,7 @@ impl Configs<'_> {
                 self.store.put(keys::kept(&config), line(&kept));
             }
         }
-        // The timer waits a moment by itself when that is over already.
+        // If that time has already passed, the timer still waits for the group's minimum delay.
         if let Some(next) = self.old().page(1).next() {
             self.wake_at(keys::read_number(&next.key) + HISTORY_MS);
         }

@@ -1,6 +1,6 @@
-//! Configurations with compare-and-set and history.
+//! Stores configurations, with compare-and-set and history.
 //!
-//! A command is a line of JSON, and behind it the content as it is; the README lists them.
+//! A command is one line of JSON, followed by the raw content. The README lists the commands.
 
 mod commands;
 mod configs;
@@ -19,11 +19,11 @@ use configs::Configs;
 use nacos_rules::config::{Command, Query};
 use quorate_guest::{Context, Host, Rejection, Reply, Store, StoreMachine, StoreTimers, StoreView};
 
-/// The machine. Its state is in the store: see `keys`.
+/// The `config` store machine. The `keys` module describes the layout of its state.
 #[derive(Debug, Default)]
 pub struct Config;
 
-/// The first line, and what stands behind it.
+/// Splits `bytes` into its first line and the remainder.
 fn split(bytes: &[u8]) -> (&[u8], &[u8]) {
     match bytes.iter().position(|byte| *byte == b'\n') {
         Some(end) => (&bytes[..end], &bytes[end + 1..]),
@@ -49,7 +49,7 @@ impl StoreMachine for Config {
 }
 
 impl StoreTimers for Config {
-    /// Some of the history is old, or a gateway's lease has expired.
+    /// Expires gateway leases or history entries, depending on the timer.
     fn fired(&self, context: &Context, store: &mut Store, id: u64) -> Result<(), Rejection> {
         let mut configs = Configs::new(context, store);
         if id == listeners::TIMER {

@@ -1,4 +1,5 @@
-//! Namespaces: names for people, and how many configurations each has. None has to be created.
+//! Stores the display names of namespaces, and counts their configurations. A namespace can be used without
+//! being created.
 
 use crate::configs::Configs;
 use crate::keys;
@@ -8,7 +9,7 @@ use quorate_guest::{Pair, StoreView};
 use std::collections::BTreeMap;
 
 impl Configs<'_> {
-    /// The namespace has so many more configurations.
+    /// Adds `delta` to the number of configurations in a namespace.
     pub(crate) fn count(&mut self, namespace: &str, more: i64) {
         let key = keys::count(namespace);
         let count = read::<u64>(self.store, &key).unwrap_or_default().saturating_add_signed(more);
@@ -44,7 +45,7 @@ impl Configs<'_> {
     }
 }
 
-/// Those that were described, and those that have configurations.
+/// Returns the namespaces that were created explicitly or contain a configuration.
 pub(crate) fn all(store: &StoreView) -> Vec<Namespace> {
     let described = |pair: Pair| {
         let namespace: Namespace = parse(&pair.value)?;

@@ -1,4 +1,4 @@
-//! What the store holds, as JSON.
+//! Defines the JSON records in the store, and helpers to encode and decode them.
 
 use change_index::Revisions;
 use nacos_rules::config::{ConfigName, Past};
@@ -6,49 +6,51 @@ use quorate_guest::StoreView;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// What counts for all configurations.
+/// The state shared by all configurations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Clock {
     pub(crate) revisions: Revisions,
-    /// The last id of a configuration or of an entry of the history.
+    /// The last ID assigned to a configuration or a history entry.
     pub(crate) last_id: u64,
-    /// The history up to here is forgotten.
+    /// The timestamp of the last expired history entry. Expiry scans resume from here.
     pub(crate) forgotten_ms: u64,
-    /// When the timer is due, if it is set.
+    /// When the history timer is due, if it is set.
     pub(crate) timer_ms: Option<u64>,
 }
 
-/// How much history a configuration has.
+/// The number of entries in a configuration's history, and the total size of their contents.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Kept {
     pub(crate) entries: u64,
     pub(crate) bytes: u64,
 }
 
-/// An entry of the history that will be old one day.
+/// A row of the expiry index, which refers to one history entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Old {
     pub(crate) config: ConfigName,
     pub(crate) bytes: u64,
 }
 
-/// Only maps with keys that are no text cannot be written, and there are none.
+/// Serializes a value as one line of JSON. Only maps with non-string keys could fail, and the plugin has
+/// none.
 pub(crate) fn line(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }
 
-/// What stands at a key.
+/// Reads and parses the record at `key`.
 pub(crate) fn read<Record: DeserializeOwned>(store: &StoreView, key: &[u8]) -> Option<Record> {
     parse(&store.get(key)?)
 }
 
-/// The plugin wrote it itself, so it can be read; the newest version reads what older ones wrote.
+/// Parses a stored record. This does not fail in practice, because the plugin wrote it, and each version
+/// reads the records of older ones.
 pub(crate) fn parse<Record: DeserializeOwned>(value: &[u8]) -> Option<Record> {
     serde_json::from_slice(value).ok()
 }
 
-/// An entry of the history, without its content.
+/// Parses a stored history entry, without its content.
 pub(crate) fn past(value: &[u8]) -> Option<Past> {
     parse(crate::split(value).0)
 }

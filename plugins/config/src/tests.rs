@@ -1,3 +1,5 @@
+//! Tests of publishing, history, namespaces and the change index of the `config` plugin.
+
 mod grays;
 mod listeners;
 mod preconditions;
@@ -26,7 +28,7 @@ fn apply(config: &mut Harness, command: &Value) -> Value {
     serde_json::from_str(&config.apply(command.to_string()).reply_text()).unwrap()
 }
 
-/// The `expect` value that matches a head.
+/// Returns the `expect` value that matches a head.
 fn version(head: &Value) -> Value {
     json!({ "version": { "id": head["id"], "modified_ms": head["modified_ms"] } })
 }
@@ -44,7 +46,7 @@ fn app() -> Value {
     json!({ "data_id": "app" })
 }
 
-/// The line of an answer, and the content behind it.
+/// Runs a query, and returns the reply's JSON line and the content that follows it.
 fn query(config: &mut Harness, query: &Value) -> (Value, String) {
     let answer = config.query(query.to_string()).reply_text();
     let (line, content) = answer.split_once('\n').unwrap_or((&answer, ""));

@@ -1,6 +1,6 @@
-//! A number that many can add to: the smallest memory machine worth running.
+//! An atomic counter, implemented as a minimal memory machine.
 //!
-//! Commands and queries are text; the README lists them.
+//! Commands and queries are text. The README lists them.
 
 mod command;
 mod state;
@@ -14,7 +14,7 @@ use quorate_guest::{
 use state::{Leader, State};
 use std::io;
 
-/// The machine.
+/// The `counter` memory machine.
 #[derive(Debug, Default)]
 pub struct Counter {
     state: State,
@@ -78,7 +78,7 @@ impl Counter {
 }
 
 impl Lifecycle for Counter {
-    /// What this replica is told is put in the log, so that every replica can show it.
+    /// Proposes a command that records the new term, because only this replica receives the callback.
     fn leader_start(&self, callback: &Callback<Self>, term: u64) {
         callback.info(format_args!("leads in term {term}"));
         callback.propose(format!("note-leader {term}"));

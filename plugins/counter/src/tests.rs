@@ -1,3 +1,5 @@
+//! Tests of the counter's commands, queries, lifecycle callback and snapshots.
+
 use super::*;
 use proptest::{collection::vec, prelude::*};
 use quorate_guest::testing::{LifecycleEvent, MemoryHarness, Outcome};
@@ -145,7 +147,7 @@ fn a_snapshot_of_something_else_is_refused_with_the_reason() {
     assert_eq!(refusal(b"QCNT\x01\0\0\0\0\0\0\0\0\0\0\0x"), "bytes behind the last change of leader");
 }
 
-/// What is done to a counter.
+/// One step of the property test.
 #[derive(Clone, Debug)]
 enum Step {
     Add(u64),
@@ -155,7 +157,7 @@ enum Step {
 }
 
 fn step() -> impl Strategy<Value = Step> {
-    // Near the ends as often as between them.
+    // Choose amounts near the limits often, so that overflow and underflow occur.
     let amount = || prop_oneof![0..10_u64, any::<u64>(), Just(u64::MAX)];
     prop_oneof![
         4 => amount().prop_map(Step::Add),

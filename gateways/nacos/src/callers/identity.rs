@@ -1,3 +1,5 @@
+//! Holds the gateway's state for one token: its cluster client, its role and its command queues.
+
 use crate::guarded::Guarded;
 use crate::naming::Writer;
 use crate::upstream::Submitter;
@@ -7,20 +9,21 @@ use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Somebody whom the cluster knows by a token, or who shows none, with all that is on its way for that one.
+/// The holder of a token, or the anonymous caller, with the cluster client and queues that carry its
+/// requests.
 #[derive(Debug)]
 pub(crate) struct Identity {
     client: Client,
     token: Option<Token>,
-    /// That of the token, as the cluster said last.
+    /// The token's role, as last reported by the cluster.
     role: Guarded<TokenRole>,
-    /// By group.
+    /// The submitters, by group name.
     submitters: Guarded<HashMap<String, Arc<Submitter>>>,
     writers: Guarded<HashMap<String, Writer>>,
     used: Guarded<Instant>,
 }
 
-/// Whether a role may read, and perhaps write, what there is in its tenant.
+/// Returns whether `role` permits reading the data of its tenant, and also writing if `is_write` is set.
 fn lets(role: TokenRole, writes: bool) -> bool {
     match role {
         TokenRole::Read => !writes,
@@ -30,7 +33,8 @@ fn lets(role: TokenRole, writes: bool) -> bool {
 }
 
 impl Identity {
-    /// Somebody for whom this client asks. The token is what the cluster says of it, if it is asked.
+    /// Creates an identity whose requests go through `client`. `token` is the cluster's description of the
+    /// client's token, if one was looked up.
     pub(crate) fn new(client: Client, token: Option<Token>) -> Arc<Self> {
         let role = Guarded::new(token.as_ref().map_or(TokenRole::Unspecified, Token::role));
         Arc::new(Self {
@@ -47,54 +51,54 @@ impl Identity {
         &self.client
     }
 
-    /// What its token is called.
+    /// Returns the token's name, or `None` without a token.
     pub(crate) fn name(&self) -> Option<&str> {
         self.token.as_ref().map(|token| token.name.as_str())
     }
 
-    /// The number of its token; 0: it shows none.
+    /// Returns the token's ID, or 0 without a token.
     pub(crate) fn number(&self) -> u64 {
         self.token.as_ref().map_or(0, |token| token.id)
     }
 
-    /// When its token ends, in milliseconds since the Unix epoch.
+    /// Returns the token's expiry time in milliseconds since the Unix epoch, if it has one.
     pub(crate) fn ends_ms(&self) -> Option<u64> {
         self.token.as_ref().map(|token| token.expires_ms).filter(|ends_ms| *ends_ms > 0)
     }
 
-    /// Whether it may do everything in the cluster.
+    /// Returns whether the token has the admin role for the whole cluster.
     pub(crate) fn is_admin(&self) -> bool {
         let is_of_cluster = self.token.as_ref().is_some_and(|token| token.tenant.is_empty());
         is_of_cluster && *self.role.lock() == TokenRole::Admin
     }
 
-    /// Takes the role that its token has now. Returns whether that may do less than the one before.
+    /// Stores the token's current role. Returns whether the token has lost read or write permission.
     pub(crate) fn takes_weaker_role(&self, role: TokenRole) -> bool {
         let before = mem::replace(&mut *self.role.lock(), role);
         [false, true].into_iter().any(|writes| lets(before, writes) && !lets(role, writes))
     }
 
-    /// Whether it may read, and perhaps write, what a tenant has. Asked only where the cluster is not: otherwise
-    /// that decides.
+    /// Returns whether the token may read the data of `tenant`, and also write it if `is_write` is set. Used
+    /// only for requests that do not reach the cluster with this token; the cluster authorizes all others.
     pub(crate) fn may(&self, writes: bool, tenant: &str) -> bool {
         let Some(token) = &self.token else { return true };
         lets(*self.role.lock(), writes) && (token.tenant.is_empty() || token.tenant == tenant)
     }
 
-    /// What submits its commands to a group.
+    /// Returns this identity's command submitter for `group`, creating it on first use.
     pub(crate) fn submitter(&self, group: &str) -> Arc<Submitter> {
         let mut submitters = self.submitters.lock();
         let new = || Arc::new(Submitter::new(&self.client, group));
         submitters.entry(group.to_owned()).or_insert_with(new).clone()
     }
 
-    /// What writes its operations to a registry.
+    /// Returns this identity's operation writer for the naming group `group`, starting it on first use.
     pub(crate) fn writer(&self, group: &str) -> Writer {
         let submitter = self.submitter(group);
         self.writers.lock().entry(group.to_owned()).or_insert_with(|| Writer::start(submitter)).clone()
     }
 
-    /// It asks for something.
+    /// Records that the identity has just made a request.
     pub(crate) fn is_used(&self) {
         *self.used.lock() = Instant::now();
     }

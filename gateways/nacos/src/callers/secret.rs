@@ -1,10 +1,11 @@
+//! Wraps tokens so that they leak neither into logs nor through the timing of lookups.
+
 use sha2::{Digest, Sha256};
 use std::fmt;
 
-/// With this the text of a token begins.
 const TOKEN_BEGIN: &str = "quorate_";
 
-/// The text of a token, which no log shows.
+/// The text of a token. Its `Debug` output is redacted.
 #[derive(Clone)]
 pub(crate) struct Secret(String);
 
@@ -13,7 +14,7 @@ impl Secret {
         Self(text.to_owned())
     }
 
-    /// Whether a text is meant to be a token.
+    /// Returns whether `text` starts with the token prefix. Does not validate the token.
     pub(crate) fn is_token(text: &str) -> bool {
         text.starts_with(TOKEN_BEGIN)
     }
@@ -29,7 +30,7 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// By this a token is found among others: how long that takes says nothing of their texts.
+/// The SHA-256 hash of a token. Used as a map key, so that lookup timing reveals nothing about the tokens.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct SecretDigest([u8; 32]);
 

@@ -1,4 +1,5 @@
-//! What clients have of configurations, which may be in several groups.
+//! Routes listen requests to the `config` groups. One request may list configurations from several
+//! partitions.
 
 use super::Configs;
 use crate::callers::Identity;
@@ -10,22 +11,24 @@ use nacos_rules::listeners::Profile;
 use std::sync::Arc;
 use tokio::sync::Notify;
 
-/// A configuration that a client has, and the md5 that it knows; an empty one for what does not exist.
+/// A configuration in a listen request, with the MD5 of the client's copy. The MD5 is empty if the client has
+/// no content.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Held {
     pub(crate) config: ConfigName,
-    /// The namespace as the client wrote it, if it did.
+    /// The namespace exactly as the client sent it, or `None` if it was omitted.
     pub(crate) namespace: Option<String>,
     pub(crate) md5: String,
 }
 
-/// An invalid name counts as absent, so it differs only if the client has content for it.
+/// Returns the outdated entries among those with an invalid name. Such a configuration counts as absent, so
+/// it is outdated only if the client has content for it.
 fn differing_invalid(held: &[Held]) -> Vec<Held> {
     held.iter().filter(|held| !held.md5.is_empty() && held.config.check().is_err()).cloned().collect()
 }
 
 impl Divided<Configs> {
-    /// Each group that has some of these, with those.
+    /// Groups the entries by partition, omitting invalid names and partitions without an entry.
     fn having(&self, held: &[Held]) -> Vec<(&Configs, Vec<Held>)> {
         let mut all = Vec::new();
         for (part, configs) in self.all() {
@@ -39,7 +42,7 @@ impl Divided<Configs> {
         all
     }
 
-    /// Those of which a client has something else than there is.
+    /// Returns the entries whose MD5 differs from that of the current content.
     pub(crate) async fn differing(
         &self,
         identity: &Identity,
@@ -53,7 +56,7 @@ impl Divided<Configs> {
         Ok(differing)
     }
 
-    /// A client hears of these configurations from now on. Gives those that differ already.
+    /// Subscribes a connection to these configurations, and returns those that are already outdated.
     pub(crate) async fn listen(
         &self,
         identity: &Identity,
@@ -72,7 +75,7 @@ impl Divided<Configs> {
         self.of(&config.namespace).ignore(connection, config);
     }
 
-    /// Whoever has this number is woken when one of these configurations changes.
+    /// Registers a long poll, so that `changed` is notified when any of these configurations changes.
     pub(crate) fn wait_for(&self, profile: &Arc<Profile>, held: &[Held], number: u64, changed: &Arc<Notify>) {
         for (configs, held) in self.having(held) {
             configs.wait_for(profile, &held, number, changed);

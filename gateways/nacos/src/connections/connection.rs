@@ -1,3 +1,5 @@
+//! Holds the state of one gRPC client: its registered instances, subscriptions, streams and pending pushes.
+
 use super::{Pushes, Subject, UnderWay};
 use crate::callers::Identity;
 use crate::guarded::Guarded;
@@ -16,47 +18,47 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::Status;
 
-/// Where what is told to a client goes.
+/// The sending half of a client's stream, which carries server pushes.
 pub(crate) type Stream = mpsc::Sender<Result<Payload, Status>>;
 
-/// A call may overtake the setup of its connection by this much.
+/// How long a unary call that arrives before its `ConnectionSetupRequest` waits for the setup.
 const SETUP_PATIENCE: Duration = Duration::from_secs(2);
-/// A client that reads nothing for so long is given up.
+/// A client that does not read from its stream for this long is disconnected.
 const READ_PATIENCE: Duration = Duration::from_secs(10);
 
-/// One client.
+/// The state of one gRPC client's TCP connection.
 #[derive(Debug)]
 pub(crate) struct Connection {
     number: u64,
     id: String,
     remote: SocketAddr,
-    /// Why the client is not served, if it is not.
+    /// The error returned for every request, if the connection exceeded the connection limit.
     refusal: Option<Refusal>,
     since: Instant,
     state: Guarded<State>,
-    /// There is something new to push.
+    /// Wakes the push task when a push is scheduled.
     changed: Notify,
     is_set_up: watch::Sender<bool>,
     ended: CancellationToken,
-    /// Operations that are not done.
+    /// Tracks the client's unfinished registry operations.
     under_way: TaskTracker,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    /// Whose token it showed last.
+    /// The identity of the client's most recent request.
     identity: Option<Arc<Identity>>,
     published: BTreeMap<ServiceName, Vec<Instance>>,
-    /// The namespaces in which it has ever published anything.
+    /// The namespaces in which the client has ever published an instance.
     published_in: BTreeSet<String>,
-    /// The clusters as the client wrote them.
+    /// The subscribed services, each with its list of Nacos clusters exactly as the client sent it.
     subscribed: BTreeMap<ServiceName, String>,
-    /// The namespace as the client wrote it, if it did.
+    /// The configurations listened to, each with its namespace exactly as the client sent it, if any.
     listened: BTreeMap<ConfigName, Option<String>>,
     profile: Arc<Profile>,
     pushes: Pushes,
     streams: Vec<Stream>,
-    /// When it last said anything.
+    /// When the client last sent a message, in milliseconds since the connection was opened.
     heard_ms: u64,
 }
 
@@ -77,7 +79,7 @@ impl Connection {
         }
     }
 
-    /// The same for a client that is not served, and hears why.
+    /// Marks the connection as refused, so that every request fails with `refusal`.
     pub(crate) fn refused(self, refusal: Refusal) -> Self {
         Self { refusal: Some(refusal), ..self }
     }
@@ -90,7 +92,7 @@ impl Connection {
         self.number
     }
 
-    /// What the client is told that its connection is.
+    /// Returns the Nacos connection ID that is reported to the client.
     pub(crate) fn id(&self) -> &str {
         &self.id
     }
@@ -119,7 +121,8 @@ impl Connection {
         self.state.lock().heard_ms
     }
 
-    /// Adds a stream on which the client is told things. Returns whether it is the first.
+    /// Adds a stream for server pushes, and marks the connection as set up. Returns whether it is the first
+    /// stream.
     pub(crate) fn set_up(&self, stream: Stream) -> bool {
         let mut state = self.state.lock();
         state.streams.push(stream);
@@ -129,7 +132,8 @@ impl Connection {
         is_first
     }
 
-    /// A stream has ended. Clients that share a connection have one each.
+    /// Removes a stream that has ended, and closes the connection if it was the last. Clients that share a
+    /// connection have one stream each.
     pub(crate) fn end_stream(&self, stream: &Stream) {
         let mut state = self.state.lock();
         state.streams.retain(|other| !other.same_channel(stream));
@@ -138,13 +142,13 @@ impl Connection {
         }
     }
 
-    /// Waits until the client can be told things.
+    /// Waits until the client has set up a stream. Returns `false` on timeout.
     pub(crate) async fn is_set_up(&self) -> bool {
         let mut is_set_up = self.is_set_up.subscribe();
         matches!(timeout(SETUP_PATIENCE, is_set_up.wait_for(|is| *is)).await, Ok(Ok(_)))
     }
 
-    /// Tells the client something.
+    /// Sends a message on every stream. Closes the connection if the client is not reading.
     pub(crate) async fn tell(&self, payload: Payload) {
         let streams = self.state.lock().streams.clone();
         for stream in streams {
@@ -155,7 +159,6 @@ impl Connection {
         }
     }
 
-    /// Closes the connection.
     pub(crate) fn end(&self) {
         self.ended.cancel();
     }
@@ -164,23 +167,23 @@ impl Connection {
         &self.ended
     }
 
-    /// An operation of the client begins, and ends when what is returned is dropped.
+    /// Registers an in-flight operation, which lasts until the returned guard is dropped.
     pub(crate) fn begins(&self) -> UnderWay {
         UnderWay::new(&self.ended, &self.under_way)
     }
 
-    /// Waits until nothing of what the client has asked for is on its way any more. Nothing may begin after that.
+    /// Waits until all in-flight operations of the client have finished. No operation may begin afterwards.
     pub(crate) async fn is_through(&self) {
         self.under_way.close();
         self.under_way.wait().await;
     }
 
-    /// The client shows the token of this one, or none.
+    /// Records the identity with which the client made its latest request.
     pub(crate) fn belongs_to(&self, identity: &Arc<Identity>) {
         self.state.lock().identity = Some(identity.clone());
     }
 
-    /// Whether the client is told or publishes anything by the right of this one.
+    /// Returns whether the client uses `identity` and has any published instance, subscription or listener.
     pub(crate) fn is_served_for(&self, identity: &Arc<Identity>) -> bool {
         let state = self.state.lock();
         let has_something =
@@ -188,7 +191,7 @@ impl Connection {
         has_something && state.identity.as_ref().is_some_and(|own| Arc::ptr_eq(own, identity))
     }
 
-    /// Notes what the client publishes of a service, and returns what it was before.
+    /// Records the instances that the client publishes for `service`, and returns the previous ones.
     pub(crate) fn publishes(&self, service: &ServiceName, instances: Vec<Instance>) -> Vec<Instance> {
         let state = &mut *self.state.lock();
         state.published_in.insert(service.namespace.clone());
@@ -205,12 +208,12 @@ impl Connection {
         self.state.lock().published.clone()
     }
 
-    /// What the client publishes of a service.
+    /// Returns the instances that the client currently publishes for `service`.
     pub(crate) fn published_of(&self, service: &ServiceName) -> Vec<Instance> {
         self.state.lock().published.get(service).cloned().unwrap_or_default()
     }
 
-    /// The namespaces in which the client has ever published anything, even if it was taken back.
+    /// Returns the namespaces in which the client has ever published an instance, including withdrawn ones.
     pub(crate) fn published_in(&self) -> BTreeSet<String> {
         self.state.lock().published_in.clone()
     }
@@ -225,7 +228,8 @@ impl Connection {
         state.pushes.forget(&Subject::Service(service.clone()));
     }
 
-    /// The clusters in which the client wants instances of a service, if it subscribed.
+    /// Returns the Nacos clusters that the client's subscription selects, or `None` if it is not subscribed
+    /// to `service`.
     pub(crate) fn subscribed(&self, service: &ServiceName) -> Option<String> {
         self.state.lock().subscribed.get(service).cloned()
     }
@@ -240,18 +244,19 @@ impl Connection {
         state.pushes.forget(&Subject::Config(config.clone()));
     }
 
-    /// The namespace of a config as the client writes it, if it listens.
+    /// Returns the namespace that the client sent for `config`. The outer `None` means that the client is not
+    /// listening to it.
     pub(crate) fn listened(&self, config: &ConfigName) -> Option<Option<String>> {
         self.state.lock().listened.get(config).cloned()
     }
 
-    /// All that the client wants to hear of.
+    /// Returns the services that the client subscribes to, and the configurations that it listens to.
     pub(crate) fn subjects(&self) -> (Vec<ServiceName>, Vec<ConfigName>) {
         let state = self.state.lock();
         (state.subscribed.keys().cloned().collect(), state.listened.keys().cloned().collect())
     }
 
-    /// There is something new, to be pushed after a delay.
+    /// Schedules a push about `subject` after `delay_ms`.
     pub(crate) fn has_changed(&self, subject: Subject, delay_ms: u64) {
         let due_ms = self.now_ms() + delay_ms;
         self.state.lock().pushes.has_changed(subject, due_ms);

@@ -1,3 +1,5 @@
+//! Runs the per-connection task that sends pushes and checks that the client is alive.
+
 use super::{Connection, Subject};
 use crate::gateway::Gateway;
 use crate::grpc::payload::request;
@@ -8,12 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// After so long without a word a client is asked whether it is there.
+/// A client that has been silent for this long is sent a liveness probe.
 const SILENCE_MS: u64 = 20_000;
-/// It may take so long to say so.
+/// A client that does not answer the probe within this time is disconnected.
 const ANSWER_MS: u64 = 5_000;
 
-/// Tells a client what it wants to hear of, until it goes.
+/// Sends due pushes and liveness probes to a client until its connection closes.
 pub(crate) async fn push(gateway: Arc<Gateway>, connection: Arc<Connection>) {
     let mut asked_ms: Option<u64> = None;
     loop {
@@ -46,7 +48,7 @@ pub(crate) async fn push(gateway: Arc<Gateway>, connection: Arc<Connection>) {
     }
 }
 
-/// The newest state of a subject; none if the client does not want it any more.
+/// Builds a push with the latest state of `subject`. Returns `None` if the client has unsubscribed.
 fn payload(gateway: &Gateway, connection: &Connection, number: u64, subject: &Subject) -> Option<Payload> {
     let number = number.to_string();
     match subject {

@@ -1,3 +1,5 @@
+//! Wraps a gRPC client's TCP stream, to tie its `Connection` to the lifetime of the socket.
+
 use super::Connection;
 use crate::places::Place;
 use std::io;
@@ -10,8 +12,8 @@ use tokio::sync::mpsc;
 use tokio_util::sync::WaitForCancellationFutureOwned;
 use tonic::transport::server::Connected;
 
-/// The TCP connection of a client. Every call on it finds the client by it, and when it is dropped the client has
-/// gone.
+/// The TCP stream of a gRPC client. Every call on it obtains the client's `Connection` from it, and dropping
+/// it reports the disconnect.
 pub(crate) struct Socket {
     stream: TcpStream,
     connection: Arc<Connection>,
@@ -35,7 +37,7 @@ impl Socket {
 impl Drop for Socket {
     fn drop(&mut self) {
         self.connection.end();
-        // Nobody listens any more once the gateway has stopped.
+        // Sending fails only after the gateway has stopped.
         let _ = self.gone.send(self.connection.clone());
     }
 }

@@ -1,3 +1,5 @@
+//! Handles the gRPC requests that register instances, and that query, list and subscribe to services.
+
 use super::Asked;
 use super::payload::{answered, refused};
 use crate::fields::{COUNT_MAX, instance, or_default, patience, service_name};
@@ -10,10 +12,10 @@ use nacos_rules::{DEFAULT_GROUP, DEFAULT_NAMESPACE};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// Services on a page when the client does not say.
+/// The number of services per page if the client gives no page size.
 const PAGE_SIZE: usize = 10;
 
-/// An empty service, for refusals: some clients read it all the same.
+/// Returns the `serviceInfo` of an empty service. Some clients read that field even in an error response.
 fn nothing(service: &str, group: &str) -> Value {
     json!({ "serviceInfo": {
         "name": service, "groupName": group, "clusters": "", "cacheMillis": PUSHED_CACHE_MS, "hosts": [],
@@ -44,7 +46,8 @@ impl Asked<'_> {
         let service = self.service()?;
         let instances = match self.fields.text("type") {
             "registerInstance" => vec![instance(self.fields.inner("instance"))?],
-            // A connection has one entry in a service, so that is what goes, whatever address is named.
+            // A connection has one registration per service, which is removed regardless of the address in
+            // the request.
             "deregisterInstance" => Vec::new(),
             other => return Err(Kind::Invalid.because(format!("Unsupported request type {other}"))),
         };
@@ -131,7 +134,7 @@ impl Asked<'_> {
 
     pub(super) async fn query_service(self) -> Payload {
         const NAME: &str = "QueryServiceResponse";
-        // One client writes the flag so.
+        // One client library spells this flag `healthOnly`.
         let healthy_only = self.fields.flag("healthyOnly", self.fields.flag("healthOnly", false));
         match self.view().await {
             Ok(view) => self.seen(NAME, Ok((&*view, self.fields.text("cluster"), healthy_only))),

@@ -1,4 +1,4 @@
-//! Messages as clients read them. None has nulls: some clients refuse them.
+//! Builds the gRPC messages sent to clients. They contain no nulls, which some clients refuse.
 
 use crate::refusal::Refusal;
 use crate::wire::{Body, Metadata, Payload};
@@ -10,7 +10,7 @@ fn payload(name: &str, fields: &Value) -> Payload {
     Payload { metadata: Some(metadata), body: Some(body) }
 }
 
-/// Adds fields to an object.
+/// Adds the entries of `fields` to `object`.
 fn with(mut object: Value, fields: Value) -> Value {
     if let (Value::Object(object), Value::Object(fields)) = (&mut object, fields) {
         object.extend(fields);
@@ -18,13 +18,13 @@ fn with(mut object: Value, fields: Value) -> Value {
     object
 }
 
-/// A good answer. Each client has its own test for that.
+/// Builds a success response. It sets every success indicator, because client libraries check different ones.
 pub(crate) fn answered(name: &str, fields: Value) -> Payload {
     payload(name, &with(json!({ "resultCode": 200, "errorCode": 0, "success": true }), fields))
 }
 
-/// A refusal in the type of the answer, which clients tell their callers at once. The fields are those that the
-/// type must have.
+/// Builds a refusal with the request's normal response type, which clients report to their caller without
+/// retrying. `fields` are the required fields of that type.
 pub(crate) fn refused(name: &str, refusal: &Refusal, fields: Value) -> Payload {
     let code = refusal.kind.codes().grpc;
     let refused =
@@ -32,14 +32,15 @@ pub(crate) fn refused(name: &str, refusal: &Refusal, fields: Value) -> Payload {
     payload(name, &with(refused, fields))
 }
 
-/// Trouble with the connection, which clients take as a reason to try again, perhaps elsewhere.
+/// Builds an `ErrorResponse`, which clients treat as a connection problem and retry, possibly on another
+/// server.
 pub(crate) fn failed(code: u16, message: &str) -> Payload {
     let message = quorate_client::mask_tokens(message);
     let fields = json!({ "resultCode": 500, "errorCode": code, "success": false, "message": message });
     payload("ErrorResponse", &fields)
 }
 
-/// Something that a client is told, and answers with the same number.
+/// Builds a request from the server to a client, which acknowledges it with the same request ID.
 pub(crate) fn request(name: &str, number: &str, fields: Value) -> Payload {
     payload(name, &with(json!({ "headers": {}, "requestId": number }), fields))
 }

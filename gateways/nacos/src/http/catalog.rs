@@ -47,7 +47,7 @@ impl Asked<'_> {
         Ok(format!("*{}*", text.replace(".*", "*")))
     }
 
-    /// The number of matching services, and one page of them.
+    /// Returns the number of matching services, and one page of them.
     async fn matching_services(&self, (skip, size): (usize, usize)) -> Result<(usize, Vec<View>), Refusal> {
         let fields = self.fields();
         let (name, group) = (self.name_pattern("serviceNameParam")?, self.name_pattern("groupNameParam")?);

@@ -1,3 +1,5 @@
+//! Handles the HTTP requests of the Nacos console API: login and namespaces.
+
 use super::reply::Reply;
 use super::request::Asked;
 use crate::fields::or_default;
@@ -8,13 +10,14 @@ use serde_json::{Value, json};
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::{Duration, SystemTime};
 
-/// So many seconds a client uses its token before it logs in again.
+/// The longest time for which a client uses its access token before it logs in again.
 const TOKEN_SECONDS: u64 = 18_000;
-/// How many configurations a namespace may have, as far as consoles show it; there is no such limit.
+/// The quota of configurations reported for each namespace. Consoles display it, but it is not enforced.
 const QUOTA_SHOWN: u64 = 200;
 
 impl Asked<'_> {
-    /// The password is a token: whoever logs in shows it from then on.
+    /// Handles a login. The password is a Quorate token, and is returned as the access token for later
+    /// requests.
     pub(crate) async fn log_in(&self) -> Result<Reply, Refusal> {
         let (user, password) = (self.fields().text("username"), self.fields().text("password"));
         if user.is_empty() || password.is_empty() {
@@ -32,7 +35,7 @@ impl Asked<'_> {
         .into())
     }
 
-    /// All namespaces, `public` first.
+    /// Returns the namespaces of all partitions, with `public` first.
     async fn all_namespaces(&self) -> Result<Vec<Namespace>, Refusal> {
         let (mut all, identity) = (Vec::new(), self.identity().await?);
         for (_, configs) in self.gateway.configs.all() {
@@ -77,7 +80,6 @@ impl Asked<'_> {
         Ok(json!(all.iter().any(|namespace| namespace.id == id)).into())
     }
 
-    /// A single namespace.
     pub(crate) async fn get_namespace(&self) -> Result<Reply, Refusal> {
         let id = or_default(self.namespace(), DEFAULT_NAMESPACE);
         let all = self.all_namespaces().await?;
@@ -113,7 +115,8 @@ impl Asked<'_> {
     }
 }
 
-/// These calls say whether it was done, and not why not.
+/// Converts a result to the `true` or `false` that namespace calls return. Only unavailability, permission
+/// and quota errors are reported as errors.
 fn did(done: Result<(), Refusal>) -> Result<Reply, Refusal> {
     match done {
         Ok(()) => Ok(json!(true).into()),

@@ -9,7 +9,8 @@ use nacos_rules::gray::{GrayName, Rule};
 use serde_json::{Map, Value, json};
 
 impl Asked<'_> {
-    /// Nacos reads the header, and some clients send a parameter.
+    /// Returns the IP addresses of a beta release. Nacos reads them from a header, and some clients send a
+    /// parameter.
     fn beta_ips(&self) -> Result<&str, Refusal> {
         let header = self.headers.get("betaIps").map(|value| value.to_str()).transpose();
         let header = header.map_err(|_| Kind::Invalid.because("Header 'betaIps' must list IP addresses."))?;
@@ -24,17 +25,17 @@ impl Asked<'_> {
         self.fields().flag("beta", false) || self.path.ends_with("/beta")
     }
 
-    /// The rule of the release to publish.
+    /// Returns the rule of the gray release to publish, if any.
     pub(super) fn gray_rule(&self) -> Result<Option<Rule>, Refusal> {
         gray::requested_rule(self.is_beta(), self.beta_ips()?, self.fields().text("tag"))
     }
 
-    /// The release to read or remove.
+    /// Returns the gray release to read or remove, if any.
     pub(super) fn gray_name(&self) -> Result<Option<GrayName>, Refusal> {
         gray::requested_name(self.is_beta(), self.beta_ips()?, self.fields().text("tag"))
     }
 
-    /// For calls that cannot be limited to one release.
+    /// Fails if the request names a gray release. Used by calls that cannot be limited to one release.
     pub(super) fn refuse_gray(&self) -> Result<(), Refusal> {
         match self.gray_name()? {
             None => Ok(()),
@@ -61,7 +62,8 @@ impl Asked<'_> {
         let (config, identity) = (self.config()?, self.identity().await?);
         let mut clients =
             self.gateway.configs.of(&config.namespace).listeners(&identity, config).await?.clients;
-        // Nacos' format has one hash for each address, so an outdated client must win.
+        // Nacos' format has one hash per address. Outdated clients sort last, so that their hash is the one
+        // reported.
         clients.sort_by_key(|status| status.current == Some(false));
         let md5s: Map<String, Value> = clients
             .into_iter()

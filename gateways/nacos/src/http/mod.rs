@@ -1,4 +1,4 @@
-//! What Nacos' clients and scripts ask over HTTP: version 1, and the calls of versions 2 and 3 that clients make.
+//! Serves the Nacos HTTP API: version 1, and the calls of versions 2 and 3 that clients use.
 
 mod body;
 mod browsers;
@@ -41,7 +41,7 @@ use tokio_util::task::TaskTracker;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 
-/// How long to wait when no connection can be taken.
+/// The delay after a failed `accept`.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Serves until the gateway stops and the requests in flight are answered.
@@ -68,7 +68,7 @@ pub(crate) async fn serve(gateway: Arc<Gateway>, options: HttpOptions, listener:
     connections.wait().await;
 }
 
-/// Serves a connection. One that has no place gets a single answer.
+/// Serves one connection. A connection over the limit gets a single response, and is then closed.
 async fn serve_connection(
     gateway: Arc<Gateway>,
     options: Arc<HttpOptions>,
@@ -90,7 +90,7 @@ async fn serve_connection(
             .keep_alive(is_served)
             .serve_connection(TokioIo::new(stream), answer)
     );
-    // A client that breaks off says so by doing it.
+    // Connection errors are ignored, because they only mean that the client has disconnected.
     tokio::select! {
         _ = connection.as_mut() => return,
         () = sleep(REFUSED_PATIENCE), if !is_served => return,

@@ -1,4 +1,4 @@
-//! What those ask who watch the gateway. They are answered also when all places for connections are taken.
+//! Serves health probes and metrics. These are answered even when the connection limit is reached.
 
 use super::reply::{JSON, Reply, response};
 use super::request::Asked;
@@ -7,10 +7,10 @@ use crate::refusal::{Kind, Refusal};
 use hyper::Method;
 use serde_json::json;
 
-/// The format of Prometheus.
+/// The content type of Prometheus' text format.
 const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// The name of a metric, its type, what it says, and its value for the connections of one protocol.
+/// A metric's name, type and help text, and the function that reads its value for one protocol.
 type Metric = (&'static str, &'static str, &'static str, fn(&Places) -> u64);
 
 const METRICS: [Metric; 3] = [
@@ -40,7 +40,7 @@ fn metrics(of: [&Places; 2]) -> String {
 }
 
 impl Asked<'_> {
-    /// The answer to whoever watches; none: it is a client that asks.
+    /// Answers a health probe or a metrics scrape. Returns `None` for any other request.
     pub(crate) fn probe(&self) -> Option<Result<Reply, Refusal>> {
         if self.method != Method::GET {
             return None;
@@ -57,7 +57,7 @@ impl Asked<'_> {
                 let (code, status) = if self.readiness().is_ok() { (200, "UP") } else { (503, "DOWN") };
                 Reply::Whole(response(code, JSON, json!({ "status": status }).to_string()))
             }
-            // The second is where servers of Nacos have theirs.
+            // Nacos servers expose their metrics at the second path.
             "/metrics" | "/actuator/prometheus" => {
                 let text = metrics([&self.gateway.grpc_places, &self.gateway.http_places]);
                 Reply::Whole(response(200, METRICS_TYPE, text))
@@ -67,17 +67,17 @@ impl Asked<'_> {
         Some(Ok(reply))
     }
 
-    /// Says that clients are served, and what they cannot do all the same.
+    /// Returns the readiness message, which notes if instance registration is unavailable.
     ///
     /// # Errors
-    /// When they are not served yet.
+    /// If the gateway is shutting down, or a registry is unavailable for a reason other than its quota.
     pub(crate) fn readiness(&self) -> Result<String, Refusal> {
         if self.gateway.draining.is_cancelled() {
             return Err(Kind::Unavailable.because("the gateway is shutting down"));
         }
         let refusals: Vec<Refusal> =
             self.gateway.naming.all().filter_map(|(_, naming)| naming.refusal()).collect();
-        // A registry without room for the gateway can be read.
+        // A registry that refuses the gateway's lease because of a quota can still be read.
         if let Some(refusal) = refusals.iter().find(|refusal| refusal.kind != Kind::OverQuota) {
             return Err(Kind::Unavailable.because(&*refusal.message));
         }

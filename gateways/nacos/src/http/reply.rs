@@ -1,3 +1,5 @@
+//! Formats HTTP responses in the style of each version of the Nacos API.
+
 use crate::refusal::{Kind, Refusal};
 use bytes::Bytes;
 use http_body_util::Full;
@@ -5,12 +7,12 @@ use hyper::header::CONTENT_TYPE;
 use hyper::{Response, StatusCode};
 use serde_json::{Value, json};
 
-/// What is answered.
+/// The successful result of an HTTP handler.
 #[derive(Debug)]
 pub(crate) enum Reply {
-    /// In the style of the version.
+    /// A value to be formatted in the style of the request's API version.
     Value(Value),
-    /// As it is.
+    /// A complete response, which is sent unchanged.
     Whole(Response<Full<Bytes>>),
 }
 
@@ -20,14 +22,14 @@ impl From<Value> for Reply {
     }
 }
 
-/// How a version of the API answers.
+/// The response format of an API version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Style {
-    /// The value itself, and errors as text.
+    /// The bare value, with errors as plain text.
     Plain,
-    /// `{"code":0,"message":"success","data":...}`
+    /// An envelope of the form `{"code":0,"message":"success","data":...}`.
     Wrapped,
-    /// The same, and what is not found is no error of HTTP.
+    /// Like `Wrapped`, but a missing configuration or instance is reported with HTTP status 200.
     WrappedForClients,
 }
 
@@ -60,7 +62,7 @@ impl Style {
     pub(crate) fn write(self, reply: Result<Reply, Refusal>) -> Response<Full<Bytes>> {
         match (self, reply) {
             (_, Ok(Reply::Whole(response))) => response,
-            // Old clients compare the whole body.
+            // Old clients compare the whole body with a literal, so strings are sent without JSON quotes.
             (Self::Plain, Ok(Reply::Value(Value::String(text)))) => response(200, TEXT, text),
             (Self::Plain, Ok(Reply::Value(value))) => response(200, JSON, value.to_string()),
             (Self::Plain, Err(refusal)) => response(refusal.kind.codes().http, TEXT, refusal.message),

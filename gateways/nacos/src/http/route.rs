@@ -1,10 +1,12 @@
+//! Maps HTTP methods and paths to their handlers.
+
 use super::reply::Reply;
 use super::request::Asked;
 use crate::refusal::{Kind, Refusal};
 use crate::unsupported::check_config;
 use serde_json::json;
 
-/// Finds who answers a path.
+/// Calls the handler for the request's method and path.
 pub(crate) async fn answer(asked: &Asked<'_>) -> Result<Reply, Refusal> {
     let method = asked.method.as_str();
     if asked.path.contains("/cs/config") {

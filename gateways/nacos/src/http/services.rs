@@ -1,3 +1,5 @@
+//! Handles the HTTP requests that create, update, remove, read and list services.
+
 use super::reply::Reply;
 use super::request::Asked;
 use crate::fields::{COUNT_MAX, or_default};

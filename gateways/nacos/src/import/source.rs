@@ -1,4 +1,4 @@
-//! What a running Nacos server has, asked by its HTTP API.
+//! Reads the data of a running Nacos server through its HTTP API.
 
 use super::ImportError;
 use crate::fields::{Fields, texts};
@@ -18,9 +18,10 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-/// So many configurations or services are asked for at a time.
+/// The number of configurations or services requested per page.
 const PAGE_SIZE: usize = 200;
-/// A page may have contents, which are read again one by one.
+/// The limit on a response body. A page of configurations may include their contents, although each is
+/// fetched separately later.
 const ANSWER_BYTES_MAX: usize = PAGE_SIZE * CONTENT_BYTES_MAX;
 /// The limit on one request, from connecting to the end of the response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -30,19 +31,19 @@ const CONFLICT_DELAY: Duration = Duration::from_millis(250);
 /// Nacos 3 reports a missing configuration with status 200 and this code.
 const NOT_FOUND_CODE: u64 = 20_004;
 
-/// Where and how a version of Nacos answers.
+/// The paths and response formats of one version of the Nacos API.
 #[derive(Debug)]
 struct Version {
     login: &'static str,
     namespaces: &'static str,
     configs: &'static str,
     config: &'static str,
-    /// Whether a configuration comes in JSON, not as it is with the rest in headers.
+    /// Whether a configuration is returned as JSON, rather than as raw content with its metadata in headers.
     config_is_json: bool,
     services: &'static str,
-    /// What is set to true when services are listed.
+    /// The query parameter that is set to `true` when listing services.
     services_with: &'static str,
-    /// The field that has the list.
+    /// The response field that contains the list of services.
     services_in: &'static str,
     service: &'static str,
 }
@@ -63,7 +64,7 @@ const NACOS_3: Version = Version {
     login: "/v3/auth/user/login",
     namespaces: "/v3/admin/core/namespace/list",
     configs: "/v3/admin/cs/config/list",
-    // As clients read it: the admin's path decrypts contents.
+    // Uses the client API, because the admin API decrypts contents.
     config: "/v3/client/cs/config",
     config_is_json: true,
     services: "/v3/admin/ns/service/list",
@@ -72,19 +73,19 @@ const NACOS_3: Version = Version {
     service: "/v3/admin/ns/service",
 };
 
-/// A Nacos server.
+/// An HTTP client for the Nacos server to import from.
 #[derive(Debug)]
 pub(super) struct Source {
     address: String,
     version: &'static Version,
-    /// Who has logged in.
+    /// The logged-in user, if any.
     user: Option<String>,
-    /// What the login gave.
+    /// The access token returned by the login.
     token: Option<String>,
     request_timeout: Duration,
 }
 
-/// A configuration.
+/// A configuration read from the Nacos server.
 #[derive(Debug)]
 pub(super) struct Config {
     pub(super) group: String,
@@ -97,20 +98,20 @@ fn encode(text: &str) -> String {
     utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
 }
 
-/// The group and the name of a service in a list.
+/// Returns the Nacos group and the name of an entry in a service list.
 pub(super) fn name_of(service: &Value) -> (&str, &str) {
     let fields = Fields(service);
     (fields.text("groupName"), fields.given("serviceName").unwrap_or(fields.text("name")))
 }
 
-/// Asks for a service in a list.
+/// Returns the query parameters that identify an entry in a service list.
 fn query_for<'a>(namespace: &'a str, service: &'a Value) -> [(&'static str, &'a str); 3] {
     let (group, name) = name_of(service);
     [("namespaceId", namespace), ("groupName", group), ("serviceName", name)]
 }
 
 impl Source {
-    /// Finds out which version a server has, and logs in if there is a user with a password.
+    /// Detects the server's API version, and logs in if `login` contains a user name and password.
     pub(super) async fn open(address: &str, login: Option<(&str, &str)>) -> Result<Self, ImportError> {
         let mut source = Self {
             address: address.to_owned(),
@@ -119,7 +120,7 @@ impl Source {
             token: None,
             request_timeout: REQUEST_TIMEOUT,
         };
-        // Whoever has not logged in may be refused, but only an older server does not know the path.
+        // Version 3 may refuse this unauthenticated request, but only an older server answers 404.
         if source.send(Method::GET, NACOS_3.namespaces, &[]).await?.status() == StatusCode::NOT_FOUND {
             source.version = &NACOS_1_AND_2;
         }
@@ -157,7 +158,8 @@ impl Source {
         }
     }
 
-    /// The text of an error response. Error pages may quote the URL, which contains the access token.
+    /// Returns the text of an error response with the access token masked, because error pages may quote the
+    /// URL.
     fn error_text(&self, body: &[u8]) -> String {
         let text = String::from_utf8_lossy(body);
         match self.token.as_deref() {
@@ -175,7 +177,7 @@ impl Source {
         let token = self.token.as_deref().map(|token| ("accessToken", token));
         let all = fields.iter().copied().chain(token);
         let pairs: Vec<String> = all.map(|(name, value)| format!("{name}={}", encode(value))).collect();
-        // Servers log the paths they are asked for, which no password may be in.
+        // Servers log request URLs, so the login's password goes in the body.
         let (query, form) = match method {
             Method::POST => (String::new(), pairs.join("&")),
             _ => (format!("?{}", pairs.join("&")), String::new()),
@@ -183,7 +185,7 @@ impl Source {
         let stream = TcpStream::connect(&self.address).await.map_err(|error| self.unreachable(&error))?;
         let connected = http1::handshake(TokioIo::new(stream)).await;
         let (mut requests, connection) = connected.map_err(|error| self.unreachable(&error))?;
-        // It ends with the answer.
+        // The connection task ends once the response has been read.
         tokio::spawn(connection);
         let request = Request::builder()
             .method(method)
@@ -219,7 +221,8 @@ impl Source {
         })
     }
 
-    /// What an answer says. All of version 3 and some of version 1 are wrapped, and may have an error inside.
+    /// Parses a JSON response. All responses of version 3 and some of version 1 have an envelope, which may
+    /// contain an error.
     fn read(&self, path: &str, body: &[u8]) -> Result<Value, ImportError> {
         let mut answer: Value = serde_json::from_slice(body).map_err(|error| self.unreachable(&error))?;
         match answer["code"].as_u64() {
@@ -238,7 +241,7 @@ impl Source {
         self.read(path, answer.body())
     }
 
-    /// Everything of a list that comes in pages.
+    /// Fetches all items of a paginated list. `list` names the response field that contains them.
     async fn pages(&self, path: &str, query: &[(&str, &str)], list: &str) -> Result<Vec<Value>, ImportError> {
         let (mut all, mut number, mut size, mut first_count) = (Vec::new(), 1_usize, PAGE_SIZE, None);
         loop {
@@ -264,7 +267,8 @@ impl Source {
         }
     }
 
-    /// All namespaces. The one that everybody has is `public`, or has no name in versions 1 and 2.
+    /// Lists all namespaces. The default namespace has the ID `public` in version 3, and an empty ID in
+    /// versions 1 and 2.
     pub(super) async fn namespaces(&self) -> Result<Vec<Namespace>, ImportError> {
         let listed = self.get(self.version.namespaces, &[]).await?;
         let namespace = |one: &Value| {
@@ -275,9 +279,9 @@ impl Source {
         Ok(listed.as_array().into_iter().flatten().map(namespace).collect())
     }
 
-    /// The configurations of a namespace, each to be read by itself.
+    /// Lists the configurations of a namespace. Each must then be fetched with `config`.
     pub(super) async fn configs(&self, namespace: &str) -> Result<Vec<Value>, ImportError> {
-        // Versions name the same differently, and ignore what they do not know.
+        // Send the parameter names of all versions. Each version ignores those that it does not know.
         let query = [
             ("search", "accurate"),
             ("dataId", ""),
@@ -289,7 +293,8 @@ impl Source {
         self.pages(self.version.configs, &query, "pageItems").await
     }
 
-    /// Whether the server may decrypt `cipher-` configurations before returning them, as Nacos 2.1 to 2.5 do.
+    /// Returns whether the server may decrypt `cipher-` configurations before returning them, as Nacos 2.1 to
+    /// 2.5 do.
     async fn may_decrypt(&self) -> bool {
         if self.version.config_is_json {
             return false;
@@ -298,7 +303,7 @@ impl Source {
         !["1.", "2.0."].iter().any(|prefix| Fields(&state).text("version").starts_with(prefix))
     }
 
-    /// One of the configurations in a list, with the key that it is encrypted with.
+    /// Fetches a listed configuration, including its encrypted data key.
     pub(super) async fn config(&self, namespace: &str, listed: &Value) -> Result<Config, ImportError> {
         let listed = Fields(listed);
         let group = listed.given("groupName").unwrap_or(listed.text("group"));
@@ -339,13 +344,13 @@ impl Source {
         Ok(Config { group: group.to_owned(), data_id: data_id.to_owned(), content, about })
     }
 
-    /// The services of a namespace.
+    /// Lists the services of a namespace.
     pub(super) async fn services(&self, namespace: &str) -> Result<Vec<Value>, ImportError> {
         let query = [("namespaceId", namespace), (self.version.services_with, "true")];
         self.pages(self.version.services, &query, self.version.services_in).await
     }
 
-    /// The persistent instances of one of the services in a list.
+    /// Returns the persistent instances of a listed service.
     pub(super) async fn instances(&self, namespace: &str, listed: &Value) -> Result<Vec<Value>, ImportError> {
         let mut instances: Vec<Value> = if let Some(clusters) = listed["clusterMap"].as_object() {
             let hosts = clusters.values().flat_map(|cluster| Fields(cluster).list("hosts"));
@@ -357,8 +362,8 @@ impl Source {
         Ok(instances)
     }
 
-    /// All instances of a service in versions 1 and 2. Their clients are told only of those that are enabled; the
-    /// console lists all, but of one cluster at a time.
+    /// Fetches all instances of a service from Nacos 1 or 2. Their client API omits disabled instances, so
+    /// this uses the console API, which lists one Nacos cluster at a time.
     async fn instances_by_cluster(&self, namespace: &str, listed: &Value) -> Result<Vec<Value>, ImportError> {
         let (group, name) = name_of(listed);
         let service = format!("{group}@@{name}");
@@ -376,7 +381,7 @@ impl Source {
         Ok(instances)
     }
 
-    /// The settings of a listed service, and whether it also has a selector.
+    /// Fetches the settings of a listed service, and whether it also has a selector.
     pub(super) async fn settings(
         &self,
         namespace: &str,
@@ -398,12 +403,12 @@ mod tests {
     use std::convert::Infallible;
     use tokio::net::TcpListener;
 
-    /// How requests begin, and what is answered.
+    /// Pairs of a request-line prefix and the response body that the mock server returns for it.
     type Known = &'static [(&'static str, &'static str)];
 
     const LOGIN: &str = r#"{"accessToken":"t","tokenTtl":18000,"globalAdmin":true,"username":"nacos"}"#;
 
-    /// As version 2 answers.
+    /// The responses of Nacos 2.
     const SECOND: Known = &[
         ("POST /nacos/v1/auth/login", LOGIN),
         (
@@ -456,7 +461,7 @@ mod tests {
         ),
     ];
 
-    /// As version 3 answers.
+    /// The responses of Nacos 3.
     const THIRD: Known = &[
         ("POST /nacos/v3/auth/user/login", LOGIN),
         (
@@ -514,7 +519,7 @@ mod tests {
                 Some((_, body)) => (200, *body),
             };
         let answer = Response::builder().status(status);
-        // Where the version has them.
+        // Nacos 2 returns a configuration's metadata in headers.
         let answer = if asked.contains("/v1/cs/configs?dataId=a") {
             answer.header("Config-Type", "yaml").header("Encrypted-Data-Key", "k")
         } else {

@@ -18,7 +18,8 @@ use tokio::time::{Instant, sleep};
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const RENEWAL_INTERVAL: Duration = Duration::from_millis(LEASE_MS / 3);
 
-/// A wildcard address does not identify the gateway, so the host name replaces it where Linux provides one.
+/// Returns the address that identifies this gateway in reports. A wildcard address is replaced by the host
+/// name where Linux provides one.
 pub(crate) fn display_address(listen: SocketAddr) -> String {
     match std::fs::read_to_string("/proc/sys/kernel/hostname") {
         Ok(host) if listen.ip().is_unspecified() => format!("{}:{}", host.trim(), listen.port()),
@@ -26,7 +27,8 @@ pub(crate) fn display_address(listen: SocketAddr) -> String {
     }
 }
 
-/// Runs until it is dropped. A gateway without listeners or subscribers writes nothing.
+/// Reports listeners periodically, until the future is dropped. A gateway without listeners or subscribers
+/// writes nothing.
 pub(crate) async fn report(configs: Arc<Configs>, naming: Arc<Naming>, address: String) {
     let (gateway, mut log_interval) = (new_name(), LogInterval::default());
     let (mut reported, mut sequence, mut renewed) = (Reported::default(), 0, Instant::now());

@@ -1,4 +1,4 @@
-//! Services and instances, as the plugin `naming` has them in one group.
+//! Manages the services and instances in one `naming` group, which is called a registry.
 
 mod lease;
 mod news;
@@ -26,20 +26,20 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-/// An instance that was registered by its address, and where.
+/// The service, IP address and port of an instance that was registered by its address.
 type Registered = (ServiceName, String, u16);
 
-/// An instance that is silent for so long is looked up again if it beats after all.
+/// A cached heartbeat entry is evicted after this long without a heartbeat. A later heartbeat looks the
+/// instance up again.
 const SILENCE_MAX: Duration = Duration::from_secs(600);
 
-/// How an instance is heard of.
+/// The cached state of an instance that sends its heartbeats to this gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Beating {
-    /// Its number in the registry.
+    /// The instance's ID in the registry.
     number: u64,
-    /// The token by whose right it beats.
+    /// The ID of the token that was authorized to send the heartbeats.
     token: u64,
-    /// When it was last heard.
     heard: Instant,
     /// The heartbeat interval that the instance asked for.
     interval_ms: u64,
@@ -50,33 +50,33 @@ impl Beating {
         Self { number, token, heard: Instant::now(), interval_ms }
     }
 
-    /// Whether it is of use, when the registry does not know these numbers. It is only asked for those that were heard,
-    /// and says nothing of an instance that went silently.
+    /// Returns whether to keep this entry, given the IDs that the registry reported as unknown. The registry
+    /// reports only IDs with a recent heartbeat, so entries of silent instances must expire by age.
     fn is_current(&self, unknown: &[u64], now: Instant) -> bool {
         now.duration_since(self.heard) < SILENCE_MAX && !unknown.contains(&self.number)
     }
 }
 
-/// A registry, as clients of this gateway use it.
+/// The gateway's handle to one registry (a `naming` group), with its lease, subscribers and cached services.
 #[derive(Debug)]
 pub(crate) struct Naming {
-    /// The gateway, which does what nobody asks for.
+    /// The gateway's own identity, used for background work.
     itself: Arc<Identity>,
     group: String,
-    /// What of all data is here.
+    /// The namespaces that this group holds.
     part: Part,
     standing: watch::Sender<Standing>,
-    /// Somebody was told that the registry does not know the gateway.
+    /// Triggers an immediate keep-alive when the lease may have been lost.
     is_forgotten: Notify,
-    /// All gateways that are there, as far as was heard.
+    /// The names of all live gateways, as of the last keep-alive.
     gateways: Guarded<Vec<String>>,
-    /// Numbers of instances that were heard since that was last said.
+    /// The IDs of the instances that sent a heartbeat since the last keep-alive.
     heard: Guarded<BTreeSet<u64>>,
     beating: Guarded<HashMap<Registered, Beating>>,
     audience: Audience<ServiceName>,
-    /// The services that somebody subscribed to.
+    /// The cached views of the services that have subscribers.
     views: Guarded<HashMap<ServiceName, Arc<View>>>,
-    /// Which of them changed, and when to read them again.
+    /// The subscribed services that have changed, each with the time at which to read it again.
     due: Guarded<BTreeMap<ServiceName, Instant>>,
     is_due: Notify,
 }
@@ -99,7 +99,7 @@ impl Naming {
         }
     }
 
-    /// All gateways that are there, as far as was heard.
+    /// Returns the names of all live gateways, as of the last keep-alive.
     pub(crate) fn gateways(&self) -> Vec<String> {
         self.gateways.lock().clone()
     }
@@ -108,12 +108,12 @@ impl Naming {
         &self.audience
     }
 
-    /// Whether somebody may read, and perhaps write, what is here, as far as that can be told without the cluster.
+    /// Checks locally whether `identity` may read this group, and also write to it if `is_write` is set.
     fn lets(&self, identity: &Identity, writes: bool) -> bool {
         identity.may(writes, self.group.split('/').next().unwrap_or_default())
     }
 
-    /// What a client publishes of a service is this from now on.
+    /// Replaces the instances that a client publishes for `service`.
     pub(crate) async fn publish(
         &self,
         identity: &Identity,
@@ -121,7 +121,8 @@ impl Naming {
         service: &ServiceName,
         instances: Vec<Instance>,
     ) -> Result<(), Refusal> {
-        // Whoever begins anew in the meantime has to know of it.
+        // Record the instances first, so that they are republished if a new lease is acquired in the
+        // meantime.
         let before = connection.publishes(service, instances.clone());
         let operation = |gateway: String| Operation::Publish {
             gateway,
@@ -131,7 +132,8 @@ impl Naming {
         };
         match self.operate_as_gateway(identity, operation, Some(connection)).await {
             Ok(_) => Ok(()),
-            // What is taken back is not there.
+            // Without a lease, the registry has none of this gateway's instances, so there is nothing to
+            // withdraw.
             Err(refusal)
                 if instances.is_empty() && refusal.kind == Kind::OverQuota && self.no_room().is_some() =>
             {
@@ -144,7 +146,7 @@ impl Naming {
         }
     }
 
-    /// A client has gone, and all that it published goes, also what is on its way.
+    /// Deregisters all instances of a disconnected client, after its in-flight operations have finished.
     pub(crate) async fn close(&self, connection: &Connection) {
         connection.is_through().await;
         let (gateway, connection) = (self.name(), connection.number());
@@ -157,7 +159,7 @@ impl Naming {
         }
     }
 
-    /// Registers an instance by its address: persistent, or kept by beats.
+    /// Registers an instance by its address. Unless it is persistent, it must be kept alive by heartbeats.
     pub(crate) async fn register(
         &self,
         identity: &Identity,
@@ -222,7 +224,7 @@ impl Naming {
         ip: &str,
         port: u16,
     ) -> Result<Option<u64>, Refusal> {
-        // The registry cannot be told by this gateway, and perhaps by another one.
+        // This gateway cannot forward heartbeats, but another one may be able to.
         if let Some(refusal) = self.no_room() {
             return Err(Kind::Unavailable.because(refusal.message));
         }
@@ -250,7 +252,7 @@ impl Naming {
         Ok(Some(interval_ms))
     }
 
-    /// What a health check found.
+    /// Stores the result of a health check in the registry.
     pub(crate) async fn checked(
         &self,
         service: ServiceName,
@@ -260,7 +262,7 @@ impl Naming {
         self.operate(&self.itself, &Operation::Checked { service, address, healthy }).await.map(drop)
     }
 
-    /// Does an operation for somebody; one that the registry refuses is an error.
+    /// Executes an operation as `identity`. A refusal by the registry is returned as an error.
     pub(crate) async fn operate(
         &self,
         identity: &Identity,
@@ -272,7 +274,8 @@ impl Naming {
         }
     }
 
-    /// Does an operation under the gateway's name, which may have to be a new one.
+    /// Executes an operation that includes the gateway's name. If the lease was lost, retries under the new
+    /// name.
     async fn operate_as_gateway(
         &self,
         identity: &Identity,

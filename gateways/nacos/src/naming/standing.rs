@@ -1,41 +1,42 @@
-//! Whether the registry takes instances from this gateway.
+//! Tracks whether this gateway holds a lease in the registry, and can therefore register instances.
 //!
-//! It has to know a gateway before that publishes anything for its clients. Where the tenant has stored all that it
-//! may, nothing is added, and so no gateway either. Whoever reads needs none of that.
+//! A gateway needs a lease before it can publish instances for its clients. A tenant at its storage quota
+//! cannot add any data, including a lease. Reads need no lease.
 
 use super::Naming;
 use crate::refusal::{Kind, Refusal};
 
-/// Signs of life that fail in a row before clients are sent to other gateways. The registry keeps this one for longer,
-/// and what it knows is served meanwhile.
+/// The number of consecutive failed keep-alives after which the gateway reports that it is not ready. The
+/// lease lasts longer than that, and cached data is served meanwhile.
 const FAILURES_MAX: u32 = 3;
 
-/// What the registry makes of the gateway.
+/// The state of the gateway's lease in one registry.
 #[derive(Debug, Default)]
 pub(super) struct Standing {
-    /// What the gateway calls itself; empty until it has begun. It begins anew under another name when the registry has
-    /// given it up.
+    /// The gateway's name in the registry, or empty before the first lease. After losing a lease, the gateway
+    /// acquires a new one under a different name.
     pub(super) name: String,
-    /// Why it cannot begin, begin anew, or say that it is there.
+    /// The error that prevents the gateway from acquiring or renewing its lease.
     pub(super) refusal: Option<Refusal>,
-    /// How often in a row it could not say that it is there.
+    /// The number of consecutive failed keep-alives.
     failures: u32,
 }
 
 impl Standing {
-    /// The standing of a gateway that has begun under this name.
+    /// Returns the state of a lease that was just acquired under `name`.
     pub(super) fn begun(name: String) -> Self {
         Self { name, ..Self::default() }
     }
 
-    /// The registry was told that the gateway is there. Returns whether clients may come again.
+    /// Records a successful keep-alive. Returns whether this cleared an error, making the gateway ready
+    /// again.
     pub(super) fn has_said(&mut self) -> bool {
         self.failures = 0;
         self.refusal.take().is_some()
     }
 
-    /// The registry could not be told that the gateway is there. Returns whether clients are
-    /// sent to other gateways.
+    /// Records a failed keep-alive. Returns whether `FAILURES_MAX` is reached, so that the gateway is no
+    /// longer ready.
     pub(super) fn could_not_say(&mut self, refusal: Refusal) -> bool {
         self.failures = self.failures.saturating_add(1);
         let is_lasting = self.failures >= FAILURES_MAX;
@@ -55,26 +56,27 @@ impl Naming {
         self.standing.borrow().name.clone()
     }
 
-    /// Why the registry takes no instances from this gateway; none: it does.
+    /// Returns the reason why this gateway cannot register instances, or `None` if it can.
     pub(crate) fn refusal(&self) -> Option<Refusal> {
         let standing = self.standing.borrow();
         let unanswered = || Kind::Unavailable.because("the cluster has not responded yet");
         standing.refusal.clone().or_else(|| standing.name.is_empty().then(unanswered))
     }
 
-    /// Why the registry has no room for this gateway, if that is so. Then it has nothing of its clients.
+    /// Returns the quota error that prevents acquiring a lease, if any. In that case, the registry has no
+    /// instances from this gateway's clients.
     pub(super) fn no_room(&self) -> Option<Refusal> {
         self.standing.borrow().no_room().cloned()
     }
 
-    /// Waits until the gateway has another name than this one.
+    /// Waits until the gateway holds a lease under a name other than `name`.
     ///
     /// # Errors
-    /// When the registry has no room for it.
+    /// If the tenant's quota prevents a new lease.
     pub(super) async fn has_begun_anew(&self, name: &str) -> Result<(), Refusal> {
         self.is_forgotten.notify_one();
         let mut standing = self.standing.subscribe();
-        // The sender is there as long as this is.
+        // Cannot fail, because `self` owns the sender.
         standing.wait_for(|now| now.name != name || now.no_room().is_some()).await.ok();
         self.no_room().map_or(Ok(()), Err)
     }

@@ -1,4 +1,5 @@
-//! Operations on their way to the registry: those of each caller in order, once, and as many at a time as wait.
+//! Batches operations into commands for the registry. Each caller's operations are applied in order, and a
+//! session deduplicates retries.
 
 use crate::connections::{Connection, UnderWay};
 use crate::refusal::{Kind, Refusal};
@@ -7,25 +8,26 @@ use nacos_rules::naming::{Answer, Operation};
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 
-/// So many operations of a caller wait for the cluster; whoever has more is held.
+/// The capacity of a caller's queue. Further operations wait for free space.
 const OPERATIONS_MAX: usize = 4096;
-/// A command takes up no further operation once it has so many bytes, or so many operations.
+/// A batch is full once it reaches this size in bytes, or this number of operations.
 const COMMAND_BYTES: usize = 256 * 1024;
 const COMMAND_OPERATIONS_MAX: usize = 500;
 
-/// What an operation comes to.
+/// Receives the result of an operation.
 pub(super) type Answered = oneshot::Receiver<Result<Answer, Refusal>>;
 
-/// An operation that waits to be written.
+/// An operation that is queued for submission.
 #[derive(Debug)]
 struct Waiting {
     line: String,
     answer: oneshot::Sender<Result<Answer, Refusal>>,
-    /// It is left out once the client has gone whose it is.
+    /// The client connection that the operation belongs to, if any. The operation is skipped once that client
+    /// disconnects.
     client: Option<UnderWay>,
 }
 
-/// Takes the operations of one caller. What writes them ends with the last of its clones.
+/// Queues the operations of one caller. Its background task ends when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct Writer(mpsc::Sender<Waiting>);
 
@@ -43,22 +45,23 @@ fn next_batch(first: Waiting, queue: &mut mpsc::Receiver<Waiting>) -> Vec<Waitin
     batch
 }
 
-/// Writes what waits, one command behind the answer to the other.
+/// Submits the queued operations in batches, with one command in flight at a time.
 async fn write(submitter: Arc<Submitter>, mut queue: mpsc::Receiver<Waiting>) {
     while let Some(first) = queue.recv().await {
         let batch = next_batch(first, &mut queue);
         if batch.is_empty() {
             continue;
         }
-        // By itself each may be small enough, and a full registry takes what frees room, and what says that the gateway
-        // is there, but not beside what fills it.
+        // Retry a refused batch one operation at a time. Each may be small enough alone, and a registry at
+        // its quota accepts removals and keep-alives only if they are not batched with additions.
         for waiting in write_together(&submitter, batch).await {
             write_together(&submitter, vec![waiting]).await;
         }
     }
 }
 
-/// Writes some operations as one command. Returns them if they are refused for their size.
+/// Submits a batch as one command, and delivers the results. Returns the operations instead if a batch of
+/// several may have failed because of its size.
 async fn write_together(submitter: &Submitter, batch: Vec<Waiting>) -> Vec<Waiting> {
     let lines: Vec<&str> = batch.iter().map(|waiting| waiting.line.as_str()).collect();
     let answers = submitter.submit(lines.join("\n").into(), true).await;
@@ -75,7 +78,7 @@ async fn write_together(submitter: &Submitter, batch: Vec<Waiting>) -> Vec<Waiti
             (Ok(_), Some(line)) => read(line),
             (Ok(_), None) => Err(Kind::Internal.because("the registry's reply is incomplete")),
         };
-        // Whoever asked may be gone.
+        // The caller may have stopped waiting.
         let _ = waiting.answer.send(answer);
     }
     Vec::new()
@@ -88,7 +91,8 @@ impl Writer {
         Self(operations)
     }
 
-    /// Has an operation done behind all that came before, perhaps as part of what a client does.
+    /// Queues an operation after all earlier ones. `client` is the connection that the operation belongs to,
+    /// if any.
     pub(super) async fn enqueue(
         &self,
         operation: &Operation,
@@ -103,7 +107,7 @@ impl Writer {
         Ok(answered)
     }
 
-    /// What the registry makes of an operation.
+    /// Queues an operation, and waits for the registry's answer.
     pub(super) async fn answer(
         &self,
         operation: &Operation,

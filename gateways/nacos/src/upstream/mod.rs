@@ -1,4 +1,4 @@
-//! The cluster, as the gateway uses it: commands that are applied once, queries, and news of what changed.
+//! Accesses the Quorate cluster: deduplicated commands, queries and change notifications.
 
 mod follow;
 mod submit;
@@ -12,7 +12,8 @@ use bytes::Bytes;
 use quorate_client::{Client, Consistency, Outcome};
 use serde::Serialize;
 
-/// What a plugin made of a command or a query.
+/// Extracts the reply from the outcome of a command or query. A rejection or a trap becomes an internal
+/// error.
 pub(crate) fn reply(outcome: Outcome) -> Result<Bytes, Refusal> {
     match outcome {
         Outcome::Reply(reply) => Ok(reply),
@@ -26,13 +27,13 @@ pub(crate) fn reply(outcome: Outcome) -> Result<Bytes, Refusal> {
     }
 }
 
-/// Asks a group, which has seen all that was answered anywhere.
+/// Runs a linearizable query on a group, using the leader lease.
 pub(crate) async fn ask(client: &Client, group: &str, query: &impl Serialize) -> Result<Bytes, Refusal> {
     let request = serde_json::to_vec(query).map_err(|error| Kind::Internal.because(error.to_string()))?;
     reply(client.query(group, request, Consistency::Lease).await?.outcome)
 }
 
-/// Reads what a plugin answered.
+/// Parses a plugin's JSON reply.
 pub(crate) fn read<Answer: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<Answer, Refusal> {
     serde_json::from_slice(bytes).map_err(|error| {
         Kind::Internal.because(format!(

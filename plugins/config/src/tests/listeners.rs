@@ -1,7 +1,9 @@
+//! Tests of the listener summaries that gateways report, and of their leases.
+
 use super::*;
 use nacos_rules::listeners::{CLIENTS_MAX, LEASE_MS};
 
-/// A report of clients at these addresses, which all have the content `a`.
+/// Builds a report of clients at these addresses, which all have the content `a`.
 fn report(gateway: &str, sequence: u64, ips: &[&str]) -> Value {
     let md5 = format!("{:x}", md5::compute("a"));
     let clients: Vec<_> =

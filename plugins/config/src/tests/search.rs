@@ -1,6 +1,8 @@
+//! Tests of search filters and pagination.
+
 use super::*;
 
-/// The data IDs on each page.
+/// Runs a search to its end, and returns the data IDs on each page.
 fn pages(config: &mut Harness, mut search: Value) -> Vec<String> {
     let mut pages = Vec::new();
     loop {
