@@ -1,3 +1,5 @@
+//! Tracks which clients listen for changes to each configuration or service.
+
 use crate::connections::Connection;
 use crate::guarded::Guarded;
 use crate::profile::bounded;
@@ -8,12 +10,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::Notify;
 
-/// Who wants to hear of a change.
+/// A client that is waiting for change notifications.
 #[derive(Clone, Debug)]
 pub(crate) enum Listener {
-    /// It is pushed to a client.
+    /// A gRPC client, which receives pushes.
     Connection(Arc<Connection>),
-    /// It ends a long poll.
+    /// An HTTP long poll, which is woken by a change.
     Poll(Arc<Notify>),
 }
 
@@ -38,13 +40,14 @@ struct Members {
     revision: u64,
 }
 
-/// Shared by all audiences, so that reports can order configurations and services by age.
+/// Returns the next revision. All indexes share one counter, so that reports can order configurations and
+/// services by age.
 fn next_revision() -> u64 {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     NEXT.fetch_add(1, Ordering::Relaxed)
 }
 
-/// Who listens to which names.
+/// The listeners of each configuration name or service name.
 #[derive(Debug)]
 pub(crate) struct Audience<Name>(Guarded<HashMap<Name, Members>>);
 
@@ -53,7 +56,7 @@ impl<Name: Clone + Eq + Hash> Audience<Name> {
         Self(Guarded::new(HashMap::new()))
     }
 
-    /// Whoever has this number hears of the name from now on.
+    /// Adds a listener to `name`, replacing any listener with the same ID.
     pub(crate) fn enter(&self, name: &Name, number: u64, listener: Listener, presence: Presence) {
         let mut all = self.0.lock();
         let members = all.entry(name.clone()).or_default();
@@ -61,7 +64,7 @@ impl<Name: Clone + Eq + Hash> Audience<Name> {
         members.revision = next_revision();
     }
 
-    /// Returns whether nobody else is left.
+    /// Removes a listener, and returns whether `name` has no listeners left.
     pub(crate) fn leave(&self, name: &Name, number: u64) -> bool {
         let mut all = self.0.lock();
         let Some(Members { listeners, revision }) = all.get_mut(name) else { return true };
@@ -86,12 +89,12 @@ impl<Name: Clone + Eq + Hash> Audience<Name> {
         self.0.lock().get(name).into_iter().flat_map(|members| members.listeners.values()).map(part).collect()
     }
 
-    /// Each name with a revision that increases whenever a listener enters or leaves.
+    /// Returns each name with a revision that increases whenever a listener is added or removed.
     pub(crate) fn revisions<Key>(&self, key: impl Fn(Name) -> Key) -> Vec<(Key, u64)> {
         self.0.lock().iter().map(|(name, members)| (key(name.clone()), members.revision)).collect()
     }
 
-    /// Those of these names that somebody listens to; none given: all of them.
+    /// Filters `names` to those that have a listener. Given `None`, returns all names that have a listener.
     pub(crate) fn heard(&self, names: Option<Vec<Name>>) -> Vec<Name> {
         let all = self.0.lock();
         match names {

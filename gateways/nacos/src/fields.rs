@@ -1,4 +1,4 @@
-//! What clients write in JSON: any field may be missing, null, or of a related type.
+//! Reads request fields from JSON leniently: any field may be missing, null, or of a convertible type.
 
 use crate::refusal::{Kind, Refusal};
 use nacos_rules::naming::{Instance, ServiceName};
@@ -17,22 +17,22 @@ pub(crate) const COUNT_MAX: usize = 0x7fff_ffff;
 pub(crate) const INSTANCE_ID_KEY: &str = "preserved.instance.id";
 pub(crate) const DEFAULT_BEAT_INTERVAL_MS: u64 = 5_000;
 
-/// The fields of an object.
+/// Typed accessors for the fields of a JSON object.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Fields<'value>(pub(crate) &'value Value);
 
 impl<'value> Fields<'value> {
-    /// A text, if there is one.
+    /// Returns a string field, or `None` if it is missing or not a string.
     pub(crate) fn given(self, name: &str) -> Option<&'value str> {
         self.0[name].as_str()
     }
 
-    /// A text; an empty one when there is none.
+    /// Returns a string field, or an empty string if it is missing or not a string.
     pub(crate) fn text(self, name: &str) -> &'value str {
         self.given(name).unwrap_or_default()
     }
 
-    /// The first non-empty text among the aliases of a parameter.
+    /// Returns the first non-empty string among the aliases of a parameter.
     pub(crate) fn any(self, names: [&str; 2]) -> &'value str {
         names.into_iter().map(|name| self.text(name)).find(|text| !text.is_empty()).unwrap_or_default()
     }
@@ -82,7 +82,7 @@ impl<'value> Fields<'value> {
         Ok(())
     }
 
-    /// A boolean in any spelling that Nacos accepts.
+    /// Returns a boolean field, in any spelling that Nacos accepts.
     pub(crate) fn optional_flag(self, name: &str) -> Option<bool> {
         match &self.0[name] {
             Value::String(text) => match text.trim().to_ascii_lowercase().as_str() {
@@ -98,7 +98,7 @@ impl<'value> Fields<'value> {
         self.optional_flag(name).unwrap_or(default)
     }
 
-    /// The offset and size of the requested page.
+    /// Returns the offset and size of the requested page.
     pub(crate) fn page(self, default_size: usize, size_max: usize) -> (usize, usize) {
         let size = self.count("pageSize").unwrap_or(default_size).clamp(1, size_max);
         let skip = self.count("pageNo").unwrap_or(1).saturating_sub(1).saturating_mul(size);
@@ -112,7 +112,7 @@ impl<'value> Fields<'value> {
         }
     }
 
-    /// A number of things.
+    /// Returns a non-negative integer field, which may be given as a string.
     pub(crate) fn count(self, name: &str) -> Option<usize> {
         let number = match &self.0[name] {
             Value::String(text) => text.parse().ok(),
@@ -129,7 +129,7 @@ impl<'value> Fields<'value> {
         Fields(&self.0[name])
     }
 
-    /// The `metadata` field: an object, or text that contains JSON or `a=1,b=2`.
+    /// Returns the `metadata` field, which is an object, or a string that contains JSON or `a=1,b=2`.
     pub(crate) fn metadata(self) -> Result<BTreeMap<String, String>, Refusal> {
         let of_json = |value: &Value| (value.is_object() || value.is_null()).then(|| texts(value));
         let pair = |pair: &str| {
@@ -149,7 +149,7 @@ impl<'value> Fields<'value> {
     }
 }
 
-/// The texts of an object by name.
+/// Converts a JSON object to a map of strings, omitting null values.
 pub(crate) fn texts(value: &Value) -> BTreeMap<String, String> {
     let text = |value: &Value| match value {
         Value::Null => None,
@@ -164,7 +164,8 @@ pub(crate) fn or_default(text: &str, default: &str) -> String {
     if text.is_empty() { default.to_owned() } else { text.to_owned() }
 }
 
-/// The service that is meant. `group@@service` goes before the group that stands beside it.
+/// Builds and validates a service name. The group in `group@@service` takes precedence over the `group`
+/// argument.
 pub(crate) fn service_name(namespace: &str, group: &str, service: &str) -> Result<ServiceName, Refusal> {
     if service.is_empty() {
         return Err(Kind::Missing.because("Param 'serviceName' is required."));
@@ -184,7 +185,7 @@ pub(crate) fn port(number: Option<f64>) -> Result<u16, Refusal> {
     format!("{number}").parse().map_err(|_| Kind::Invalid.because(format!("{number} is not a valid port")))
 }
 
-/// An instance as clients write it.
+/// Parses and validates an instance in the JSON format of Nacos clients.
 pub(crate) fn instance(fields: Fields<'_>) -> Result<Instance, Refusal> {
     fields.check()?;
     let cluster = fields.any(["clusterName", "cluster"]);
@@ -210,13 +211,14 @@ pub(crate) fn instance(fields: Fields<'_>) -> Result<Instance, Refusal> {
     Ok(instance)
 }
 
-/// The heartbeat interval that an instance asks for.
+/// Returns the heartbeat interval in an instance's metadata, or the default.
 pub(crate) fn beat_interval_ms(metadata: &BTreeMap<String, String>) -> u64 {
     let interval = metadata.get("preserved.heart.beat.interval");
     interval.and_then(|text| text.parse().ok()).unwrap_or(DEFAULT_BEAT_INTERVAL_MS)
 }
 
-/// After how many seconds of silence an instance counts as unhealthy, and after how many it goes.
+/// Returns the seconds without a heartbeat after which an instance becomes unhealthy, and after which it is
+/// removed.
 pub(crate) fn patience(metadata: &BTreeMap<String, String>) -> Result<(u16, u16), Refusal> {
     let time = |name: &str, default: u64| {
         metadata.get(name).and_then(|text| text.parse::<u64>().ok()).unwrap_or(default)

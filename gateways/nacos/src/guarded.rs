@@ -1,7 +1,8 @@
+//! Provides a mutex that ignores poisoning.
+
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// A value that several threads change, each for a moment. None of them leaves it half changed, so one that
-/// panicked does no harm.
+/// A mutex for short critical sections. No holder leaves the value partly updated, so poisoning is ignored.
 #[derive(Debug, Default)]
 pub(crate) struct Guarded<T>(Mutex<T>);
 

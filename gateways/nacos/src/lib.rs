@@ -1,8 +1,8 @@
-//! Serves clients of Nacos from a Quorate cluster.
+//! Serves Nacos clients from a Quorate cluster.
 //!
-//! The gateway is an ordinary client of Quorate. What is replicated belongs to the plugins `naming` and `config`;
-//! connections, pushes, long polls and health checks are the gateway's. Any number of them run side by side, and
-//! none has state that matters.
+//! The gateway is an ordinary Quorate client. The replicated state belongs to the `naming` and `config`
+//! plugins, while the gateway handles connections, pushes, long polls and health checks. It has no durable
+//! state, so any number of gateways can run concurrently.
 
 mod arguments;
 mod audience;
@@ -40,7 +40,7 @@ mod upstream;
 pub use http::fuzz;
 pub use program::{command, main};
 
-/// What Nacos' clients send over gRPC.
+/// The generated messages and services of the Nacos gRPC protocol.
 #[allow(clippy::all, missing_docs, non_camel_case_types, unreachable_pub, unused_qualifications)]
 pub mod wire {
     include!(concat!(env!("OUT_DIR"), "/_.rs"));

@@ -1,7 +1,9 @@
+//! Parses and matches IP networks in CIDR notation.
+
 use std::net::IpAddr;
 use std::str::FromStr;
 
-/// A range of addresses, such as `10.0.0.0/8`.
+/// An IP network, such as `10.0.0.0/8`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Network {
     first: IpAddr,
@@ -9,7 +11,6 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    /// Whether an address is in it.
     #[must_use]
     pub(crate) fn contains(&self, address: IpAddr) -> bool {
         match (self.first, address) {

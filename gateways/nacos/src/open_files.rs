@@ -1,14 +1,15 @@
-//! The files that this process may have open: each connection takes one. Whoever is one too many for them is not even
-//! heard, so there are always some left.
+//! Fits the connection limit to the process's open file limit. Without a free file descriptor, a connection
+//! cannot even be accepted and refused, so some are held in reserve.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Files for all else: connections to nodes, and those that are refused. At most, and the part of all files.
+/// The reserve of file descriptors for connections to nodes and for refused connections: a quarter of the
+/// limit, up to this maximum.
 const OTHER_FILES_MAX: u64 = 2048;
 const OTHER_FILES_PART: u64 = 4;
 
-/// Has the system allow the files that so many connections over gRPC and as many over HTTP take. Returns how many there
-/// may be of each.
+/// Raises the open file limit, as far as permitted, to fit `connections` each for gRPC and HTTP. Returns the
+/// achievable limit per protocol.
 pub(crate) fn allow(connections: usize) -> usize {
     let limit = getrlimit(Resource::Nofile);
     let allowed = limit.current.unwrap_or(u64::MAX);
@@ -18,7 +19,7 @@ pub(crate) fn allow(connections: usize) -> usize {
     share(if is_raised { wanted } else { allowed }).min(connections)
 }
 
-/// How many connections there may be of each protocol.
+/// Returns how many connections of each protocol fit within a limit of `files`.
 fn share(files: u64) -> usize {
     let others = (files / OTHER_FILES_PART).min(OTHER_FILES_MAX);
     usize::try_from((files - others) / 2).unwrap_or(usize::MAX)

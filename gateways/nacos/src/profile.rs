@@ -17,13 +17,14 @@ pub(crate) fn bounded(text: &str) -> String {
     mask_tokens(text).chars().take(TEXT_CHARACTERS_MAX).collect()
 }
 
-/// As in Nacos, the stated address takes precedence, because the socket's may be that of a load balancer.
+/// Builds the labels that select a gray release. As in Nacos, the IP address that the client reports takes
+/// precedence, because the socket's may be that of a load balancer.
 fn labels(stated_ip: &str, remote: SocketAddr, tag: &str) -> Labels {
     let ip = canonical_ip(stated_ip).unwrap_or_else(|| remote.ip().to_canonical().to_string());
     Labels { ip, tag: bounded(tag) }
 }
 
-/// The profile in a `ConnectionSetupRequest`.
+/// Reads the profile in a `ConnectionSetupRequest`.
 pub(crate) fn of_setup(setup: Fields<'_>, stated_ip: &str, remote: SocketAddr) -> Profile {
     let own = setup.inner("labels");
     Profile {

@@ -1,4 +1,4 @@
-//! Why something is not done, in the words of each protocol.
+//! Defines the gateway's request errors, and maps them to the error codes of each Nacos protocol.
 
 use crate::upgrade;
 use nacos_rules::{config, naming};
@@ -6,7 +6,7 @@ use quorate_client::mask_tokens;
 use quorate_client::{ClientError, reason};
 use tonic::Code;
 
-/// What a client asked for was not done.
+/// An error returned to a Nacos client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub(crate) struct Refusal {
@@ -14,14 +14,14 @@ pub(crate) struct Refusal {
     pub(crate) message: String,
 }
 
-/// The kinds of refusals.
+/// The category of a refusal, which determines its error codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// A parameter is not given.
+    /// A required parameter is missing.
     Missing,
-    /// A parameter cannot be, or does not fit to what is there.
+    /// A parameter is invalid, or conflicts with the current state.
     Invalid,
-    /// A content or a body is above its limit.
+    /// A configuration's content or a request body exceeds its size limit.
     TooLarge,
     /// The format or charset of a body is not supported.
     MediaType,
@@ -31,30 +31,30 @@ pub(crate) enum Kind {
     NoSuchService,
     NoSuchInstance,
     NoSuchNamespace,
-    /// The tenant has all that it may.
+    /// The tenant has reached a quota.
     OverQuota,
-    /// The config has another content than the caller believes.
+    /// A precondition failed, such as a compare-and-set against a different MD5.
     OtherMd5,
-    /// The caller has no right to that, or has to log in.
+    /// The caller is not authenticated, or lacks permission.
     Forbidden,
-    /// The gateway does not do that.
+    /// The gateway does not support the feature.
     NotServed,
-    /// Nothing is at this path.
+    /// No handler exists for the HTTP method and path.
     NoSuchPath,
-    /// The cluster has not answered in time, or takes nothing for now.
+    /// The cluster did not respond in time, or temporarily refuses requests.
     Unavailable,
-    /// A defect.
+    /// An unexpected failure in the gateway or a plugin.
     Internal,
 }
 
-/// How the protocols name a refusal.
+/// The codes that represent a refusal in each protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Codes {
-    /// `errorCode` over gRPC.
+    /// The `errorCode` field of a gRPC response.
     pub(crate) grpc: u16,
-    /// The status of HTTP.
+    /// The HTTP status code.
     pub(crate) http: u16,
-    /// `code` in the answers of HTTP v2 and v3.
+    /// The `code` field in responses of the HTTP API versions 2 and 3.
     pub(crate) api: u32,
 }
 
@@ -70,7 +70,7 @@ impl Kind {
             Self::NoSuchService => (400, 400, 21008),
             Self::NoSuchInstance => (404, 404, 21003),
             Self::NoSuchNamespace => (404, 404, 22001),
-            // As servers of Nacos say that a namespace is full.
+            // The codes with which Nacos servers report that a namespace is over its quota.
             Self::OverQuota => (503, 429, 5033),
             Self::OtherMd5 => (409, 500, 20006),
             Self::Forbidden => (403, 403, 10001),
@@ -87,7 +87,7 @@ impl Kind {
     }
 }
 
-/// Whether the cluster refuses whoever asks, or what that one may not do.
+/// Returns whether the cluster refused a request as unauthenticated or unauthorized.
 pub(crate) fn is_of_rights(error: &ClientError) -> bool {
     matches!(error.code, Code::Unauthenticated | Code::PermissionDenied)
 }

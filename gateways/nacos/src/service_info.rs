@@ -1,4 +1,4 @@
-//! A service as clients read it.
+//! Formats services and instances as the JSON that Nacos clients expect.
 
 use crate::fields::INSTANCE_ID_KEY;
 use nacos_rules::naming::{Instance, ServiceName, View};
@@ -6,11 +6,11 @@ use nacos_rules::{Selected, select};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// How long clients that are pushed to may use an answer, and how long those that only ask.
+/// The `cacheMillis` reported to gRPC clients, which receive pushes, and to HTTP clients, which poll.
 pub(crate) const PUSHED_CACHE_MS: u64 = 10_000;
 pub(crate) const ASKED_CACHE_MS: u64 = 3_000;
 
-/// The names in a list such as `a,b`.
+/// Parses a comma-separated list of Nacos cluster names.
 pub(crate) fn clusters(text: &str) -> Vec<String> {
     text.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect()
 }
@@ -25,7 +25,7 @@ pub(crate) fn instance_id(service: &ServiceName, instance: &Instance) -> String 
     own.unwrap_or_else(|| format!("{ip}#{port}#{cluster}#{}", grouped(service)))
 }
 
-/// The metadata that the client registered.
+/// Returns the metadata that the client registered, without the entry that stores its instance ID.
 pub(crate) fn metadata(instance: &Instance) -> BTreeMap<&String, &String> {
     instance.metadata.iter().filter(|(key, _)| *key != INSTANCE_ID_KEY).collect()
 }
@@ -47,8 +47,8 @@ pub(crate) fn host(view: &View, instance: &Instance) -> Value {
     })
 }
 
-/// What a subscriber sees. `clusters` are given back as they were asked for: some clients keep the answer under a
-/// key that contains them.
+/// Builds a service's `serviceInfo` object. `clusters` is echoed unchanged, because some clients use it in
+/// their cache key.
 pub(crate) fn service_info(
     view: &View,
     name: &str,

@@ -1,4 +1,4 @@
-//! Files with a token or a password, as people save them.
+//! Reads token and password files, tolerating the byte-order marks and line endings that editors add.
 
 use std::{
     fs::File,
@@ -6,17 +6,17 @@ use std::{
     path::Path,
 };
 
-/// No such file is larger.
+/// The size limit of a token or password file.
 const FILE_BYTES_MAX: u64 = 4096;
 
-/// What tools put before text in UTF-8, and in UTF-16 of either order.
+/// The byte-order marks of UTF-8, and of UTF-16 in both byte orders.
 const MARK: &[u8] = "\u{feff}".as_bytes();
 const MARKS_OF_UTF_16: [&[u8]; 2] = [b"\xff\xfe", b"\xfe\xff"];
 
-/// The text of a file, without the mark that some tools put before it and without spaces and line ends behind it.
+/// Reads a file's text, without a leading byte-order mark or trailing whitespace.
 ///
 /// # Errors
-/// If the file cannot be read, is too large, or is not in UTF-8.
+/// If the file cannot be read, is too large, or is not UTF-8.
 pub(crate) fn read(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;

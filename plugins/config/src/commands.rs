@@ -1,4 +1,4 @@
-//! What a command does. One that is refused has changed nothing.
+//! Dispatches commands. A refused command changes nothing.
 
 use crate::configs::{Configs, Precondition};
 use nacos_rules::config::{Answer, Command, Refused};

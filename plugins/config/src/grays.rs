@@ -7,7 +7,7 @@ use nacos_rules::config::{About, Answer, By, ConfigName, Head, Refusal, Refused}
 use nacos_rules::gray::{GRAYS_MAX, Gray, GrayName, Labels, Rule};
 use quorate_guest::StoreView;
 
-/// A configuration's gray releases in order of precedence: the beta release sorts before the tags.
+/// Returns a configuration's gray releases in order of precedence: the beta release sorts before the tags.
 pub(crate) fn all(store: &StoreView, config: &ConfigName) -> Vec<Gray> {
     store.prefix(keys::grays(config)).filter_map(|pair| parse(&pair.value)).collect()
 }
@@ -20,7 +20,7 @@ pub(crate) fn selects(head: &Head, client: &Labels) -> bool {
     head.gray.as_ref().is_some_and(|rule| rule.matches(client))
 }
 
-/// The version that a client receives. Uses point reads, because every listener's check runs it.
+/// Returns the version that a client receives. Uses point reads, because every listener's check runs it.
 pub(crate) fn resolve(store: &StoreView, config: &ConfigName, client: Option<&Labels>) -> Option<Head> {
     let gray = client.and_then(|client| {
         let tag = (!client.tag.is_empty()).then(|| GrayName::Tag(client.tag.clone()));

@@ -1,21 +1,21 @@
-//! Where in the store things are. Parts of keys end with a zero byte, which no name has; numbers have the highest
-//! byte first. CONFIG is namespace, group and data id.
+//! Defines the layout of the store. Each part of a key ends with a zero byte, which no name contains, and
+//! numbers are big-endian. CONFIG stands for the namespace, group and data ID.
 //!
-//! | key | value |
+//! | Key | Value |
 //! | --- | --- |
-//! | `t` | `Clock` |
+//! | `t` | `Globals` |
 //! | `c` CONFIG | `Head` |
-//! | `v` CONFIG | the content, apart so that lists never read it |
-//! | `h` CONFIG, id | an entry of the history: `Past`, a line end, the content |
-//! | `k` CONFIG | `Kept`: how much history there is |
-//! | `x` time, id | `Old`: the entry that is to be forgotten 30 days later |
+//! | `v` CONFIG | the content, stored separately so that listings never read it |
+//! | `h` CONFIG, ID | a history entry: `Past`, a newline, the content |
+//! | `k` CONFIG | `HistorySize` |
+//! | `x` time, ID | `HistoryExpiry`: the history entry that expires 30 days after that time |
 //! | `g` CONFIG, gray name | `Gray` |
 //! | `v` CONFIG, gray name | the content of a gray release |
 //! | `a` gateway | the gateway's `Lease` |
-//! | `l` gateway, subject as JSON | the gateway's listeners: `Counts`, a line end, a list of `Client` |
+//! | `l` gateway, subject as JSON | the gateway's listeners: `Counts`, a newline, a list of `Client` |
 //! | `d` namespace | `Namespace` |
-//! | `q` namespace | how many configurations it has |
-//! | `r` | what changed: see the crate `change-index` |
+//! | `q` namespace | the number of configurations in the namespace |
+//! | `r` | the change index: see the `change-index` crate |
 
 use crate::record::line;
 use nacos_rules::config::{ConfigName, Head};
@@ -31,7 +31,7 @@ pub(crate) const OLD: &[u8] = b"x";
 pub(crate) const NAMESPACES: &[u8] = b"d";
 pub(crate) const COUNTS: &[u8] = b"q";
 
-/// The key of a configuration, without its kind: for the index of changes, too.
+/// Returns CONFIG, the key of a configuration without a table prefix. The change index uses it too.
 pub(crate) fn name(config: &ConfigName) -> Vec<u8> {
     let ConfigName { namespace, group, data_id } = config;
     [namespace.as_bytes(), &[0], group.as_bytes(), &[0], data_id.as_bytes(), &[0]].concat()
@@ -41,23 +41,23 @@ pub(crate) fn head(config: &ConfigName) -> Vec<u8> {
     [HEADS, &name(config)].concat()
 }
 
-/// The configuration in a key that starts with a letter and CONFIG.
+/// Parses the configuration name from a key that starts with a table prefix and CONFIG.
 pub(crate) fn read_name(key: &[u8]) -> Option<ConfigName> {
     let mut parts = str::from_utf8(key.get(1..)?).ok()?.split('\0').map(str::to_owned);
     Some(ConfigName { namespace: parts.next()?, group: parts.next()?, data_id: parts.next()? })
 }
 
-/// The prefix of a namespace's rows in a table.
+/// Returns the prefix of a namespace's rows in a table.
 pub(crate) fn in_namespace(table: &[u8], namespace: &str) -> Vec<u8> {
     [table, namespace.as_bytes(), &[0]].concat()
 }
 
-/// A key after all of a configuration's rows in a table. UTF-8 never contains 0xff.
+/// Returns a key that sorts after all of a configuration's rows in a table. UTF-8 never contains 0xff.
 pub(crate) fn after(table: &[u8], config: &ConfigName) -> Vec<u8> {
     [table, &name(config), &[0xff]].concat()
 }
 
-/// CONFIG, followed by the name of the gray release if the head belongs to one.
+/// Returns CONFIG, followed by the name of the gray release if the head belongs to one.
 pub(crate) fn version(head: &Head) -> Vec<u8> {
     let gray = head.gray.as_ref().map(|rule| rule.name().to_string()).unwrap_or_default();
     [name(&head.config), gray.into_bytes()].concat()
@@ -67,7 +67,7 @@ pub(crate) fn content_of(head: &Head) -> Vec<u8> {
     [b"v", &version(head)[..]].concat()
 }
 
-/// The prefix of a configuration's gray releases.
+/// Returns the prefix of a configuration's gray releases.
 pub(crate) fn grays(config: &ConfigName) -> Vec<u8> {
     [GRAYS, &name(config)].concat()
 }
@@ -80,7 +80,7 @@ pub(crate) fn lease(gateway: &str) -> Vec<u8> {
     [LEASES, gateway.as_bytes()].concat()
 }
 
-/// The prefix of a gateway's summaries.
+/// Returns the prefix of a gateway's listener summaries.
 pub(crate) fn summaries(gateway: &str) -> Vec<u8> {
     [b"l", gateway.as_bytes(), &[0]].concat()
 }
@@ -89,7 +89,7 @@ pub(crate) fn summary(gateway: &str, subject: &Subject) -> Vec<u8> {
     [summaries(gateway), line(subject).into_bytes()].concat()
 }
 
-/// Before the history of a configuration.
+/// Returns the prefix of a configuration's history entries.
 pub(crate) fn history(config: &ConfigName) -> Vec<u8> {
     [b"h", &name(config)[..]].concat()
 }
@@ -114,7 +114,7 @@ pub(crate) fn count(namespace: &str) -> Vec<u8> {
     [COUNTS, namespace.as_bytes()].concat()
 }
 
-/// The number behind the first letter of a key.
+/// Reads the big-endian timestamp that follows the table prefix of an expiry key.
 pub(crate) fn read_number(key: &[u8]) -> u64 {
     key.get(1..9).and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_be_bytes)
 }

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) const TIMER: u64 = 1;
 const GATEWAYS_MAX: usize = 256;
 const ADDRESS_BYTES_MAX: usize = 300;
-/// A reply lists the clients of no further gateway once it has this many.
+/// Once a reply lists this many clients, the clients of further gateways are omitted.
 const LISTED_MAX: usize = 1000;
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -1,4 +1,4 @@
-//! What may be asked.
+//! Answers the plugin's queries.
 
 use crate::record::{Clock, Kept, line, past, read};
 use crate::{grays, keys, listeners, namespaces, search, split};
@@ -6,9 +6,9 @@ use nacos_rules::config::{ConfigName, Head, History, Past, Query};
 use quorate_guest::StoreView;
 use std::collections::BTreeSet;
 
-/// So many entries of a history are named at once.
+/// The maximum number of history entries in one reply.
 const ENTRIES_PER_ANSWER_MAX: usize = 500;
-/// Entries may be large, so few are read at a time.
+/// The page size for scans of the history. It is small because entries may be large.
 const HISTORY_PAGE: u32 = 4;
 
 pub(crate) fn answer(store: &StoreView, query: Query) -> Vec<u8> {
@@ -34,7 +34,7 @@ pub(crate) fn answer(store: &StoreView, query: Query) -> Vec<u8> {
         Query::Changes { since } => {
             let clock: Clock = read(store, keys::CLOCK).unwrap_or_default();
             let mut changes = clock.revisions.since::<ConfigName>(store, since);
-            // Each gray release has its own row in the index.
+            // Remove duplicates, because each gray release has its own row in the index.
             let mut seen = BTreeSet::new();
             changes.names.retain(|name| seen.insert(name.clone()));
             line(&changes).into_bytes()

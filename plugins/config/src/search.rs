@@ -19,7 +19,7 @@ struct Scan<'query> {
 }
 
 impl Scan<'_> {
-    /// The version that a scanned row refers to, if it matches.
+    /// Returns the version that a scanned row refers to, if it matches the search.
     fn matching(&mut self, config: &ConfigName, value: &[u8]) -> Option<Head> {
         let (store, search) = (self.store, self.search);
         if !is_like(&config.data_id, &search.data_id) || !is_like(&config.group, &search.group) {

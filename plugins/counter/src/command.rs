@@ -1,8 +1,8 @@
-//! What a person may type.
+//! Parses the counter's text commands and queries.
 
 use std::str;
 
-/// What changes the counter.
+/// A request that goes through the log and can change the counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Command {
     Add(u64),
@@ -11,7 +11,7 @@ pub(crate) enum Command {
     Trap,
 }
 
-/// What asks it.
+/// A read-only request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Query {
     Get,
@@ -46,7 +46,7 @@ fn words(bytes: &[u8]) -> Result<Vec<&str>, String> {
 }
 
 fn number(word: &str) -> Result<u64, String> {
-    // The parser also takes a plus sign; one way to write a number is enough.
+    // `parse` also accepts a leading plus sign, which is rejected here so that only digits are valid.
     let digits = word.bytes().all(|byte| byte.is_ascii_digit());
     let number = if digits { word.parse().ok() } else { None };
     number.ok_or_else(|| format!("not a whole number from 0 to {}: {word}", u64::MAX))

@@ -1,21 +1,21 @@
-//! What the counter keeps, and how it is saved.
+//! Defines the counter's state and its snapshot format.
 
 use std::collections::VecDeque;
 use std::fmt::Write as _;
 use std::io::{self, Read, Write};
 
-/// How many changes of leader are kept; older ones are forgotten.
+/// The number of leader changes that are retained. Older ones are dropped.
 pub(crate) const LEADERS_MAX: usize = 100;
 
-/// The version of the saved form: `QCNT`, then this number.
+/// The version of the snapshot format, which follows the magic bytes `QCNT`.
 const FORMAT: u32 = 1;
 const MAGIC: [u8; 4] = *b"QCNT";
 
-/// That some replica came to lead.
+/// The start of a leader's term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Leader {
     pub(crate) term: u64,
-    /// The entry that says so.
+    /// The index of the log entry that recorded the change.
     pub(crate) index: u64,
 }
 
@@ -26,7 +26,7 @@ pub(crate) struct State {
 }
 
 impl State {
-    /// Keeps a change of leader. A term has one leader, so a repeat is not kept.
+    /// Records a leader change. A term has one leader, so a repeated term is ignored.
     pub(crate) fn note(&mut self, leader: Leader) {
         if self.leaders.iter().any(|known| known.term == leader.term) {
             return;
@@ -37,7 +37,7 @@ impl State {
         self.leaders.push_back(leader);
     }
 
-    /// One line a change, the oldest first.
+    /// Formats the leader changes one per line, oldest first.
     pub(crate) fn leaders_text(&self) -> String {
         let mut text = String::new();
         for Leader { term, index } in &self.leaders {

@@ -1,5 +1,5 @@
-//! Who asks for something, and by what right. Whatever a caller asks for is asked of the cluster with the caller's
-//! own token, so the cluster decides; only what nobody asked for is done with the gateway's.
+//! Authenticates callers by their tokens. A caller's requests are forwarded with the caller's own token, so
+//! the cluster authorizes them. Only background work uses the gateway's token.
 
 mod identity;
 mod secret;
@@ -19,44 +19,45 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// How often it is looked whether tokens are still of use. One that is not must end what it has open within five
-/// seconds, as at a node.
+/// How often cached tokens are revalidated. As on a node, a revoked token must lose its open connections
+/// within five seconds.
 const PERIOD: Duration = Duration::from_secs(2);
-/// Whoever asks for nothing for so long, and has no connection, is forgotten.
+/// An identity without a connection is evicted from the cache after this long without a request.
 const IDLE: Duration = Duration::from_secs(600);
 
-/// Somebody who asks for something.
+/// The sender of a request.
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
     pub(crate) identity: Arc<Identity>,
-    /// The name that the client gives its user.
+    /// The user name that the client claims, which is not verified.
     pub(crate) user: String,
-    /// The address that the request came from.
+    /// The IP address that the request came from.
     pub(crate) ip: String,
 }
 
 impl From<Caller> for By {
-    /// A token's name is certain, and what a client says of itself is not.
+    /// Prefers the token's name, which is verified, to the user name that the client claims.
     fn from(Caller { identity, user, ip }: Caller) -> Self {
         Self { user: identity.name().unwrap_or(&mask_tokens(&user)).to_owned(), ip }
     }
 }
 
-/// Everybody who asks, by the tokens that they show.
+/// The identities of all callers, cached by token.
 #[derive(Debug)]
 pub(crate) struct Callers {
     nodes: Nodes,
-    /// The gateway.
+    /// The gateway's own identity.
     itself: Arc<Identity>,
-    /// Whoever shows no token.
+    /// The identity shared by all callers without a token.
     anyone: Arc<Identity>,
-    /// Whether the cluster refuses whoever shows no token, once that was asked.
+    /// Whether the cluster refuses callers without a token, or `None` until that has been checked.
     refuses_anyone: Guarded<Option<bool>>,
     known: Guarded<HashMap<SecretDigest, Arc<Identity>>>,
 }
 
 impl Callers {
-    /// The callers of a gateway with this token of its own, in the cluster of these nodes.
+    /// Creates an empty cache for the cluster at `nodes`. `gateway_token` is the gateway's own token, if it
+    /// has one.
     pub(crate) fn new(nodes: Nodes, own: Option<&Secret>) -> Result<Self, ClientError> {
         let itself = Identity::new(nodes.client()?, None);
         let anyone = match own {
@@ -69,13 +70,12 @@ impl Callers {
         Ok(Self { nodes, itself, anyone, refuses_anyone: Guarded::default(), known: Guarded::default() })
     }
 
-    /// The gateway.
     pub(crate) fn itself(&self) -> &Arc<Identity> {
         &self.itself
     }
 
-    /// Whoever shows this. As for the cluster's nodes, a text that is not meant to be a token of theirs is none: an
-    /// open cluster serves clients whatever they log in with.
+    /// Returns the identity for a credential. As on a node, a credential without the token prefix counts as
+    /// absent, so that a cluster without authentication serves clients regardless of their login.
     pub(crate) async fn find(&self, shown: Option<&str>) -> Result<Arc<Identity>, Refusal> {
         let Some(text) = shown.filter(|text| Secret::is_token(text)) else {
             return self.anyone().await;
@@ -114,12 +114,12 @@ impl Callers {
         Ok(self.anyone.clone())
     }
 
-    /// Whether the gateway has a token of its own.
+    /// Returns whether the gateway has its own token.
     fn has_token(&self) -> bool {
         !Arc::ptr_eq(&self.anyone, &self.itself)
     }
 
-    /// Whoever logs in with this password, which is a token, and the name of that.
+    /// Authenticates a login. The password is a token, and the user name must be that token's name.
     pub(crate) async fn log_in(&self, user: &str, password: &str) -> Result<Arc<Identity>, Refusal> {
         let wrong = || {
             Kind::Forbidden
@@ -132,7 +132,7 @@ impl Callers {
         match identity.name() {
             Some(name) if name == user => Ok(identity),
             Some(_) => Err(wrong()),
-            // An open cluster has no users.
+            // A cluster without authentication has no users, so it accepts any login.
             None => match identity.client().caller().await {
                 Err(error) if is_of_rights(&error) => Err(wrong()),
                 Ok(_) | Err(_) => Ok(identity),
@@ -140,14 +140,15 @@ impl Callers {
         }
     }
 
-    /// Looks whether tokens that were shown are still of use, and sends away who has shown one that is not, or of less
-    /// than before; for ever.
+    /// Revalidates cached tokens periodically, and disconnects clients whose token is invalid or has lost
+    /// permissions. Never returns.
     pub(crate) async fn keep_current(&self, connections: &Connections) {
         let mut ticks = interval(PERIOD);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            // A cluster that is about to ask for tokens lists who calls without one: it is asked only for others.
+            // A cluster that is about to require tokens lists its anonymous callers, so check anonymously
+            // only while there are anonymous clients.
             let is_used = Arc::strong_count(&self.anyone) > 1 || self.anyone.was_used_within(2 * PERIOD);
             if is_used && self.has_token() {
                 let is_refused = self.is_refused(&self.anyone, connections).await;
@@ -155,7 +156,7 @@ impl Callers {
             }
             let known: Vec<_> = self.known.lock().iter().map(|(token, one)| (*token, one.clone())).collect();
             for (token, identity) in known {
-                // Beside this one and the map, those of connections and of requests.
+                // Any reference other than this clone and the map's belongs to a connection or a request.
                 let is_held = Arc::strong_count(&identity) > 2;
                 if self.is_refused(&identity, connections).await
                     || !is_held && !identity.was_used_within(IDLE)
@@ -166,7 +167,8 @@ impl Callers {
         }
     }
 
-    /// Whether the cluster refuses somebody, or what it let that one do before, who then hears of nothing any more.
+    /// Returns whether the cluster now refuses the identity or has reduced its permissions. If so, closes its
+    /// connections.
     async fn is_refused(&self, identity: &Arc<Identity>, connections: &Connections) -> bool {
         let is_refused = match identity.client().caller().await {
             Ok(token) => token.is_some_and(|token| identity.takes_weaker_role(token.role())),

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// Part of the message with which version 1 of the plugin rejects a client's labels.
 const LABELS_REJECTED: &str = "unknown field `client`";
 
-/// The rule in a request to publish. Empty parameters count as absent.
+/// Returns the gray release rule in a publish request. Empty parameters count as absent.
 pub(crate) fn requested_rule(is_beta: bool, beta_ips: &str, tag: &str) -> Result<Option<Rule>, Refusal> {
     if is_beta && beta_ips.is_empty() {
         return Err(Kind::Missing.because("A beta release requires 'betaIps'."));
@@ -24,7 +24,7 @@ pub(crate) fn requested_rule(is_beta: bool, beta_ips: &str, tag: &str) -> Result
     rule.normalized().map(Some).map_err(|why| Kind::Invalid.because(why))
 }
 
-/// The release that a request names.
+/// Returns the gray release that a request names, if any.
 pub(crate) fn requested_name(is_beta: bool, beta_ips: &str, tag: &str) -> Result<Option<GrayName>, Refusal> {
     if !is_beta && !beta_ips.is_empty() {
         return Err(Kind::Invalid.because("'betaIps' applies only to publishing; pass beta=true instead."));

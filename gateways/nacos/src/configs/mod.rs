@@ -1,4 +1,4 @@
-//! Configurations, as the plugin `config` has them in one group.
+//! Reads and writes the configurations in one `config` group, and notifies listeners of changes.
 
 pub(crate) mod gray;
 mod held;
@@ -21,20 +21,20 @@ use nacos_rules::search::Search;
 use std::sync::Arc;
 use tokio::sync::Notify;
 
-/// So many md5s are asked for at a time.
+/// The maximum number of MD5 hashes requested in one query.
 const MD5S_PER_QUERY: usize = 500;
 
-/// The configurations, as clients of this gateway use them.
+/// The gateway's handle to one `config` group, with the local clients that listen to it.
 #[derive(Debug)]
 pub(crate) struct Configs {
-    /// The gateway, which hears what changes.
+    /// The gateway's own identity, used to watch for changes and to report listeners.
     itself: Arc<Identity>,
     group: String,
     audience: Audience<ConfigName>,
     gray_support: gray::Support,
 }
 
-/// A line and what stands behind it.
+/// Splits `bytes` into its first line and the remainder.
 fn split(bytes: &Bytes) -> (Bytes, Bytes) {
     match bytes.iter().position(|byte| *byte == b'\n') {
         Some(end) => (bytes.slice(..end), bytes.slice(end + 1..)),
@@ -100,7 +100,7 @@ impl Configs {
             let why = format!("the content is {} bytes; the limit is {CONTENT_BYTES_MAX}", content.len());
             return Err(Kind::TooLarge.because(why));
         }
-        // Done twice, it would fail against its own result.
+        // A repeated compare-and-set would fail against its own result.
         let is_harmless = cas_md5.is_none();
         let identity = caller.identity.clone();
         let publish = Command::Publish { config, cas_md5, expect: None, gray, about, by: caller.into() };
@@ -140,7 +140,7 @@ impl Configs {
         read(&self.ask(identity, &Query::Listeners(listeners::Subject::Config(config))).await?)
     }
 
-    /// All configurations that match.
+    /// Returns all configurations that match the patterns, fetching every page.
     pub(crate) async fn search(
         &self,
         identity: &Identity,
@@ -201,7 +201,7 @@ impl Configs {
         self.submit(identity, &Command::RemoveNamespace { id: id.to_owned() }, "", true).await.map(drop)
     }
 
-    /// Those of which a client has something else than there is.
+    /// Returns the entries whose MD5 differs from that of the version that this client should receive.
     async fn differing(
         &self,
         identity: &Identity,
@@ -221,7 +221,7 @@ impl Configs {
         Ok(differing)
     }
 
-    /// A client hears of these configurations from now on. Gives those that differ already.
+    /// Subscribes a connection to these configurations, and returns those that are already outdated.
     async fn listen(
         &self,
         identity: &Identity,
@@ -248,7 +248,7 @@ impl Configs {
         self.audience.leave(config, connection.number());
     }
 
-    /// Whoever has this number is woken when one of these configurations changes.
+    /// Registers a long poll, so that `changed` is notified when any of these configurations changes.
     fn wait_for(&self, profile: &Arc<Profile>, held: &[Held], number: u64, changed: &Arc<Notify>) {
         for held in held {
             let presence = Presence::new(profile, &held.md5);
@@ -262,7 +262,7 @@ impl Configs {
         }
     }
 
-    /// Tells listeners all that changes, for ever.
+    /// Watches the group, and notifies the listeners of each changed configuration. Never returns.
     pub(crate) async fn tell_news(&self) {
         let (client, group) = (self.itself.client().clone(), self.group.clone());
         follow(client, group, |news| {

@@ -1,5 +1,5 @@
-//! Clients that are connected over gRPC. One TCP connection is one client: its calls and its stream share what is
-//! kept here, and all it registered goes when it does.
+//! Tracks the clients connected over gRPC. One TCP connection is one client: its unary calls and its stream
+//! share the state kept here, and its ephemeral instances are deregistered when it disconnects.
 
 mod connection;
 mod push;
@@ -18,7 +18,7 @@ use crate::guarded::Guarded;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// All that are open.
+/// The open gRPC connections, by local ID.
 #[derive(Debug, Default)]
 pub(crate) struct Connections(Guarded<HashMap<u64, Arc<Connection>>>);
 
@@ -35,7 +35,7 @@ impl Connections {
         self.0.lock().values().cloned().collect()
     }
 
-    /// Closes the connections of those who are served by the right of this one.
+    /// Closes the connections that publish, subscribe or listen with `identity`.
     pub(crate) fn end_those_of(&self, identity: &Arc<Identity>) {
         for connection in self.all().into_iter().filter(|connection| connection.is_served_for(identity)) {
             tracing::info!(

@@ -1,34 +1,35 @@
-//! What a client has to be told, and whether it answered. Each subject stands here once, however often it changed,
-//! so a client that reads slowly costs little memory and gets the newest state.
+//! Tracks a client's pending pushes until it acknowledges them. Each subject has one entry, however often it
+//! changes, so a slow client costs little memory and receives the latest state.
 
 use nacos_rules::config::ConfigName;
 use nacos_rules::naming::ServiceName;
 use std::collections::BTreeMap;
 
-/// What a push is about.
+/// The service or configuration that a push is about.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Subject {
     Service(ServiceName),
     Config(ConfigName),
 }
 
-/// After so many pushes without an answer nobody is told any more. Clients ask by themselves every few minutes.
+/// A push is dropped after this many unacknowledged attempts. Clients also poll every few minutes.
 const TRIES_MAX: u32 = 50;
-/// How long an answer may take before the push is repeated.
+/// How long to wait for an acknowledgment before a push is resent.
 const SERVICE_PATIENCE_MS: u64 = 6_000;
 const CONFIG_PATIENCE_MS: u64 = 5_000;
-/// A client that stopped listening to a config does not answer: each repetition waits longer by this.
+/// Added to the timeout on each retry, because a client that stopped listening to a configuration never
+/// acknowledges.
 const CONFIG_PATIENCE_STEP_MS: u64 = 2_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Push {
     due_ms: u64,
     tries: u32,
-    /// The request that waits for an answer.
+    /// The ID of the request that awaits an acknowledgment.
     request: Option<u64>,
 }
 
-/// The pushes of one client.
+/// The unacknowledged pushes of one client.
 #[derive(Debug, Default)]
 pub(crate) struct Pushes {
     waiting: BTreeMap<Subject, Push>,
@@ -36,10 +37,10 @@ pub(crate) struct Pushes {
 }
 
 impl Pushes {
-    /// The subject is new for the client, whatever it was told before.
+    /// Schedules a push about `subject`, superseding any earlier push about it.
     pub(crate) fn has_changed(&mut self, subject: Subject, due_ms: u64) {
         let push = self.waiting.entry(subject).or_insert(Push { due_ms, tries: 0, request: None });
-        // One that is due before tells this as well.
+        // An unsent push keeps its earlier due time, because it will carry this change too.
         let due_ms = if push.request.is_none() { push.due_ms.min(due_ms) } else { due_ms };
         *push = Push { due_ms, tries: 0, request: None };
     }
@@ -52,7 +53,7 @@ impl Pushes {
         self.waiting.values().map(|push| push.due_ms).min()
     }
 
-    /// The numbers of the requests to send now, and what they are about.
+    /// Returns the request ID and subject of each push that is due, and schedules its retry.
     pub(crate) fn take_due(&mut self, now_ms: u64) -> Vec<(u64, Subject)> {
         self.waiting.retain(|_, push| push.due_ms > now_ms || push.tries < TRIES_MAX);
         let mut due = Vec::new();
@@ -69,7 +70,8 @@ impl Pushes {
         due
     }
 
-    /// The client has the answer to this request. One to an older request says nothing of what is newer.
+    /// Completes the push that was last sent as `request_id`. An acknowledgment of a superseded request is
+    /// ignored.
     pub(crate) fn answered(&mut self, request: u64) {
         self.waiting.retain(|_, push| push.request != Some(request));
     }

@@ -1,7 +1,10 @@
+//! Tracks a client's in-flight operations, so that the cleanup after a disconnect runs after them.
+
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{TaskTracker, task_tracker::TaskTrackerToken};
 
-/// What a client has asked for and is not done: the end of the connection waits for it.
+/// Marks one operation of a client as in flight. The cleanup after a disconnect waits until this guard is
+/// dropped.
 #[derive(Debug)]
 pub(crate) struct UnderWay {
     ended: CancellationToken,
@@ -13,7 +16,6 @@ impl UnderWay {
         Self { ended: ended.clone(), _counted: all.token() }
     }
 
-    /// Whether the client has gone.
     pub(crate) fn is_for_nobody(&self) -> bool {
         self.ended.is_cancelled()
     }

@@ -1,3 +1,5 @@
+//! Handles the gRPC requests that query, publish, remove and listen to configurations.
+
 use super::Asked;
 use super::payload::{answered, refused};
 use crate::configs::{Held, gray};
@@ -19,7 +21,7 @@ pub(crate) fn unchecked_name(namespace: &str, group: &str, data_id: &str) -> Con
     }
 }
 
-/// The configuration that is meant.
+/// Builds and validates a configuration name, applying the default namespace and group.
 pub(crate) fn config_name(namespace: &str, group: &str, data_id: &str) -> Result<ConfigName, Refusal> {
     if data_id.is_empty() {
         return Err(Kind::Missing.because("Param 'dataId' is required."));
@@ -29,7 +31,7 @@ pub(crate) fn config_name(namespace: &str, group: &str, data_id: &str) -> Result
     Ok(config)
 }
 
-/// The configuration to read. An invalid name counts as absent, as it does for listeners.
+/// Builds the name of a configuration to read. An invalid name counts as absent, as it does for listeners.
 pub(crate) fn lookup_name(namespace: &str, group: &str, data_id: &str) -> Result<ConfigName, Refusal> {
     config_name(namespace, group, data_id).map_err(|refusal| match refusal.kind {
         Kind::Invalid => Kind::NoSuchConfig.because(format!("config data not exist: {refusal}")),
@@ -42,12 +44,12 @@ fn named(fields: Fields<'_>) -> Result<ConfigName, Refusal> {
     config_name(fields.text("tenant"), fields.text("group"), fields.text("dataId"))
 }
 
-/// The gray release to read or remove.
+/// Returns the gray release to read or remove, if the request names one.
 fn gray_name(fields: Fields<'_>) -> Result<Option<GrayName>, Refusal> {
     gray::requested_name(fields.flag("beta", false), fields.text("betaIps"), fields.text("tag"))
 }
 
-/// What is said of a configuration, in the words of Nacos.
+/// Reads a configuration's metadata from the Nacos request parameters.
 pub(crate) fn about(fields: Fields<'_>) -> About {
     let text = |name: &str| fields.text(name).to_owned();
     About {
@@ -144,7 +146,7 @@ impl Asked<'_> {
         let differing = self.gateway.configs.listen(&identity, self.connection, &profile, &held).await?;
         let changed = |held: Held| {
             let mut changed = json!({ "dataId": held.config.data_id, "group": held.config.group });
-            // Clients compare it with what they wrote.
+            // Clients compare the namespace with the one they sent, so echo it unchanged.
             if let Some(namespace) = held.namespace {
                 changed["tenant"] = namespace.into();
             }
@@ -162,7 +164,7 @@ impl Asked<'_> {
     }
 }
 
-/// An answer without fields of its own.
+/// Builds a response that carries only success or a refusal.
 pub(super) fn done(name: &str, done: Result<(), Refusal>) -> Payload {
     match done {
         Ok(()) => answered(name, json!({})),

@@ -1,4 +1,4 @@
-//! What Nacos' clients ask and are told over gRPC.
+//! Serves the Nacos gRPC protocol: unary requests, and the stream for connection setup and pushes.
 
 mod configs;
 mod instances;
@@ -21,19 +21,19 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Response, Status, Streaming};
 
-/// So many messages wait for a client that reads slowly.
+/// The number of messages buffered for a client that reads slowly.
 const UNREAD_MESSAGES_MAX: usize = 64;
 
-/// The services, which share everything with HTTP.
+/// Implements both Nacos gRPC services, on the same `Gateway` state as the HTTP server.
 #[derive(Clone, Debug)]
 pub(crate) struct Service(pub(crate) Arc<Gateway>);
 
-/// A request with its client.
+/// A unary request, with the connection that it arrived on.
 #[derive(Clone, Copy, Debug)]
 struct Asked<'request> {
     gateway: &'request Gateway,
     connection: &'request Arc<Connection>,
-    /// What came along with it.
+    /// The envelope, which contains the request's headers.
     metadata: Option<&'request Metadata>,
     fields: Fields<'request>,
 }
@@ -44,7 +44,7 @@ impl Asked<'_> {
         header.map(String::as_str).or_else(|| self.fields.inner("headers").given(name))
     }
 
-    /// The connection's profile, with the request's own tag if it has one.
+    /// Returns the connection's profile, with the request's own tag if it has one.
     fn profile(&self) -> Arc<Profile> {
         let mut profile = self.connection.profile();
         if let Some(tag) = self.header(profile::TAG_LABEL).filter(|tag| !tag.is_empty()) {
@@ -53,7 +53,7 @@ impl Asked<'_> {
         profile
     }
 
-    /// By whose right it is asked, which is that of the whole connection from now on.
+    /// Authenticates the request. Its identity also becomes that of the whole connection.
     async fn identity(&self) -> Result<Arc<Identity>, Refusal> {
         let identity = self.gateway.callers.find(self.header("accessToken")).await?;
         self.connection.belongs_to(&identity);
@@ -67,18 +67,18 @@ impl Asked<'_> {
     }
 }
 
-/// The client whose request it is, if it is served.
+/// Returns the connection that a request arrived on. Fails if the connection exceeded the connection limit.
 fn connection<Message>(request: &tonic::Request<Message>) -> Result<Arc<Connection>, Status> {
     let connection = request.extensions().get::<Arc<Connection>>().cloned();
     let connection = connection.ok_or_else(|| Status::internal("the connection has no client"))?;
     if let Some(refusal) = connection.refusal() {
-        // Clients log it, and go to the next server of their list.
+        // Clients log this status, and try the next server in their list.
         return Err(Status::resource_exhausted(&*refusal.message));
     }
     Ok(connection)
 }
 
-/// The name of a message, and its fields.
+/// Decodes a payload into its type name and JSON fields.
 pub(crate) fn read(payload: &Payload) -> Result<(&str, Value), Refusal> {
     let name = payload.metadata.as_ref().map(|metadata| metadata.r#type.as_str()).unwrap_or_default();
     let body = payload.body.as_ref().map(|body| &body.value[..]).unwrap_or_default();
@@ -106,7 +106,7 @@ impl Request for Service {
     }
 }
 
-/// The answer to a call.
+/// Dispatches a unary request by its type name, and returns the response.
 async fn answer(asked: Asked<'_>, name: &str) -> Payload {
     let connection = asked.connection;
     match name {
@@ -153,7 +153,7 @@ impl BiRequestStream for Service {
     }
 }
 
-/// Takes what a client says on its stream: its setup, and answers to pushes.
+/// Processes the messages on a client's stream: the connection setup, and acknowledgments of pushes.
 async fn hear(
     gateway: Arc<Gateway>,
     connection: Arc<Connection>,
@@ -164,7 +164,7 @@ async fn hear(
         connection.was_heard();
         let Ok((name, fields)) = read(&payload) else { continue };
         if name != "ConnectionSetupRequest" {
-            // Clients answer with whatever type; only the request's number counts.
+            // Clients acknowledge with arbitrary message types, so only the request ID is checked.
             if fields["resultCode"] == 200
                 && let Ok(request) = Fields(&fields).text("requestId").parse()
             {
@@ -182,7 +182,7 @@ async fn hear(
         if connection.set_up(stream.clone()) {
             tokio::spawn(push(gateway.clone(), connection.clone()));
         }
-        // Whoever did not ask for it takes it for an error.
+        // Clients that sent no ability table treat a `SetupAckRequest` as an error.
         if fields["abilityTable"].is_object() {
             let abilities = json!({ "abilityTable": { "supportPersistentInstanceByGrpc": true } });
             let _ = stream.send(Ok(request("SetupAckRequest", "setup", abilities))).await;

@@ -7,7 +7,7 @@ use hyper::header::{CONTENT_SECURITY_POLICY, HOST, HeaderValue, ORIGIN, X_CONTEN
 use hyper::http::uri::Authority;
 use std::net::IpAddr;
 
-/// Whether a `Host` header is safe from DNS rebinding.
+/// Returns whether a `Host` header is safe from DNS rebinding.
 fn is_trusted_host(options: &HttpOptions, host: &str) -> bool {
     let Ok(authority) = host.parse::<Authority>() else { return false };
     let name = authority.host().trim_matches(['[', ']']);

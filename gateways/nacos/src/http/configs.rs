@@ -1,3 +1,5 @@
+//! Handles the HTTP requests that read, publish and remove configurations, and that read their history.
+
 use super::gray::describe_rule;
 use super::reply::{Reply, response};
 use super::request::Asked;
@@ -13,7 +15,7 @@ pub(super) const PAGE_SIZE: usize = 100;
 /// Nacos applies the same limit.
 const HISTORY_PAGE_SIZE_MAX: usize = 500;
 
-/// The content type of a kind of configuration.
+/// Returns the HTTP content type for a configuration type.
 fn content_type(kind: &str) -> &'static str {
     match kind {
         "json" => "application/json;charset=UTF-8",
@@ -23,7 +25,7 @@ fn content_type(kind: &str) -> &'static str {
     }
 }
 
-/// A page of so many.
+/// Builds a page in Nacos' JSON format. `count` is the total number of items on all pages.
 pub(crate) fn page(count: usize, (skip, size): (usize, usize), items: &[Value]) -> Value {
     json!({
         "totalCount": count,
@@ -102,7 +104,7 @@ impl Asked<'_> {
         found.ok_or_else(|| Kind::NoSuchConfig.because("config data not exist"))
     }
 
-    /// The content as it is, with the rest in headers.
+    /// Returns the raw content as the response body, with the metadata in headers.
     pub(crate) async fn get_config_itself(&self) -> Result<Reply, Refusal> {
         let (head, content) = self.found().await?;
         let mut response = response(200, content_type(&head.about.kind), content);
@@ -188,8 +190,8 @@ impl Asked<'_> {
         Ok(remembered(&past, &content).into())
     }
 
-    /// The latest entry of the configuration with this ID, or the entry before the one with this ID. Both kinds of
-    /// ID come from one counter.
+    /// Returns the latest history entry of the configuration with the given ID, or the entry before the
+    /// history entry with that ID. Both kinds of ID come from one counter.
     pub(crate) async fn get_previous(&self) -> Result<Reply, Refusal> {
         let id = self.fields().count("id").ok_or_else(|| Kind::Missing.because("Param 'id' is required."))?;
         let id = u64::try_from(id).unwrap_or(u64::MAX);

@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 /// Parameters whose name depends on the API version.
 const ALIASES: [[&str; 2]; 2] = [["namespaceId", "tenant"], ["groupName", "group"]];
 
-/// All parameters of a request, as an object of strings. The body takes precedence over the query.
+/// Returns all parameters of a request, as an object of strings. The body takes precedence over the query.
 pub(super) fn parameters(query: &str, content_type: &str, body: &[u8]) -> Result<Value, Refusal> {
     let media_type = content_type.parse::<Mime>().ok();
     // Clients label forms with various media types, so only bodies that cannot be forms are refused.

@@ -1,3 +1,5 @@
+//! Handles the HTTP requests that register, update and list instances, and their heartbeats.
+
 use super::reply::Reply;
 use super::request::Asked;
 use crate::fields::{
@@ -10,12 +12,12 @@ use nacos_rules::{DEFAULT_CLUSTER, select};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// The codes of beats.
+/// The result codes of a heartbeat response.
 const HEARD: u16 = 10_200;
 const UNKNOWN: u16 = 20_404;
 
 impl Asked<'_> {
-    /// Does an operation in a namespace.
+    /// Executes a registry operation in the group that holds `namespace`, and replies `ok`.
     pub(crate) async fn operate(&self, namespace: &str, operation: &Operation) -> Result<Reply, Refusal> {
         self.gateway.naming.of(namespace).operate(&*self.identity().await?, operation).await?;
         Ok(json!("ok").into())
@@ -73,7 +75,7 @@ impl Asked<'_> {
             .await
     }
 
-    /// Whoever asks knows whether a persistent instance works. It counts until a check of the gateway finds otherwise.
+    /// Sets the health of a persistent instance. The value holds until a gateway's health check changes it.
     pub(crate) async fn set_health(&self) -> Result<Reply, Refusal> {
         let missing = || Kind::Missing.because("Param 'healthy' is required.");
         let fields = self.fields();
@@ -122,7 +124,7 @@ impl Asked<'_> {
         Ok(service_info(&view, &grouped(&view.service), clusters, healthy_only, ASKED_CACHE_MS).into())
     }
 
-    /// The instances alone.
+    /// Returns only the instances, without the enclosing service description.
     pub(crate) async fn list_hosts(&self) -> Result<Reply, Refusal> {
         let view = self.view().await?;
         let healthy_only = self.fields().flag("healthyOnly", false);
@@ -131,7 +133,8 @@ impl Asked<'_> {
         Ok(json!(hosts).into())
     }
 
-    /// An instance says that it is there. One that says all of itself is registered if it was not.
+    /// Handles a heartbeat. An unknown instance is registered if the heartbeat describes it in the `beat`
+    /// parameter.
     pub(crate) async fn beat(&self) -> Result<Reply, Refusal> {
         let parse = |text: &str| {
             let beat = serde_json::from_str(text).ok().filter(Value::is_object);

@@ -1,4 +1,5 @@
-//! Long polls: a client names what it has, and is answered once that is no longer what there is.
+//! Handles long polls: a client lists the MD5 of each configuration that it has, and is answered once any is
+//! outdated.
 
 use super::reply::{Reply, response};
 use super::request::{Asked, decode};
@@ -11,16 +12,16 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
-/// What stands between the fields of a record, and behind it.
+/// The separator between the fields of a record, and the terminator of a record.
 const FIELD: char = '\u{2}';
 const RECORD: char = '\u{1}';
 const RECORDS_MAX: usize = 10_000;
 const WAIT_MIN: Duration = Duration::from_secs(10);
 const WAIT_MAX: Duration = Duration::from_secs(120);
-/// The client is answered so long before it gives up.
+/// A long poll is answered this long before the client's own timeout.
 const ANSWERED_BEFORE: Duration = Duration::from_millis(500);
 
-/// The records `dataId group md5 [tenant]`.
+/// Parses the records of a listen request, each of the form `dataId group md5 [tenant]`.
 pub(super) fn records(text: &str) -> Result<Vec<Held>, Refusal> {
     let records: Vec<&str> = text.split(RECORD).filter(|record| !record.is_empty()).collect();
     if records.len() > RECORDS_MAX {
@@ -38,7 +39,7 @@ pub(super) fn records(text: &str) -> Result<Vec<Held>, Refusal> {
     records.iter().map(record).collect()
 }
 
-/// The names of what changed, encoded.
+/// Encodes the names of the changed configurations as URL-encoded records.
 pub(super) fn changed(held: &[Held]) -> String {
     let mut text = String::new();
     for held in held {
@@ -46,7 +47,7 @@ pub(super) fn changed(held: &[Held]) -> String {
         text.extend(held.namespace.iter().flat_map(|namespace| ["\u{2}", namespace.as_str()]));
         text.push(RECORD);
     }
-    // As Java's URLEncoder does.
+    // Leave the same characters unescaped as Java's `URLEncoder`.
     const KEPT: percent_encoding::AsciiSet =
         NON_ALPHANUMERIC.remove(b'.').remove(b'-').remove(b'_').remove(b'*');
     utf8_percent_encode(&text, &KEPT).to_string()
@@ -57,7 +58,7 @@ impl Asked<'_> {
         self.refuse_gray()?;
         let text = self.fields().given("Listening-Configs");
         let text = text.ok_or_else(|| Kind::Missing.because("invalid probeModify"))?;
-        // Some clients encode twice.
+        // Some clients URL-encode the parameter twice.
         let held = if text.contains(FIELD) { records(text)? } else { records(&decode(text))? };
         let wait = self.header("Long-Pulling-Timeout").map(str::parse).transpose();
         let wait =
@@ -81,7 +82,7 @@ impl Asked<'_> {
     }
 }
 
-/// Somebody who waits. When the client breaks off, the wait is dropped and nobody listens any more.
+/// A waiting long poll. Dropping it, as happens when the client disconnects, removes its listeners.
 struct Poll<'asked> {
     asked: &'asked Asked<'asked>,
     held: &'asked [Held],
@@ -95,7 +96,7 @@ impl Poll<'_> {
         let profile = Arc::new(self.asked.profile());
         configs.wait_for(&profile, self.held, self.number, &woken);
         loop {
-            // Its token may have been revoked while it waited.
+            // Authenticate on every pass, because the token may have been revoked during the wait.
             let identity = self.asked.identity().await?;
             let differing = configs.differing(&identity, &profile, self.held).await?;
             if !differing.is_empty() {

@@ -9,7 +9,8 @@ use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value, json};
 use std::net::Ipv6Addr;
 
-/// Prometheus rejects the whole response if one label name is invalid.
+/// Converts a metadata key to a valid label name. Prometheus rejects the whole response if one label name is
+/// invalid.
 fn label_name(key: &str) -> String {
     let name = key.replace(|letter: char| !letter.is_ascii_alphanumeric(), "_");
     if name.starts_with(|letter: char| !letter.is_ascii_digit()) { name } else { format!("_{name}") }

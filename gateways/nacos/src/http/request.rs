@@ -1,3 +1,5 @@
+//! Parses an HTTP request into its path, parameters and credential.
+
 use super::{body, form};
 use crate::callers::{Caller, Identity, Secret};
 use crate::fields::Fields;
@@ -14,18 +16,18 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Before all paths, unless somebody left it out.
+/// The path prefix of the Nacos API, which clients may omit.
 const CONTEXT: &str = "/nacos";
 
-/// A request, with the parameters of its query and its form together.
+/// A parsed HTTP request, with its query and form parameters merged.
 pub(crate) struct Asked<'gateway> {
     pub(crate) gateway: &'gateway Gateway,
     pub(crate) method: Method,
-    /// Without the context.
+    /// The path without the `/nacos` prefix.
     pub(crate) path: String,
     pub(crate) headers: HeaderMap,
     parameters: Value,
-    /// What says who asks.
+    /// The caller's access token or password, if it sent one.
     shown: Option<Secret>,
     remote: SocketAddr,
 }
@@ -34,7 +36,7 @@ pub(crate) fn decode(text: &str) -> String {
     percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned()
 }
 
-/// What a login gave, or, of clients that never log in, the password itself.
+/// Extracts the access token or, for clients that never log in, the password.
 fn shown(headers: &HeaderMap, fields: Fields<'_>) -> Option<Secret> {
     let bearer = || {
         let (scheme, token) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
@@ -74,7 +76,7 @@ impl<'gateway> Asked<'gateway> {
         Fields(&self.parameters)
     }
 
-    /// A parameter under one of its names, which differ between versions; empty if there is none.
+    /// Returns a parameter whose name differs between API versions, or an empty string if it is absent.
     pub(crate) fn any(&self, names: [&str; 2]) -> &str {
         self.fields().any(names)
     }
@@ -95,7 +97,7 @@ impl<'gateway> Asked<'gateway> {
         profile::of_headers(&self.headers, self.remote)
     }
 
-    /// By whose right it is asked.
+    /// Authenticates the request.
     pub(crate) async fn identity(&self) -> Result<Arc<Identity>, Refusal> {
         self.gateway.callers.find(self.shown.as_ref().map(Secret::reveal)).await
     }

@@ -8,17 +8,17 @@ use crate::refusal::{Kind, Refusal};
 use nacos_rules::DEFAULT_NAMESPACE;
 use nacos_rules::config::{Head, is_like};
 
-/// The limit on the contents of one page.
+/// The limit on the total content size of one page of results.
 const PAGE_BYTES_MAX: usize = 512 * 1024 * 1024;
 
-/// Whether two comma-separated lists share an item. An empty `wanted` matches everything.
+/// Returns whether two comma-separated lists share an item. An empty `wanted` matches everything.
 fn has_any(list: &str, wanted: &str) -> bool {
     let is_listed = |item: &str| !item.is_empty() && list.split(',').any(|own| own.trim() == item);
     wanted.is_empty() || wanted.split(',').map(str::trim).any(is_listed)
 }
 
 impl Asked<'_> {
-    /// The configurations that match every filter except the one on content.
+    /// Returns the configurations that match every filter except the one on content.
     async fn candidates(&self, namespace: &str) -> Result<Vec<Head>, Refusal> {
         let fields = self.fields();
         let is_exact = match fields.text("search") {

@@ -1,4 +1,4 @@
-//! Brings configurations and persistent services over from a running Nacos, by its HTTP API.
+//! Imports configurations and persistent services from a running Nacos server through its HTTP API.
 
 mod source;
 
@@ -15,53 +15,49 @@ use quorate_client::ClientError;
 use source::{Config, Source, name_of};
 use tokio_util::sync::CancellationToken;
 
-/// Why an import ended early.
+/// An error that aborts an import, or the import of one item.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ImportError {
-    /// The server cannot be asked.
+    /// The request to the Nacos server failed, or its response is malformed.
     #[error("request to {address} failed: {why}; check that this is the HTTP address of a Nacos server")]
     Unreachable {
-        /// Its address.
         address: String,
-        /// What happened.
+        /// The underlying error.
         why: String,
     },
-    /// The command line is refused.
+    /// An argument is invalid.
     #[error(transparent)]
     Argument(#[from] ArgumentError),
-    /// This cluster refuses what is needed.
+    /// A request to the Quorate cluster failed.
     #[error("{0}; {cure}", cure = .0.cure)]
     Cluster(#[from] ClientError),
-    /// The server asks for a login, and got none.
+    /// The Nacos server requires a login, but no user was given.
     #[error("{address} requires a login; pass --user and --password-file")]
     NoLogin {
-        /// Its address.
         address: String,
     },
-    /// The server refuses the user.
+    /// The Nacos server denied access to the user.
     #[error(
         "{address} denied access to {user}: {body}; check --password-file, and that {user} has permission \
          to read all data"
     )]
     NotAllowed {
-        /// Its address.
         address: String,
-        /// Who logs in.
         user: String,
-        /// What it says.
+        /// The response body, with the access token masked.
         body: String,
     },
     /// One item cannot be imported faithfully.
     #[error("{0}")]
     Unsupported(&'static str),
-    /// The server says no.
+    /// The Nacos server returned an error.
     #[error("{path} returned status {status}: {body}")]
     Refused {
-        /// What it was asked.
+        /// The request path.
         path: String,
-        /// Of HTTP.
+        /// The HTTP status code.
         status: u16,
-        /// What it says.
+        /// The response body, with the access token masked.
         body: String,
     },
 }
@@ -72,14 +68,14 @@ impl ImportError {
     }
 }
 
-/// What an import has done.
+/// The result of an import.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Imported {
-    /// Configurations that are here now.
+    /// The number of imported configurations.
     pub(crate) configs: usize,
-    /// Persistent instances that are here now.
+    /// The number of imported persistent instances.
     pub(crate) instances: usize,
-    /// What could not be taken over, and why.
+    /// One message for each item that could not be imported, with the reason.
     pub(crate) refused: Vec<String>,
 }
 
@@ -103,11 +99,12 @@ impl Imported {
     }
 }
 
-/// Takes over all that the Nacos server at an address has, as a user with a password if there is one. What is here
-/// under the same name is replaced, so it may be repeated.
+/// Imports all configurations and persistent services from the Nacos server at `address`. `login` is an
+/// optional user name and password. Existing items with the same name are replaced, so the import can be
+/// repeated.
 ///
 /// # Errors
-/// When that server cannot be asked, or this cluster refuses what is needed.
+/// If the Nacos server is unreachable or denies access, or the groups cannot be set up.
 pub(crate) async fn import(
     arguments: &Arguments,
     address: &str,

@@ -69,7 +69,8 @@ impl Reported {
     }
 }
 
-/// Lists clients from each version in turn, so that a few outdated ones are visible among thousands.
+/// Summarizes a subject's listeners. Clients are picked round-robin across content versions, so that a few
+/// outdated ones are visible among thousands.
 fn summarize(subject: Subject, presences: &[Presence], listed_max: usize) -> Summary {
     let mut sorted: Vec<&Presence> = presences.iter().collect();
     sorted.sort_unstable_by_key(|presence| (&presence.md5, &presence.profile));

@@ -1,4 +1,5 @@
-//! The gateway says that it is there, and whom it heard.
+//! Maintains the gateway's lease in the registry, with keep-alives that also forward the heartbeats of
+//! instances.
 
 use super::{Naming, standing::Standing, write::Answered};
 use crate::connections::{Connection, Connections};
@@ -10,18 +11,18 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
-/// How often the gateway says that it is there.
+/// How often the gateway renews its lease.
 const PERIOD: Duration = Duration::from_secs(5);
-/// How long to wait before the registry is asked again.
+/// The delay before another attempt to acquire a lease.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// A name that no gateway had before.
+/// Generates a random, unique gateway name.
 pub(crate) fn new_name() -> String {
     let random = || RandomState::new().build_hasher().finish();
     format!("{:016x}{:016x}", random(), random())
 }
 
-/// Numbers as ranges, such as `1-40,57`.
+/// Formats IDs as comma-separated ranges, such as `1-40,57`.
 fn ranges(numbers: &BTreeSet<u64>) -> String {
     let mut ranges: Vec<(u64, u64)> = Vec::new();
     for number in numbers {
@@ -37,7 +38,7 @@ fn ranges(numbers: &BTreeSet<u64>) -> String {
 }
 
 impl Naming {
-    /// Keeps the gateway's lease, for ever.
+    /// Renews the gateway's lease periodically, and acquires a new one whenever it is lost. Never returns.
     pub(crate) async fn keep_lease(&self, connections: &Connections) {
         let mut ticks = interval(PERIOD);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -52,7 +53,8 @@ impl Naming {
         }
     }
 
-    /// Returns whether the registry knows the gateway.
+    /// Sends a keep-alive with the pending heartbeats. Returns `false` if the gateway needs a new lease. A
+    /// failed request does not count as a lost lease.
     async fn say_alive(&self) -> bool {
         let gateway = self.name();
         if gateway.is_empty() {
@@ -72,7 +74,8 @@ impl Naming {
             Err(refusal) => {
                 tracing::warn!("failed to send a keep-alive to the registry: {refusal}");
                 self.heard.lock().extend(heard);
-                // For want of room alone the registry does not forget the gateway.
+                // A quota error alone does not make the registry drop the gateway, so it is not counted as a
+                // failure.
                 if refusal.kind != Kind::OverQuota {
                     self.standing.send_if_modified(|standing| standing.could_not_say(refusal));
                 }
@@ -81,7 +84,7 @@ impl Naming {
         }
     }
 
-    /// Begins under a new name, and publishes again all that clients published.
+    /// Acquires a lease under a new gateway name, and republishes the instances of all connected clients.
     async fn begin(&self, connections: &Connections) {
         let name = new_name();
         let alive = Operation::Alive { gateway: name.clone(), first: true, heard: String::new() };
@@ -94,7 +97,7 @@ impl Naming {
                     "instance registration is unavailable on this gateway: {refusal}"
                 );
             }
-            // Room is made by people, and takes them longer.
+            // Retry less often after a quota error, which only an operator can resolve.
             let pause = if refusal.kind == Kind::OverQuota { PERIOD } else { PAUSE };
             self.standing.send_modify(|standing| standing.refusal = Some(refusal));
             sleep(pause).await;
@@ -102,14 +105,14 @@ impl Naming {
         if refused.is_some() {
             tracing::info!(group = self.group, "instance registration is available on this gateway");
         }
-        // A re-created group assigns the same numbers to other instances.
+        // A re-created group assigns the same IDs to different instances.
         self.beating.lock().clear();
         self.heard.lock().clear();
         self.standing.send_replace(Standing::begun(name));
         self.publish_again(connections).await;
     }
 
-    /// Has a client publish this of a service, by the gateway's own right.
+    /// Enqueues a `Publish` operation on behalf of a client, using the gateway's own identity.
     async fn publish_for(
         &self,
         connection: &Connection,
@@ -134,14 +137,17 @@ impl Naming {
             }
         }
         for (connection, service, mut told, mut answered) in all {
-            // What is refused now was so before, unless for lack of room. An error says that the client has gone.
+            // Except for quota errors, an operation that is refused now was also refused originally. A
+            // receive error means that the client has disconnected.
             while let Ok(answer) = answered.await {
                 if answer.is_err_and(|refusal| refusal.kind == Kind::OverQuota) {
-                    // The client believes that it is there. It comes back, registers again and hears why not.
+                    // The client assumes that it is still registered. Disconnect it, so that it registers
+                    // again and receives the error.
                     connection.end();
                     break;
                 }
-                // What the client publishes itself goes another way, and this may have overtaken it.
+                // The client's own updates use a different queue, so this operation may have overwritten a
+                // newer one.
                 let newest = connection.published_of(&service);
                 if newest == told {
                     break;

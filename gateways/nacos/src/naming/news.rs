@@ -1,4 +1,4 @@
-//! Services that changed are read again, and whoever subscribed is told.
+//! Re-reads services that have changed, and notifies their subscribers.
 
 use super::Naming;
 use crate::audience::Listener;
@@ -11,14 +11,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// What changes together is read together.
+/// The delay before a changed service is read, so that changes close together are read in one query.
 const GATHERED: Duration = Duration::from_millis(50);
-/// A service that changes all the time is read so often.
+/// The minimum time between two reads of the same service.
 const APART: Duration = Duration::from_millis(500);
 const PAUSE: Duration = Duration::from_secs(1);
 
 impl Naming {
-    /// Tells subscribers all that changes, for ever.
+    /// Watches the group, and notifies the subscribers of each changed service. Never returns.
     pub(crate) async fn tell_news(&self) {
         let (client, group) = (self.itself.client().clone(), self.group.clone());
         tokio::join!(follow(client, group, |news| self.has_changed(news)), self.read_what_changed());
@@ -81,13 +81,15 @@ impl Naming {
         }
     }
 
-    /// Reads services that changed, and tells whoever subscribed. Those that cannot be read are due again later.
+    /// Reads the changed services, and notifies their subscribers. Services that cannot be read are retried
+    /// later.
     async fn tell_of(&self, names: Vec<ServiceName>) {
         let mut parts = vec![names];
         while let Some(names) = parts.pop() {
             match self.views(&self.itself, names.clone()).await {
                 Ok(views) => views.into_iter().for_each(|view| self.tell(view)),
-                // One that is larger than an answer may be shall not keep the others back.
+                // Split the batch, so that one service that exceeds the reply size limit does not block the
+                // others.
                 Err(refusal) if refusal.kind == Kind::Internal && names.len() > 1 => {
                     let (some, others) = names.split_at(names.len() / 2);
                     parts.extend([some.to_vec(), others.to_vec()]);

@@ -1,4 +1,4 @@
-//! Services as clients see them, and who subscribed to them.
+//! Queries and caches the views of services, and manages subscriptions to them.
 
 use super::Naming;
 use crate::audience::{Listener, Presence};
@@ -12,9 +12,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// Clients give up after 3 seconds. What was known before is better than no answer.
+/// How long to wait for the cluster before serving a cached view. Clients time out after 3 seconds, and stale
+/// data is better than none.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// A push that follows an answer may not overtake it.
+/// Delays the push that follows a subscription, so that it does not overtake the response.
 const FIRST_PUSH_DELAY_MS: u64 = 200;
 /// Keeps a query and its reply within the default limits of a group.
 const NAMES_PER_QUERY: usize = 1000;
@@ -52,7 +53,8 @@ impl Naming {
         Ok(views)
     }
 
-    /// A service as it is now; while the cluster does not answer, as it was when it last did.
+    /// Returns the current view of a service. Falls back to the cached view, if there is one, while the
+    /// cluster is unavailable.
     pub(crate) async fn view(
         &self,
         identity: &Identity,
@@ -71,12 +73,12 @@ impl Naming {
         Ok(Arc::new(answer?.pop().ok_or_else(missing)?))
     }
 
-    /// A service that somebody subscribed to, as far as was heard.
+    /// Returns the cached view of a service that has subscribers.
     pub(crate) fn known(&self, service: &ServiceName) -> Option<Arc<View>> {
         self.views.lock().get(service).cloned()
     }
 
-    /// Keeps a view, unless a newer one is there.
+    /// Caches a view, unless a newer one is already cached.
     pub(super) fn know(&self, view: &Arc<View>) {
         let mut views = self.views.lock();
         let is_newer = views.get(&view.service).is_none_or(|known| known.changed_ms <= view.changed_ms);
@@ -96,7 +98,7 @@ impl Naming {
         self.ask(identity, &Query::List { namespace: namespace.to_owned(), group, skip, limit }).await
     }
 
-    /// The names of all services in a namespace, sorted.
+    /// Returns the names of all services in a namespace, sorted.
     pub(crate) async fn list_all(
         &self,
         identity: &Identity,
@@ -106,18 +108,19 @@ impl Naming {
         Ok(self.list(identity, namespace, None, 0, COUNT_MAX).await?.services)
     }
 
-    /// The namespaces that contain a service.
+    /// Returns the namespaces that contain a service.
     pub(crate) async fn namespaces(&self, identity: &Identity) -> Result<Vec<String>, Refusal> {
         self.ask(identity, &Query::Namespaces).await
     }
 
-    /// Services with persistent instances behind a name, and the name behind which there are more.
+    /// Returns a page of services with persistent instances, starting after `after`, with the cursor for the
+    /// next page.
     pub(crate) async fn persistent(&self, after: Option<ServiceName>) -> Result<Services, Refusal> {
         self.ask(&self.itself, &Query::Persistent { after }).await
     }
 
-    /// Subscribes a client, and gives what it sees now. One push follows: some clients keep an answer that comes
-    /// behind a newer push, and that mends it.
+    /// Subscribes a client, and returns the current view. One push always follows, because some clients let a
+    /// delayed response overwrite a newer push.
     pub(crate) async fn subscribe(
         &self,
         identity: &Identity,
@@ -125,7 +128,7 @@ impl Naming {
         service: &ServiceName,
         clusters: &str,
     ) -> Result<Arc<View>, Refusal> {
-        // Pushes are read by the gateway's own right.
+        // Pushes are read with the gateway's own identity, so check the client's permission here.
         if !self.lets(identity, false) {
             return Err(
                 Kind::Forbidden.because("the token belongs to another tenant, or has no read permission")

@@ -1,3 +1,5 @@
+//! Watches a group for changed names, and queries its change index to recover from missed events.
+
 use super::{ask, read};
 use crate::refusal::Refusal;
 use nacos_rules::changes::{Changed, Changes, TOPIC};
@@ -7,21 +9,22 @@ use serde_json::json;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// A lost event is made up for after so long.
+/// After this long without an event, the change index is queried in case an event was lost.
 const QUIET: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_secs(1);
-/// Avoids a busy loop on a node that ends every watch at once.
+/// Avoids a busy loop on a node that ends every watch immediately.
 const REOPEN_DELAY: Duration = Duration::from_millis(100);
 
-/// What changed in a group.
+/// A notification of changes in a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum News<Name> {
     Changed(Vec<Name>),
-    /// Nobody knows any more what did.
+    /// The changed names are unknown, so any name may have changed.
     Anything,
 }
 
-/// What an event says to somebody who knows of everything up to a revision.
+/// Interprets an event, given that all changes up to revision `seen` are known, and advances `seen`. Returns
+/// `None` if the event is malformed, is incomplete or follows a gap.
 fn understand<Name: DeserializeOwned>(payload: &[u8], seen: &mut u64) -> Option<News<Name>> {
     let event: Changed<Name> = serde_json::from_slice(payload).ok()?;
     if event.revision <= *seen {
@@ -42,7 +45,8 @@ async fn missed<Name: DeserializeOwned>(
     read(&ask(client, group, &json!({ "changes": { "since": since } })).await?)
 }
 
-/// Tells all that changes in a group, for ever. Events are only the bell: what they leave out is asked for.
+/// Calls `notify` for every change in a group. Never returns. Events are only hints: anything that they omit
+/// is queried from the change index.
 pub(crate) async fn follow<Name: DeserializeOwned>(client: Client, group: String, tell: impl Fn(News<Name>)) {
     loop {
         let mut watch = match client.watch(&group, [TOPIC]).await {
@@ -53,8 +57,8 @@ pub(crate) async fn follow<Name: DeserializeOwned>(client: Client, group: String
                 continue;
             }
         };
-        // The group may have been re-created since the last watch, with the same revisions for other changes.
-        // For a revision in the future it reports that anything may have changed.
+        // The group may have been re-created since the last watch, and reuse revisions for different changes.
+        // Querying from a future revision makes it report that anything may have changed.
         let mut seen = u64::MAX;
         let mut must_ask = true;
         loop {

@@ -1,3 +1,5 @@
+//! Submits commands through a session, so that retries are deduplicated.
+
 use super::reply;
 use crate::refusal::{Kind, Refusal};
 use bytes::Bytes;
@@ -8,12 +10,12 @@ use tokio::sync::Mutex;
 use tokio::time::sleep;
 use tonic::Code;
 
-/// A session that was not used for so long ends.
+/// A session expires after being idle for this long.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(600);
-/// How long to wait before the cluster is asked again.
+/// The delay before a failed request to the cluster is retried.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Submits commands to a group, each once, and holds them while nobody leads it.
+/// Submits commands to one group through a session, and retries them while the group has no leader.
 #[derive(Debug)]
 pub(crate) struct Submitter {
     client: Client,
@@ -21,7 +23,8 @@ pub(crate) struct Submitter {
     session: Mutex<Option<Arc<Session>>>,
 }
 
-/// Whether the same may succeed a little later. A tenant that has all it may gets no room by waiting.
+/// Returns whether a retry may succeed. An exceeded quota is not retried, because waiting does not resolve
+/// it.
 fn passes(error: &ClientError) -> bool {
     let is_for_now = matches!(
         error.code,
@@ -52,8 +55,8 @@ impl Submitter {
         }
     }
 
-    /// Submits a command until its answer is there. One that is `harmless` to do twice is also submitted again
-    /// when its session ended before anybody could tell what became of it.
+    /// Submits a command, retrying until it has an outcome. If the session expires while the outcome is
+    /// unknown, the command is resubmitted in a new session only if `is_idempotent` is set.
     pub(crate) async fn submit(&self, command: Bytes, harmless: bool) -> Result<Bytes, Refusal> {
         loop {
             let session = match self.session().await {

@@ -1,3 +1,5 @@
+//! Tests of gray releases: precedence, notifications, promotion and limits.
+
 use super::*;
 use nacos_rules::gray::{BETA_ADDRESSES_MAX, GRAYS_MAX};
 

@@ -1,3 +1,5 @@
+//! Tests of the `expect` precondition of commands.
+
 use super::*;
 
 #[test]
