@@ -131,7 +131,7 @@ mod tests {
         assert_eq!(Division::found(&[]), None);
         assert_eq!(Division::found(&[group(3, "orders"), group(4, "naming-x")]), None);
         let before = [group(7, "naming"), group(8, "config")];
-        assert_eq!(Division::found(&before), Some(Division(1)), "as they were when there was one of each");
+        assert_eq!(Division::found(&before), Some(Division(1)), "names without a suffix mean a single partition");
         let at_once = [group(12, "config-1-of-2"), group(11, "config-1-of-4"), group(13, "naming-1-of-2")];
         assert_eq!(Division::found(&at_once), Some(Division(4)));
         for wrong in ["naming-0-of-4", "naming-5-of-4", "naming-1-of-1", "naming-1-of-65", "naming-1"] {

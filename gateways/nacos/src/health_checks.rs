@@ -157,7 +157,7 @@ mod tests {
         assert_eq!(results.add(Result::Connected, false), None);
         assert_eq!(results.add(Result::Connected, false), Some(true));
         assert_eq!(results.add(Result::Refused, true), Some(false));
-        assert_eq!(results.add(Result::Connected, false), None, "it begins anew");
+        assert_eq!(results.add(Result::Connected, false), None, "the streak starts over");
     }
 
     #[test]

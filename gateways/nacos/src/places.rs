@@ -119,7 +119,7 @@ mod tests {
         assert!(served.iter().all(|place| is_served(place) == Some(true)));
         let refused: Vec<_> = (0..REFUSED_AT_ONCE_MAX).map(|_| places.take()).collect();
         assert!(refused.iter().all(|place| is_served(place) == Some(false)));
-        assert!(places.take().is_none(), "there is an end to it");
+        assert!(places.take().is_none(), "the number of excess connections is bounded too");
         assert_eq!((places.taken(), places.refused()), (2, REFUSED_AT_ONCE_MAX as u64 + 1));
         assert!(places.refusal().message.contains("limit of 2 connections over gRPC"));
         served.pop();

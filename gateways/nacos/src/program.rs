@@ -88,7 +88,7 @@ async fn run(arguments: &Arguments) -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-#[expect(clippy::print_stdout, reason = "what the command is for")]
+#[expect(clippy::print_stdout, reason = "the output of the command")]
 fn tell(imported: &Imported) {
     for refused in &imported.refused {
         println!("refused: {refused}");
@@ -96,7 +96,7 @@ fn tell(imported: &Imported) {
     println!("imported {} configurations and {} persistent instances", imported.configs, imported.instances);
 }
 
-#[expect(clippy::print_stderr, reason = "the last words of a program")]
+#[expect(clippy::print_stderr, reason = "reports a fatal error before exiting")]
 fn failed(why: &str) -> ExitCode {
     eprintln!("error: {}", mask_tokens(why));
     ExitCode::FAILURE

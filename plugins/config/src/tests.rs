@@ -68,7 +68,7 @@ fn a_content_is_published_as_it_is_and_told_only_when_it_differs() {
     let events = config.events().len();
     config.advance_ms(5);
     publish(&mut config, "a: 1\nb: ü\n");
-    assert_eq!(config.events().len(), events, "nobody has to read it again");
+    assert_eq!(config.events().len(), events, "unchanged content emits no event");
     assert!(get(&mut config).0["modified_ms"].as_u64() > head["modified_ms"].as_u64());
 }
 
@@ -79,7 +79,7 @@ fn compare_and_set_fails_only_against_another_md5() {
     assert_eq!(
         new["published"]["md5"],
         json!("0cc175b9c0f1b6a831c399e269772661"),
-        "what does not exist is created"
+        "a missing configuration is created"
     );
     let refused = publish_as(&mut config, &json!({ "cas_md5": "0" }), "b");
     assert_eq!(refused["refused"]["reason"], json!("other-md5"));
@@ -115,7 +115,7 @@ fn an_update_keeps_in_the_history_what_was_before() {
         assert_eq!(same, *entry);
         seen.push(format!("{} {content}", entry["change"].as_str().unwrap()));
     }
-    assert_eq!(seen, ["removed b", "updated a", "created a"], "the newest first");
+    assert_eq!(seen, ["removed b", "updated a", "created a"], "entries are listed newest first");
     assert_eq!(past["entries"][0]["by"]["user"], json!("ada"));
 }
 
@@ -139,11 +139,11 @@ fn the_history_is_bounded_by_number_size_and_time() {
     config.advance_ms(history::HISTORY_MS);
     assert_eq!(config.fire_timers().len(), 1);
     assert_eq!(count(&mut config), 0);
-    assert!(config.timers().is_empty(), "nothing is left to forget");
+    assert!(config.timers().is_empty(), "no entry is left to expire");
     assert_eq!(
         config.pairs().len(),
         5,
-        "the clock, a head, a content, a change, a count: {:?}",
+        "expected the global state, a head, a content, a change row and a count: {:?}",
         config.pairs().len()
     );
 }
@@ -195,7 +195,7 @@ fn whoever_missed_an_event_can_ask_what_changed() {
     assert_eq!(
         changes(&mut config, 3),
         json!({ "revision": 4, "names": [], "all": true }),
-        "it has left no trace"
+        "a removal leaves no row, so the watcher must reload everything"
     );
     assert_eq!(changes(&mut config, 4), json!({ "revision": 4, "names": [] }));
 }

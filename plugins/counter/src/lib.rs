@@ -35,7 +35,7 @@ impl MemoryMachine for Counter {
                 self.state.note(Leader { term, index: context.position().index });
                 Ok(Reply::empty())
             }
-            Command::Trap => panic!("the command `trap` always ends so"),
+            Command::Trap => panic!("the `trap` command always traps"),
         }
     }
 

@@ -128,7 +128,7 @@ mod tests {
         assert_eq!(may("", TokenRole::Operator), [false, false]);
         assert!(
             Identity::new(client, None).may(true, "nacos"),
-            "whoever shows none is let in, or not, by the cluster"
+            "the cluster, not the gateway, authorizes anonymous callers"
         );
     }
 
@@ -137,7 +137,7 @@ mod tests {
         let client = Client::lazy(["127.0.0.1:1"], ClientConfig::default()).expect("an address");
         let token = Token { role: TokenRole::Write.into(), ..Token::default() };
         let identity = Identity::new(client, Some(token));
-        assert!(!identity.takes_weaker_role(TokenRole::Publish), "its connections stay");
+        assert!(!identity.takes_weaker_role(TokenRole::Publish), "no permission is lost, so connections stay open");
         assert!(identity.takes_weaker_role(TokenRole::Read));
         assert_eq!([identity.may(false, "nacos"), identity.may(true, "nacos")], [true, false]);
     }

@@ -97,7 +97,7 @@ mod tests {
         assert_eq!(pushes.next_ms(), Some(5_100));
         assert_eq!(pushes.take_due(5_100), [(2, config("a"))]);
         pushes.answered(1);
-        assert_eq!(pushes.next_ms(), Some(12_100), "the answer is to what was told before");
+        assert_eq!(pushes.next_ms(), Some(12_100), "the acknowledgment is for a superseded request");
         pushes.answered(2);
         assert_eq!(pushes.next_ms(), None);
     }

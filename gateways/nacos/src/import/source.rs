@@ -577,9 +577,9 @@ mod tests {
             let instances = source.instances("dev", &services[0]).await.expect("instances");
             let told: Vec<_> = instances.iter().map(|one| (one["ip"].as_str(), &one["enabled"])).collect();
             let (on, off) = (Value::from(true), Value::from(false));
-            assert_eq!(told, [(Some("10.0.0.7"), &on), (Some("10.0.0.9"), &off)], "also who is disabled");
+            assert_eq!(told, [(Some("10.0.0.7"), &on), (Some("10.0.0.9"), &off)], "disabled instances are included");
             let ephemeral = source.instances("dev", &services[1]).await.expect("instances");
-            assert!(ephemeral.is_empty(), "they come by themselves: {ephemeral:?}");
+            assert!(ephemeral.is_empty(), "ephemeral instances register themselves again: {ephemeral:?}");
             let settings = source.settings("dev", &services[0]).await.expect("settings");
             let metadata = [("team".to_owned(), "a".to_owned())].into();
             assert_eq!(settings, (Settings { threshold: 0.5, metadata }, false));
@@ -601,7 +601,7 @@ mod tests {
         for known in [SECOND, THIRD] {
             let address = serve(known).await;
             let source = Source::open(&address, None).await.expect("a server");
-            let error = source.namespaces().await.expect_err("nobody has logged in");
+            let error = source.namespaces().await.expect_err("the server requires a login");
             assert!(matches!(error, ImportError::NoLogin { .. }), "{error}");
             let error = Source::open(&address, Some(("nacos", "wrong"))).await.expect_err("a wrong password");
             assert!(matches!(error, ImportError::NotAllowed { .. }), "{error}");

@@ -307,6 +307,6 @@ mod tests {
             |unknown: &[u64], later: Duration| beating.is_current(unknown, beating.heard + later);
         assert!(is_current(&[8], Duration::from_secs(5)));
         assert!(!is_current(&[7], Duration::from_secs(5)), "the registry has no such instance");
-        assert!(!is_current(&[], SILENCE_MAX), "nobody would ever ask the registry for it");
+        assert!(!is_current(&[], SILENCE_MAX), "the registry never reports a silent instance as unknown");
     }
 }

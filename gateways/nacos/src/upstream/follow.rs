@@ -105,8 +105,8 @@ mod tests {
             Some(News::Changed(Vec::new())),
             "twice"
         );
-        assert_eq!(understand::<String>(&event(7, false), &mut seen), None, "one is missing");
-        assert_eq!(understand::<String>(&event(6, true), &mut seen), None, "it has no room for all");
+        assert_eq!(understand::<String>(&event(7, false), &mut seen), None, "revision 6 is missing");
+        assert_eq!(understand::<String>(&event(6, true), &mut seen), None, "the event omits some names");
         assert_eq!(understand::<String>(b"{", &mut seen), None);
         assert_eq!(seen, 5);
     }
