@@ -1,4 +1,4 @@
-//! Compiles the archive's messages, which embed those of the client API.
+//! Compiles the archive's protobuf messages, which embed messages of the client API.
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo::rerun-if-changed=proto");

@@ -15,27 +15,27 @@ pub type Result<T, E = BackupError> = std::result::Result<T, E>;
 pub struct BackupError {
     /// The stable code from the error reference.
     pub reason: String,
-    /// What failed.
+    /// A description of the failure.
     pub message: String,
     /// The typical cause.
     pub cause: String,
     /// The suggested remedy.
     pub remedy: String,
-    /// How the caller may be able to continue.
+    /// A hint on how the caller may be able to continue.
     pub recovery: Option<Box<Recovery>>,
 }
 
-/// A way to continue after a failure.
+/// A way in which the caller may be able to continue after a failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Recovery {
-    /// This base is damaged, but an older one and the log may be intact.
+    /// This base is damaged, but an older base and the log may be intact.
     AvoidBase(HistoryId, BaseName),
     /// The archive is full, but pruning may free space.
     FreeSpace,
 }
 
 impl BackupError {
-    /// An error with the cause and remedy of its kind.
+    /// Creates an error with the default cause and remedy of `kind`.
     pub fn new(kind: &ErrorKind, message: impl Into<String>) -> Self {
         Self {
             reason: kind.reason.into(),
@@ -75,7 +75,7 @@ impl BackupError {
         self.is(errors::ARCHIVE_CORRUPT) || self.is(errors::ARCHIVE_OBJECT_MISSING)
     }
 
-    /// Attributes a corrupt or missing object to a base.
+    /// Attributes the error to a base, if it concerns a corrupt or missing object.
     pub(crate) fn in_base(self, history: &HistoryId, base: BaseName) -> Self {
         let recovery = self.is_lost_object().then(|| Recovery::AvoidBase(history.clone(), base).into());
         Self { recovery, ..self }

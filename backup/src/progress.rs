@@ -1,15 +1,13 @@
-//! Progress reporting, independent of any terminal.
+//! Reports the progress of backup operations, independently of any terminal.
 
 use std::{fmt::Display, sync::Arc};
 
-/// What a task counts.
+/// The unit in which a task's progress is counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
-    /// Bytes.
     Bytes,
     /// Log entries.
     Entries,
-    /// Groups.
     Groups,
 }
 
@@ -26,7 +24,7 @@ pub trait ProgressSink: Send + Sync {
 pub struct Progress(Option<Arc<dyn ProgressSink>>);
 
 impl Progress {
-    /// Reports to `sink`.
+    /// Creates a handle that reports to `sink`.
     pub fn new(sink: impl ProgressSink + 'static) -> Self {
         Self(Some(Arc::new(sink)))
     }
@@ -49,7 +47,7 @@ impl Progress {
 pub struct Task(Box<dyn Fn(u64) + Send + Sync>);
 
 impl Task {
-    /// A task that passes each increment to `advance`.
+    /// Creates a task that passes each increment to `advance`.
     pub fn new(advance: impl Fn(u64) + Send + Sync + 'static) -> Self {
         Self(Box::new(advance))
     }

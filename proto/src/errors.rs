@@ -1,33 +1,33 @@
-//! What is known of each error, whoever gives it: nodes, the client, the command line and the page
-//! `docs/reference/errors.md` all take it from one table.
+//! Describes every error reason. Nodes, the client, the command line and `docs/reference/errors.md` all use
+//! this one table.
 //!
-//! To add an error, add its row; `QUORATE_WRITE_DOCS=1 cargo test -p quorate-proto` then writes its section
-//! there.
+//! To add an error, add its row. Then run `QUORATE_WRITE_DOCS=1 cargo test -p quorate-proto` to generate its
+//! section of that page.
 
 #[cfg(test)]
 mod tests;
 
-/// A kind of error, as a row of the table says it.
+/// A kind of error: one row of the error table.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ErrorKind {
-    /// The code that programs tell errors apart by.
+    /// The stable code by which programs distinguish errors.
     pub reason: &'static str,
-    /// The status of gRPC that goes with it; `None` when only the command line gives it.
+    /// The gRPC status code; `None` if only the command line reports this error.
     pub code: Option<StatusCode>,
-    /// What has happened, in whole sentences.
+    /// A description of the error, in complete sentences.
     pub meaning: &'static str,
-    /// Why such a thing happens.
+    /// The typical cause of the error.
     pub cause: &'static str,
-    /// What to do about it. GROUP and NODE stand for the group and the node that are meant.
+    /// The suggested remedy. GROUP and NODE are placeholders for the affected group and node.
     pub remedy: &'static str,
 }
 
-/// A status code of gRPC.
+/// A gRPC status code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StatusCode {
-    /// Its number on the wire.
+    /// The numeric value on the wire.
     pub number: i32,
-    /// Its name in the specification of gRPC.
+    /// The name in the gRPC specification.
     pub name: &'static str,
 }
 
@@ -59,11 +59,11 @@ macro_rules! errors {
         $(#[doc = $meaning:literal])+
         $reason:ident { $(code: $code:ident,)? cause: $cause:expr, remedy: $remedy:expr, }
     )+) => {
-        /// The reasons alone, as text.
+        /// The error reasons, as string constants.
         pub mod reasons {
             $($(#[doc = $meaning])+ pub const $reason: &str = stringify!($reason);)+
 
-            /// Every reason, in the order of the alphabet.
+            /// All reasons, in alphabetical order.
             pub const ALL: &[&str] = &[$($reason),+];
         }
 
@@ -78,7 +78,7 @@ macro_rules! errors {
             };
         )+
 
-        /// Every kind of error, in the order of the alphabet.
+        /// All error kinds, in alphabetical order.
         pub const ALL: &[&ErrorKind] = &[$($reason),+];
     };
     (@code) => { None };

@@ -1,28 +1,29 @@
-//! The stable codes of errors: the `reason` of a `google.rpc.ErrorInfo`. `docs/reference/errors.md` explains
-//! each.
+//! Defines the stable error codes, which are sent as the `reason` of a `google.rpc.ErrorInfo`. They are
+//! documented in `docs/reference/errors.md`.
 
 pub use crate::errors::reasons::*;
 
-/// The domain that stands beside every reason.
+/// The `domain` of every `google.rpc.ErrorInfo` that Quorate returns.
 pub const DOMAIN: &str = "quorate";
 
-/// Keys of the metadata that stand beside a reason.
+/// The metadata keys of a `google.rpc.ErrorInfo`.
 pub mod metadata {
-    /// Why it happened.
+    /// The cause of the error.
     pub const CAUSE: &str = "cause";
-    /// What to do: the remedy.
+    /// The suggested remedy for the error.
     pub const CURE: &str = "cure";
-    /// With [`TENANT_IN_USE`](super::TENANT_IN_USE): a group that needs the tenant, one of another tenant if there is.
+    /// With [`TENANT_IN_USE`](super::TENANT_IN_USE): a group that depends on the tenant, preferably a group
+    /// of another tenant.
     pub const GROUP: &str = "group";
     /// With [`NOT_LEADER`](super::NOT_LEADER): the address of the leader, when one is known.
     pub const LEADER_ADDRESS: &str = "leader_address";
-    /// Where a tenant would have more than it may: the quota, such as `groups` or `commands_per_second`.
+    /// The name of the tenant quota that would be exceeded, such as `groups` or `commands_per_second`.
     pub const QUOTA: &str = "quota";
-    /// Beside a quota: what it allows.
+    /// With `QUOTA`: the limit that the quota sets.
     pub const QUOTA_MAX: &str = "quota_max";
-    /// When to try again, in milliseconds.
+    /// The time to wait before retrying, in milliseconds.
     pub const RETRY_AFTER_MS: &str = "retry_after_ms";
-    /// With [`NOT_LEADER`](super::NOT_LEADER): the number of the leader's node, when one is known.
+    /// With [`NOT_LEADER`](super::NOT_LEADER): the leader's node ID, if a leader is known.
     pub const LEADER_NODE: &str = "leader_node";
     /// With [`WRONG_RANGE`](super::WRONG_RANGE) and [`RANGE_MOVING`](super::RANGE_MOVING): the name of the range that
     /// refused the request.

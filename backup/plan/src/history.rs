@@ -1,4 +1,4 @@
-//! The restorable ranges of one history.
+//! Computes the restorable ranges of one history (one group's log in one epoch) from its archived objects.
 
 use crate::{BaseName, HistoryId, LogName, Mark, Part, Target};
 use std::{collections::BTreeSet, ops::RangeInclusive};
@@ -6,42 +6,44 @@ use std::{collections::BTreeSet, ops::RangeInclusive};
 /// The archived objects of one history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct History {
-    /// The history's identity.
     pub id: HistoryId,
-    /// The bases, by index.
+    /// The bases, ordered by index.
     pub bases: BTreeSet<BaseName>,
-    /// The log objects, by first index. In a [summary](Self::is_summary), one name can stand for many objects.
+    /// The log objects, ordered by first index. In a [summary](Self::is_summary), one name can stand for many
+    /// objects.
     pub logs: BTreeSet<LogName>,
-    /// The marks, by index.
+    /// The progress marks, ordered by index. Each extends a restorable range in time.
     pub marks: BTreeSet<Mark>,
-    /// The [local marks](Part::LocalMark), which do not extend a range in time.
+    /// The [marks of `--local` backups](HistoryPart::LocalMark), which do not extend a restorable range in
+    /// time.
     pub(crate) local_marks: BTreeSet<Mark>,
     /// The total size of all objects.
     pub stored_bytes: u64,
-    /// The start times of the backups that uploaded the chunks. Chunks are too many to keep by name.
+    /// The start times of the backups that uploaded chunks. There are too many chunks to track them by name.
     pub(crate) chunk_times: BTreeSet<u64>,
     pub(crate) has_retired: bool,
-    /// For each run record in which this range trails a sibling, the times of its own mark and of the newest one.
+    /// The time intervals in which this range lagged behind other ranges of its sharded group. Each comes
+    /// from one backup service record, and holds the time of this range's mark and of the newest mark in the
+    /// group.
     pub(crate) lags: BTreeSet<(u64, u64)>,
     /// In a summary, the last of the log objects whose names were merged.
     pub(crate) last_merged: Option<LogName>,
 }
 
-/// A span in which every index and every time can be restored. All bounds are inclusive.
+/// A span of a history in which every index and every time can be restored. All bounds are inclusive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Range {
-    /// The first index, which is that of a base.
+    /// The first index, which is always the index of a base.
     pub first: u64,
-    /// The last index.
     pub last: u64,
-    /// The earliest time.
+    /// The earliest restorable time.
     pub from_ms: u64,
-    /// The latest time.
+    /// The latest restorable time.
     pub until_ms: u64,
 }
 
 impl Range {
-    /// The distance to the target, in the target's unit; 0 if the range covers it.
+    /// Returns the distance to the target, in entries or milliseconds; 0 if the range covers the target.
     #[must_use]
     pub fn distance(&self, target: Target) -> u64 {
         let (low, value, high) = match target {
@@ -55,7 +57,6 @@ impl Range {
 }
 
 impl History {
-    /// A history without objects.
     #[must_use]
     pub fn new(id: HistoryId) -> Self {
         Self {
@@ -85,14 +86,14 @@ impl History {
         }
     }
 
-    /// The names of all marks, including local ones.
+    /// Returns the object names of all marks, including local marks.
     #[must_use]
     pub fn mark_parts(&self) -> Vec<Part> {
         let local = self.local_marks.iter().copied().map(Part::LocalMark);
         self.marks.iter().copied().map(Part::Mark).chain(local).collect()
     }
 
-    /// Whether there are only remains of unfinished or expired backups.
+    /// Whether the history contains only leftovers of unfinished or expired backups.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.promised().next().is_none()
@@ -134,20 +135,21 @@ impl History {
         self.bases.iter().rfind(|base| base.index <= index).copied()
     }
 
-    /// The base to use if `damaged` cannot be read: the previous one, if the log connects the two.
+    /// Returns the base to use if `damaged` cannot be read: the previous base, provided that the log connects
+    /// the two.
     #[must_use]
     pub fn base_instead_of(&self, damaged: BaseName) -> Option<BaseName> {
         let range = self.range_of(damaged.index)?;
         self.bases.range(..damaged).next_back().filter(|base| base.index >= range.first).copied()
     }
 
-    /// The base that was taken last.
+    /// Returns the most recently taken base.
     #[must_use]
     pub fn newest_base(&self) -> Option<BaseName> {
         self.bases.iter().max_by_key(|base| base.taken_ms).copied()
     }
 
-    /// The fewest log objects that hold the entries `first..=last`, in order.
+    /// Returns the smallest set of log objects that holds the entries `first..=last`, in order.
     ///
     /// # Errors
     /// Returns the first index that no object holds.
@@ -163,16 +165,16 @@ impl History {
         Ok(chosen)
     }
 
-    /// The highest index of `range` that names alone prove to be at or before `time_ms`. The exact index for that time
-    /// is this one, or one in the next log object.
+    /// Returns the highest index in `range` that is known from object names alone to be at or before
+    /// `time_ms`. The exact index for that time is either this index or in the next log object.
     #[must_use]
     pub fn index_before(&self, range: Range, time_ms: u64) -> u64 {
         let earlier = self.logs.iter().filter(|log| log.time_ms <= time_ms && log.last <= range.last);
         earlier.map(|log| log.last).fold(range.first, u64::max)
     }
 
-    /// The spans that cannot be restored because a manifest or a log object is lost. Interrupted backups, interrupted
-    /// pruning and periods without log archiving do not cause any.
+    /// Returns the index spans that cannot be restored because a manifest or a log object is lost.
+    /// Interrupted backups, interrupted pruning and periods without log archiving do not count as losses.
     #[must_use]
     pub fn missing(&self) -> Vec<RangeInclusive<u64>> {
         let (ranges, promised) = (self.ranges(), self.promised().collect::<BTreeSet<_>>());
@@ -192,14 +194,14 @@ impl History {
             .collect()
     }
 
-    /// Whether the base at `index` predates all bases below it. Those then come from a stale replica, and the log up to
-    /// `index` may already have been pruned.
+    /// Whether the base at `index` was taken before all bases with lower indexes. If so, those bases came
+    /// from a stale replica, and the log up to `index` may already have been pruned.
     fn was_oldest(&self, index: u64) -> bool {
         let earliest = self.bases.iter().filter(|base| base.index <= index).min_by_key(|base| base.taken_ms);
         earliest.is_some_and(|base| base.index == index)
     }
 
-    /// Indexes that were restorable when some object was written.
+    /// Returns the indexes that must have been restorable when one of the listed objects was written.
     fn promised(&self) -> impl Iterator<Item = u64> {
         let followed = self.logs.iter().filter(|log| log.export_ms.is_none());
         let bases = self.bases.iter().map(|base| base.end);

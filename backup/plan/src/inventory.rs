@@ -1,4 +1,4 @@
-//! A listing of an archive.
+//! Indexes the object names from a listing of an archive.
 
 use crate::{History, HistoryId, Mark, ObjectName, Scope};
 use quorate_types::{ClusterId, GroupId, PluginDigest, TenantName};
@@ -9,28 +9,29 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Inventory {
     /// The histories, including those that are [empty](History::is_empty).
     pub histories: BTreeMap<HistoryId, History>,
-    /// The times of the catalog snapshots.
+    /// The times of the catalog snapshots of each scope.
     pub catalogs: BTreeMap<(ClusterId, Scope), BTreeSet<u64>>,
-    /// The backup services, with their retention periods in milliseconds (`None`: forever).
+    /// The records of backup services, with their retention periods in milliseconds (`None`: forever).
     pub runs: BTreeSet<(ClusterId, Scope, Option<u64>)>,
-    /// The plugins.
+    /// The archived plugins.
     pub plugins: BTreeSet<(ClusterId, TenantName, PluginDigest)>,
     /// The prefixes that have a format object.
     pub formats: BTreeSet<(ClusterId, Scope)>,
-    /// The creation times of the [successors](Self::successors), which may long precede their first bases.
+    /// The creation times of the [groups that took over a name](Self::successors). These may be much earlier
+    /// than their first bases.
     pub created_ms: BTreeMap<(ClusterId, GroupId), u64>,
-    /// The ranges that a backup service knew but had no base of, each with the time of the service's record.
+    /// The ranges for which a backup service had no base yet, each with the time of the service's record.
     pub unarchived: Vec<(ClusterId, UnarchivedRange, u64)>,
 }
 
-/// A range of which a backup service has no base.
+/// A range of a sharded group for which a backup service has no base yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnarchivedRange {
     /// The ID of its sharded group.
     pub sharded: GroupId,
-    /// The range's ID.
+    /// The range's group ID.
     pub group: GroupId,
-    /// The time of its creation.
+    /// The range's creation time.
     pub created_ms: u64,
 }
 
@@ -50,9 +51,11 @@ impl Inventory {
         }
     }
 
-    /// Records the marks of one run record. The record may outlive a history, so a mark without one is ignored.
+    /// Adds the progress marks from one backup service record. The record may outlive a history, so marks of
+    /// unknown or empty histories are ignored.
     pub fn add_run_marks(&mut self, marks: &[(HistoryId, Mark)]) {
-        // Lag is judged within one record, because a stopped service still lists ranges that have since been removed.
+        // Lag is measured within one record, because the record of a stopped service still lists ranges that
+        // have since been removed.
         let mut newest = BTreeMap::new();
         for (id, mark) in marks {
             let time_ms = newest.entry(id.whole()).or_insert(mark.time_ms);
@@ -69,7 +72,8 @@ impl Inventory {
         }
     }
 
-    /// The non-empty histories in `scope`, oldest first for each name. A group name with an ID selects only that group.
+    /// Returns the non-empty histories in `scope`, oldest first for each name. A name of the form
+    /// `tenant/name~ID` selects only that group.
     pub fn histories_in(&self, scope: &Scope) -> impl Iterator<Item = &History> + use<'_> {
         let scope = scope.clone();
         let group = match &scope {

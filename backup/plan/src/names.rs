@@ -1,17 +1,18 @@
-//! Object names. They are part of the stored format: see `docs/reference/archive.md`.
+//! Formats and parses the names of archive objects. They are part of the stored format: see
+//! `docs/reference/archive.md`.
 
 use crate::{Scope, scope::tenant_of};
 use quorate_types::{ClusterId, GroupId, GroupName, PluginDigest, TenantName};
 use std::fmt;
 
-/// Identifies one linear log. Re-creating, restoring or recovering a group starts a new history.
+/// Identifies a history: the archived bases and log of one group ID in one epoch. Re-creating, restoring or
+/// recovering a group starts a new history.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HistoryId {
     /// The source cluster.
     pub cluster: ClusterId,
-    /// The group's name, without the suffix of a deleted group.
+    /// The group's name, without the `~ID` suffix of a deleted group.
     pub name: GroupName,
-    /// The group's ID.
     pub group: GroupId,
     /// The number of times that the group had been recovered from quorum loss.
     pub epoch: u64,
@@ -20,13 +21,13 @@ pub struct HistoryId {
 }
 
 impl HistoryId {
-    /// The group's tenant.
     #[must_use]
     pub fn tenant(&self) -> TenantName {
         tenant_of(&self.name)
     }
 
-    /// The ID of the sharded group for a range, and otherwise the group's own.
+    /// Returns the ID of the sharded group if this is the history of a range, and otherwise the group's own
+    /// ID.
     #[must_use]
     pub fn whole(&self) -> GroupId {
         self.sharded.unwrap_or(self.group)
@@ -57,72 +58,73 @@ impl fmt::Display for HistoryId {
     }
 }
 
-/// A base: a group's full state at one index.
+/// The name of a base: a group's full state at one index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BaseName {
     /// The index of the state.
     pub index: u64,
-    /// The time from which the group had this state.
+    /// The time since which the group had this state.
     pub time_ms: u64,
     /// The last index of the export. For a memory machine, log objects hold the entries up to here.
     pub end: u64,
     /// The time at which the backup started.
     pub taken_ms: u64,
-    /// The size of the state.
     pub state_bytes: u64,
 }
 
-/// A log object: consecutive committed entries. Log objects may overlap.
+/// The name of a log object, which holds consecutive committed entries. Log objects may overlap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogName {
     /// The index of the first entry.
     pub first: u64,
     /// The index of the last entry.
     pub last: u64,
-    /// The latest timestamp up to the last entry.
+    /// The highest log time up to the last entry.
     pub time_ms: u64,
-    /// For entries of an export, the `taken_ms` of its base, which is written later and may never appear. Any other log
-    /// object continues a restorable range.
+    /// If the entries were exported together with a base, that base's `taken_ms`. The base is written later,
+    /// and may never appear. A log object with `None` always continues a restorable range.
     pub export_ms: Option<u64>,
 }
 
-/// States that an index is archived, and that it was still the group's last at a given time.
+/// A progress marker: records that an index is archived, and that it was still the group's last index at a
+/// given time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Mark {
     /// The archived index.
     pub index: u64,
-    /// The time of the observation.
+    /// The time at which `index` was observed to be the group's last.
     pub time_ms: u64,
 }
 
-/// A piece of a base. Names are never reused, so deleting a chunk cannot race with uploading it again.
+/// The name of a chunk of a base. Names are never reused, so deleting a chunk cannot race with uploading it
+/// again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ChunkName {
     /// The `taken_ms` of the backup that uploaded the chunk.
     pub taken_ms: u64,
-    /// A random number.
+    /// A random number that makes the name unique.
     pub id: u64,
 }
 
-/// An object of a history.
+/// The name of an object within a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Part {
     /// The manifest of a base.
     Base(BaseName),
-    /// A piece of one or more bases.
+    /// A chunk of data that one or more bases refer to.
     Chunk(ChunkName),
     /// Log entries.
     Log(LogName),
-    /// An object whose name extends a range in time.
+    /// A progress marker, whose name extends a restorable range in time while the group is idle.
     Mark(Mark),
-    /// The end of a range in a local backup of a sharded group. The time only links the ranges of that backup: the
-    /// replica may have been stale by then.
+    /// Marks the last index of a range in a `--local` backup of a sharded group. Its time only groups the
+    /// ranges of that backup, because the replica may have been stale at that time.
     LocalMark(Mark),
     /// A copy of an expired manifest. It protects chunks that a running backup may be reusing.
     Retired {
         /// The time at which the base expired.
         time_ms: u64,
-        /// A random number.
+        /// A random number that makes the name unique.
         id: u64,
     },
 }
@@ -181,7 +183,6 @@ impl ObjectName {
         (name.to_string() == path).then_some(name)
     }
 
-    /// The cluster that the object belongs to.
     #[must_use]
     pub fn cluster(&self) -> ClusterId {
         match self {
@@ -210,7 +211,7 @@ fn numbers(text: &str) -> Option<Vec<u64>> {
 
 impl Part {
     fn parse(kind: &str, file: &str) -> Option<Self> {
-        // Every index must have a successor, so that range arithmetic cannot overflow.
+        // The last index must be below `u64::MAX`, so that arithmetic on index ranges cannot overflow.
         let is_span = |first, last| first <= last && last < u64::MAX;
         Some(match (kind, &numbers(file)?[..]) {
             ("base", &[index, time_ms, end, taken_ms, state_bytes]) if is_span(index, end) => {

@@ -1,4 +1,5 @@
-//! How a restored group is fitted into the target cluster.
+//! Adapts a restored group to the target cluster: its voter counts, plugin name, settings and rollback
+//! history.
 
 use crate::{HistoryId, Inventory, Range, Scope, Target};
 use quorate_types::PluginDigest;
@@ -38,12 +39,12 @@ impl Voters {
     }
 }
 
-/// The plugin that a restored group needs.
+/// The plugin that a restored group must run.
 #[derive(Clone, Copy, Debug)]
 pub struct NeededPlugin<'a> {
-    /// The digest of its bytes.
+    /// The digest of the component.
     pub digest: PluginDigest,
-    /// Its name in the source cluster, as `tenant/name@version`; empty if unknown.
+    /// The plugin's name in the source cluster, as `tenant/name@version`; empty if unknown.
     pub original: &'a str,
     /// The tenant of the source group.
     pub source_tenant: &'a str,
@@ -71,7 +72,8 @@ impl NeededPlugin<'_> {
     }
 }
 
-/// The time as of which the settings of a restored point are read. `entry_ms` is the time of the entry at `index`.
+/// Returns the time as of which the restored group's settings are looked up. `entry_ms` is the log time of
+/// the entry at `index`.
 #[must_use]
 pub fn settings_time_ms(target: Target, range: Range, index: u64, entry_ms: u64) -> u64 {
     match target {
@@ -82,15 +84,17 @@ pub fn settings_time_ms(target: Target, range: Range, index: u64, entry_ms: u64)
     }
 }
 
-/// Whether a catalog snapshot knows a group's settings at `time_ms` better than the base that was taken at `taken_ms`.
+/// Whether the catalog snapshot from `snapshot_ms` is a better source for a group's settings at `time_ms`
+/// than the base that was taken at `taken_ms`.
 #[must_use]
 pub fn prefers_snapshot(snapshot_ms: u64, taken_ms: u64, time_ms: u64) -> bool {
     snapshot_ms <= time_ms && !(snapshot_ms..=time_ms).contains(&taken_ms)
 }
 
 impl Inventory {
-    /// The catalog snapshots that may describe a group at `time_ms`, best first: the current ones, those from the end
-    /// of its archived range (`until_ms`) in case it was purged, and the next ones.
+    /// Returns the catalog snapshots that may describe a group at `time_ms`, best first: the snapshots
+    /// current at that time, then the snapshots current at the end of its restorable range (`until_ms`) in
+    /// case the group was purged, and then the first snapshots after `time_ms`.
     #[must_use]
     pub fn snapshots_of(&self, id: &HistoryId, time_ms: u64, until_ms: u64) -> Vec<(u64, Scope)> {
         let (mut earlier, mut later) = (Vec::new(), Vec::new());
@@ -111,10 +115,11 @@ impl Inventory {
 /// A plugin version in the source cluster: its name, and its digest if it was still published.
 pub type Version = (String, Option<PluginDigest>);
 
-/// The versions that a restored group can be rolled back to, oldest first, given those that its source could.
+/// Returns the plugin versions that a restored group can be rolled back to, oldest first, given those of its
+/// source (`previous`).
 ///
-/// A rollback must neither skip a version nor run other bytes, so the list ends at one that the target cluster lacks.
-/// A group can use only the plugins of `tenants`.
+/// A rollback must neither skip a version nor run different code, so the list reaches back only as far as the
+/// first version that the target cluster lacks. A group can use only the plugins of `tenants`.
 #[must_use]
 pub fn rollback_targets(
     previous: &[Version],

@@ -1,4 +1,4 @@
-//! The part of a cluster that an operation covers.
+//! Defines the part of a cluster that a backup operation covers.
 
 use quorate_types::{ClusterId, GroupName, TenantName};
 use std::fmt;
@@ -54,7 +54,7 @@ impl Scope {
         }
     }
 
-    /// The next larger scope.
+    /// Returns the enclosing scope: a group's tenant, or a tenant's cluster.
     #[must_use]
     pub fn parent(&self) -> Option<Self> {
         match self {

@@ -1,7 +1,8 @@
-//! Summaries of histories, whose size does not depend on the length of the log.
+//! Summarizes histories, so that their size in memory does not depend on the length of the log.
 //!
-//! A busy group adds 17,280 log objects a day. A summary merges consecutive ones into one name, so it has the same
-//! ranges as the full history, but cannot be used to read or delete the log.
+//! A busy group adds 17,280 log objects a day. A summary merges consecutive log objects into one name. It
+//! therefore has the same restorable ranges as the full history, but cannot be used to read or delete the
+//! log.
 
 use crate::{History, Inventory, LogName, ObjectName, Part};
 
@@ -18,13 +19,14 @@ impl Inventory {
 }
 
 impl History {
-    /// Whether [`logs`](Self::logs) may contain merged names, which no object has.
+    /// Whether [`logs`](Self::logs) may contain merged names, which do not correspond to real objects.
     #[must_use]
     pub fn is_summary(&self) -> bool {
         self.last_merged.is_some()
     }
 
-    /// Replaces the merged names with those of a later listing. Objects beyond the summary's end are left out.
+    /// Returns the history with its merged names replaced by the real names in `listed`. Objects beyond the
+    /// summary's end are omitted.
     #[must_use]
     pub fn expanded(&self, listed: impl IntoIterator<Item = LogName>) -> Self {
         let mut history = self.clone();
@@ -37,7 +39,7 @@ impl History {
         history
     }
 
-    /// A log object that ends at `index`. Of its merged objects, a summary knows only the last.
+    /// Returns a log object that ends at `index`. A summary remembers only the last of its merged objects.
     #[must_use]
     pub fn log_ending_at(&self, index: u64) -> Option<LogName> {
         let unmerged = self.logs.iter().filter(|log| !self.is_summary() || log.export_ms.is_some());
@@ -57,7 +59,8 @@ impl History {
         self.add(Part::Log(log), bytes);
     }
 
-    /// A merged name that overlaps or adjoins `log`. Merged names are disjoint, so only the nearest needs checking.
+    /// Returns a merged name that overlaps or adjoins `log`. Merged names are disjoint, so only the nearest
+    /// needs checking.
     fn touching(&self, log: LogName) -> Option<LogName> {
         let bound = LogName { first: log.last + 1, last: u64::MAX, ..log };
         let nearest = self.logs.range(..bound).rfind(|other| other.export_ms.is_none())?;

@@ -1,4 +1,4 @@
-//! Stores an export as a base.
+//! Writes a group's export to the archive as a base.
 
 use super::{
     Archive, LOG_OBJECT_BYTES_TARGET,
@@ -44,9 +44,7 @@ pub fn history_of(description: &ExportDescription) -> Result<HistoryId> {
 /// A finished base.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BaseSummary {
-    /// The base's name.
     pub name: BaseName,
-    /// The size of the state.
     pub state_bytes: u64,
     /// The total size of the objects that were written.
     pub uploaded_bytes: u64,
@@ -57,11 +55,12 @@ pub struct BaseSummary {
 pub struct BaseWriter {
     destination: Arc<Destination>,
     description: ExportDescription,
-    /// Wall-clock time, because a monotonic clock stops while the machine is suspended.
+    /// The wall-clock time at which the backup started. A monotonic clock would stop while the machine is
+    /// suspended.
     started: SystemTime,
     header: Chunker,
     state: Chunker,
-    /// The position before `entries`.
+    /// The position of the last entry that is stored, which directly precedes `entries`.
     stored: LogPosition,
     entries: LogEntries,
     entries_bytes: usize,
@@ -94,7 +93,8 @@ impl Archive {
         })
     }
 
-    /// Leaves out chunks that are lost or truncated, so that a new base does not inherit that damage.
+    /// Returns the chunks of the newest base, by digest. Lost or truncated chunks are omitted, so that a new
+    /// base does not inherit the damage.
     async fn reusable_chunks(&self, history: &HistoryId) -> Result<HashMap<Bytes, ChunkName>> {
         let Some((newest, _)) = self.list_parts(history, "base").await?.pop_last() else {
             return Ok(HashMap::new());
@@ -158,7 +158,7 @@ impl BaseWriter {
             return Err(incomplete("the backup took more than a day"));
         }
         let Destination { archive, history, taken_ms, .. } = &*self.destination;
-        // Pruning a full archive does not wait for running backups.
+        // Pruning a full archive does not wait for running backups, so check that all chunks still exist.
         let stored = archive.list_parts(history, "chunks").await?;
         if !header.iter().chain(&state).all(|chunk| chunk.is_in(&stored)) {
             return Err(incomplete("a chunk was deleted from the archive during the backup")

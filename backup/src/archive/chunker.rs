@@ -29,12 +29,13 @@ pub(super) struct Destination {
     pub(super) archive: Archive,
     pub(super) history: HistoryId,
     pub(super) taken_ms: u64,
-    /// Stored chunks, by SHA-256 digest.
+    /// The chunks that are already stored and can be reused, by SHA-256 digest.
     pub(super) reusable: HashMap<Bytes, ChunkName>,
 }
 
 impl Destination {
-    /// Returns the reference to the chunk, and the number of bytes uploaded for it.
+    /// Uploads a chunk unless it can be reused. Returns the reference to the chunk, and the number of bytes
+    /// uploaded.
     async fn store(&self, content: BytesMut) -> Result<(wire::Chunk, u64)> {
         let size_bytes = content.len() as u64;
         let (sha256, content) =
@@ -50,12 +51,12 @@ impl Destination {
     }
 }
 
-/// Stores one stream. Dropping it cancels its uploads.
+/// Splits one byte stream into chunks and uploads them. Dropping it cancels its uploads.
 pub(super) struct Chunker {
     destination: Arc<Destination>,
     buffer: BytesMut,
     uploads: JoinSet<Result<Stored>>,
-    /// In stream order, with a placeholder for each upload in flight.
+    /// The chunks in stream order, with a placeholder for each upload in flight.
     chunks: Vec<wire::Chunk>,
     uploaded_bytes: u64,
 }

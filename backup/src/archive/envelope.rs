@@ -1,4 +1,4 @@
-//! The header, encryption and integrity check of every object.
+//! Wraps every archive object in a header, and encrypts it or protects it with a checksum.
 
 use super::key::{Key, hex, random};
 use crate::{BackupError, Result, plan::ObjectName};
@@ -106,12 +106,14 @@ fn header_checksum(header: &[u8]) -> [u8; 4] {
     crc32c::crc32c(&header[..CHECKSUM_AT]).to_le_bytes()
 }
 
-/// Binds the content to its header and name, so that one object cannot be substituted for another.
+/// Builds the associated data, which binds the content to its header and name, so that one object cannot be
+/// substituted for another.
 fn context(header: &[u8], name: &ObjectName) -> Vec<u8> {
     [header, name.to_string().as_bytes()].concat()
 }
 
-/// The random salt gives each object its own key, so the nonce can be constant and the number of objects is unlimited.
+/// Derives an object's cipher. The random salt gives each object its own key, so the nonce can be constant
+/// and the number of objects is unlimited.
 fn cipher(key: &Key, header: &[u8]) -> (LessSafeKey, Nonce) {
     let key =
         UnboundKey::new(&AES_256_GCM, &key.derive(b"object:", &header[SALT])).expect("the key has 256 bits");

@@ -12,15 +12,15 @@ use quorate_proto::{entry::EntryBody, errors};
 use quorate_types::{ClusterId, GroupId};
 use std::{collections::BTreeMap, iter};
 
-/// How often a history that seems to have lost an object is listed again.
+/// The maximum number of times that a history is listed again if it appears to have lost an object.
 const RELISTINGS_MAX: usize = 2;
 
 /// A point that can be restored by replaying the log from a base.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestorePoint {
-    /// The history that holds the point. It is a summary if the inventory had one.
+    /// The history that contains the point. It is a summary if the inventory held a summary.
     pub history: History,
-    /// The range that holds the point.
+    /// The restorable range that contains the point.
     pub range: Range,
     /// The nearest base at or before the point.
     pub base: BaseName,
@@ -77,7 +77,8 @@ impl Archive {
         for History { id, bases, .. } in histories {
             let Some(base) = bases.last() else { continue };
             let group = match self.read_base(id, *base).await {
-                // The names of its objects still give a later bound.
+                // Without the manifest, the names of the history's objects still give an upper bound on its
+                // creation time.
                 Err(error) if is_damage(&error) => continue,
                 base => base?.description.group.unwrap_or_default(),
             };
@@ -86,7 +87,8 @@ impl Archive {
         Ok(times)
     }
 
-    /// Returns the history with the names of all its log objects. Hold only one such history at a time.
+    /// Expands a summary into a history with the names of all its log objects. The result can be large, so
+    /// hold only one at a time.
     pub async fn expand(&self, history: &History) -> Result<History> {
         let mut logs = Vec::new();
         if history.is_summary() {
@@ -161,7 +163,8 @@ impl Archive {
         Ok(root.common_prefixes.iter().filter_map(|prefix| prefix.filename()?.parse().ok()).collect())
     }
 
-    /// Every object has its own header, so a lost or corrupt format object need not prevent a restore.
+    /// Checks the format objects of `scopes`. Every object has its own header, so a lost or corrupt format
+    /// object does not prevent a restore.
     async fn check_formats(&self, cluster: ClusterId, scopes: &[Scope]) -> Result<()> {
         for scope in scopes {
             match optional(self.get(&ObjectName::Format(cluster, scope.clone())).await) {
@@ -172,7 +175,8 @@ impl Archive {
         Ok(())
     }
 
-    /// Adds the objects of `scope`, its tenant's catalog snapshots, and the run records of enclosing scopes up to `limit`.
+    /// Adds to `inventory` the objects of `scope`, its tenant's catalog snapshots, and the backup service
+    /// records of the enclosing scopes up to `limit`.
     pub(super) async fn list_scope(
         &self,
         cluster: ClusterId,

@@ -60,7 +60,7 @@ use tokio::sync::{Mutex, Semaphore};
 pub struct ArchiveOptions {
     /// A directory, or an `s3://`, `gs://` or `az://` URL.
     pub location: String,
-    /// Required for a URL, and refused for a directory.
+    /// The object store's credentials. Required for a URL, and refused for a directory.
     pub credentials: Option<Credentials>,
     /// The key; `None` for an unencrypted archive.
     pub key: Option<Key>,
@@ -108,7 +108,7 @@ impl Archive {
         Self { shared: Arc::new(shared), cluster: None }
     }
 
-    /// A view that lists and resolves only the backups of one cluster.
+    /// Returns a handle that lists and resolves only the backups of one cluster.
     #[must_use]
     pub fn of_cluster(&self, cluster: ClusterId) -> Self {
         Self { shared: self.shared.clone(), cluster: Some(cluster) }

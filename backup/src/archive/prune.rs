@@ -1,8 +1,9 @@
-//! Deletes expired backups, and collects the chunks that no base needs.
+//! Deletes expired backups, and garbage-collects unreferenced chunks.
 //!
-//! A running backup refers only to its own chunks and to those of a base that existed when it started. The former are
-//! protected by their age. The latter are protected by a retired copy of the manifest, if that base expires meanwhile.
-//! A full archive can afford neither. A backup therefore also checks its chunks before it writes its manifest.
+//! A running backup refers only to its own chunks and to those of a base that existed when it started. Its
+//! own chunks are protected by a grace period. The others are protected by a retired copy of the manifest, if
+//! that base expires meanwhile. A full archive has no space for either protection, so a backup also checks
+//! its chunks before it writes its manifest.
 
 use super::{
     Archive,
@@ -18,17 +19,18 @@ use crate::{
 use quorate_proto::v1::ExportCatalogResponse;
 use std::collections::BTreeSet;
 
-/// The number of full object names that are in memory during a deletion.
+/// The maximum number of objects deleted per batch, which limits the full object names held in memory.
 const DELETE_BATCH_OBJECTS: usize = 10_000;
 
-/// What pruning keeps.
+/// The retention policy that pruning applies.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Retention {
     /// The period that must stay restorable.
     pub keep_ms: u64,
-    /// Whether that period overrides the one that a service recorded for the same scope.
+    /// Whether `retention_ms` overrides the period that a backup service recorded for the same scope.
     pub overrides_service: bool,
-    /// Whether to delete unneeded chunks without a grace period. That needs no write, but fails running backups.
+    /// Whether to delete unreferenced chunks without a grace period. That needs no free space, but makes
+    /// running backups fail.
     pub is_immediate: bool,
 }
 
@@ -37,13 +39,14 @@ pub struct Retention {
 pub struct Pruned {
     /// The number of deleted objects.
     pub objects: u64,
-    /// What was kept although it is older than the requested period, and why.
+    /// Explanations of why objects older than the requested period were kept.
     pub warnings: Vec<String>,
 }
 
 impl Archive {
-    /// Deletes what `scope` does not need to restore the retention period, or the longer period of an overlapping service.
-    /// `catalog` must be a current export of the scope; it provides the cluster, the time and the existing groups.
+    /// Deletes the objects that `scope` does not need to stay restorable for the retention period, or for the
+    /// longer period of an overlapping backup service. `catalog` must be a current export of the scope; it
+    /// provides the cluster, the time and the existing groups.
     ///
     /// The call is safe to interrupt, and to run while other processes write or prune.
     pub async fn prune(
@@ -70,7 +73,7 @@ impl Archive {
         let existing: BTreeSet<u64> = catalog.groups.iter().map(|group| group.id).collect();
         let is_partial = *scope == Scope::Cluster && !catalog.is_whole_cluster;
         let mut objects = 0;
-        // The listing for `tenant/name~ID` has all groups of that name.
+        // The listing for `tenant/name~ID` includes all groups with that name, so filter by ID.
         let only = if let Scope::Group(name) = scope { name.detached_id() } else { None };
         for (id, history) in
             inventory.histories.iter().filter(|(id, _)| only.is_none_or(|only| id.whole() == only))
@@ -107,7 +110,8 @@ impl Archive {
         Ok(Pruned { objects: objects + self.delete(expired).await?, warnings })
     }
 
-    /// Whether the newest catalog snapshot up to `time_ms` has the group. Its backups may be much older than its deletion.
+    /// Whether the newest catalog snapshot up to `time_ms` contains the group. A group's backups may be much
+    /// older than its deletion.
     async fn existed_at(&self, inventory: &Inventory, id: &HistoryId, time_ms: u64) -> Result<bool> {
         let scopes =
             [Scope::Cluster, Scope::Tenant(id.tenant()), Scope::Group(id.name.logical())].into_iter();
@@ -148,7 +152,8 @@ impl Archive {
 
     async fn retire(&self, history: &HistoryId, base: Part, now_ms: u64) -> Result<()> {
         match self.get(&history.object(base)).await {
-            // Another process has retired it, or no backup can reuse its chunks.
+            // Either another process has retired the manifest, or it is corrupt and no backup can reuse its
+            // chunks.
             Err(error) if error.is_lost_object() => Ok(()),
             manifest => {
                 let retired = Part::Retired { time_ms: now_ms, id: u64::from_le_bytes(random()?) };
@@ -160,7 +165,8 @@ impl Archive {
     async fn collect_garbage(&self, history: &HistoryId, now_ms: u64) -> Result<u64> {
         let mut garbage = self.list_parts(history, "chunks").await?;
         garbage.retain(|part, _| matches!(part, Part::Chunk(chunk) if is_past_grace(chunk.taken_ms, now_ms)));
-        // In this order, a manifest that another process is retiring is seen at least once.
+        // Listing in this order ensures that a manifest that another process is retiring is seen at least
+        // once.
         for directory in ["base", "retired"] {
             for (part, size) in self.list_parts(history, directory).await? {
                 if matches!(part, Part::Retired { time_ms, .. } if is_past_grace(time_ms, now_ms)) {

@@ -5,7 +5,7 @@ use std::{fs::File, io::Read, path::Path};
 
 const FILE_BYTES_MAX: u64 = 64 << 10;
 
-/// Returns the file's text without a byte order mark, or a problem description that quotes none of it.
+/// Returns the file's text without a byte order mark. An error message never quotes the content.
 pub(super) fn read(path: &Path) -> Result<String, String> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));

@@ -28,7 +28,7 @@ pub struct Verification {
     pub objects: u64,
     /// The size of the intact chunks, entries and plugins. A chunk that several bases share counts once.
     pub bytes: u64,
-    /// The damage that was found.
+    /// The corrupt and missing objects that were found.
     pub problems: Vec<BackupError>,
 }
 
@@ -82,7 +82,7 @@ impl Archive {
 struct Verifier<'a> {
     archive: &'a Archive,
     task: Task,
-    /// The plugins that are listed or referred to.
+    /// The plugins to verify: those in the listing, and those that other objects refer to.
     plugins: BTreeSet<(ClusterId, TenantName, PluginDigest)>,
     result: Verification,
 }
@@ -130,7 +130,8 @@ impl Verifier<'_> {
         Ok(())
     }
 
-    /// Also checks that every group in a cluster's or tenant's newest snapshot has a backup.
+    /// Verifies the catalog snapshots, and checks that every group in a cluster's or tenant's newest snapshot
+    /// has a backup.
     async fn catalogs(&mut self, inventory: &Inventory, scope: &Scope) -> Result<()> {
         let mut expected = BTreeMap::new();
         for ((cluster, of), times) in inventory.catalogs.iter().filter(|((_, of), _)| scope.includes(of)) {

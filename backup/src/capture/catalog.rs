@@ -9,8 +9,8 @@ use quorate_proto::v1::{ExportCatalogResponse, Plugin, PluginIdentity};
 use quorate_types::{PluginDigest, TenantName};
 
 impl Capture {
-    /// Archives the catalog after its plugins. Those in `archived` are known to be stored. A group needs only
-    /// the plugins that it has run.
+    /// Archives the catalog after its plugins. The plugins in `archived` are known to be stored already. For
+    /// a group scope, no plugins are stored here, because a group needs only the plugins that it has run.
     pub(super) async fn store_catalog(
         &self,
         catalog: &ExportCatalogResponse,
@@ -28,7 +28,8 @@ impl Capture {
         self.archive.write_catalog(&self.scope, catalog).await
     }
 
-    /// Archives the plugins that the node at `address` named. No other node may still have a removed version.
+    /// Archives the plugins that the node at `address` listed, downloading them from that node. It may be the
+    /// only node that still has a removed version.
     pub(super) async fn store_plugins(
         &self,
         address: &str,

@@ -59,7 +59,8 @@ impl Capture {
         let mut unresponsive = self.unresponsive.subscribe();
         let read = tokio::select! {
             biased;
-            // Otherwise every queued group would wait for its own timeout.
+            // Abort as soon as a poll finds the node unresponsive. Otherwise every queued group would wait
+            // for its own timeout.
             _ = unresponsive.wait_for(|nodes| nodes.contains(&node)) => Err(group.unreachable()),
             read = self.read_batch(address, group, after) => read,
         };
@@ -72,8 +73,8 @@ impl Capture {
         Ok(fetched(from_wire(&stored)))
     }
 
-    /// Reads at least one entry, or returns `None` at a gap. The stream is closed before the upload, so that a slow
-    /// store occupies none of the node's streams.
+    /// Reads at least one entry, or returns `None` at a gap. The stream is closed before the upload, so that
+    /// a slow store does not occupy one of the node's streams.
     async fn read_batch(
         &self,
         address: &str,

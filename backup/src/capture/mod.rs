@@ -35,13 +35,14 @@ use std::{collections::BTreeSet, time::Duration};
 use tokio::sync::{Mutex, Semaphore, watch};
 use view::{View, ViewOptions};
 
-/// Concurrent exports. A node serves four to one caller.
+/// The maximum number of concurrent exports. A node serves at most four per caller.
 const EXPORTS_MAX: u32 = 4;
-/// Concurrent reads of entries. A node serves eight to one caller, who may run a second service.
+/// The maximum number of concurrent log reads. A node serves at most eight per caller, and the caller may run
+/// a second service.
 const LOG_READS_MAX: usize = 6;
-/// Log objects that are being read or uploaded, and so are in memory.
+/// The maximum number of log objects in memory, that is, being read or uploaded.
 const LOG_OBJECTS_MAX: usize = 12;
-/// Concurrent requests for small objects.
+/// The maximum number of concurrent requests for small objects.
 const SMALL_REQUESTS_MAX: usize = 16;
 /// The time allowed for recording a backup in the cluster.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(3);
@@ -59,7 +60,7 @@ struct Capture {
     log_reads: Semaphore,
     log_objects: Semaphore,
     checks: Semaphore,
-    /// Whether to upload plugins that the archive already has, which repairs corrupt ones.
+    /// Whether to upload plugins even if the archive already has them, which repairs corrupt copies.
     rewrites_plugins: bool,
     /// The plugins that this command has uploaded. Locked while a plugin is in memory.
     uploaded_plugins: Mutex<BTreeSet<(TenantName, PluginDigest)>>,
@@ -93,7 +94,8 @@ impl Capture {
         })
     }
 
-    /// Tells the cluster how far the scope is archived, for monitoring. The backup is valid even if that fails.
+    /// Reports to the cluster how far the scope is archived, for monitoring. The backup is valid even if the
+    /// report fails.
     async fn record(&self, request: RecordBackupRequest) {
         let request = RecordBackupRequest { scope: self.scope.name(), ..request };
         if let Err(error) = self.client.with_deadline(RECORD_TIMEOUT).monitor().record_backup(request).await {
@@ -101,7 +103,7 @@ impl Capture {
         }
     }
 
-    /// Reads the catalog again. Fails with `BACKUP_INCOMPLETE` if it is that of another cluster.
+    /// Reads the catalog again. Fails with `BACKUP_INCOMPLETE` if the nodes now belong to another cluster.
     async fn read_view(&self, options: ViewOptions) -> Result<View, BackupError> {
         let view = View::read(&self.client, &self.scope, options).await?;
         if view.cluster != self.cluster {
@@ -114,7 +116,8 @@ impl Capture {
     }
 }
 
-/// The side on which a transfer failed. Another replica helps only if it was the node.
+/// A failed transfer, classified by the side that failed. Retrying on another replica helps only if the node
+/// failed.
 enum Fault {
     Node(BackupError),
     Archive(BackupError),

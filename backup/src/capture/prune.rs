@@ -1,4 +1,4 @@
-//! Applies a retention period once.
+//! Prunes an archive once, according to a retention period.
 
 use super::view::{View, ViewOptions};
 use crate::{

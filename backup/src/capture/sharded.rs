@@ -1,6 +1,7 @@
-//! One backup of a sharded group: a base of each range, and all logs up to a common instant.
+//! Takes a one-off backup of a sharded group: a base of each range, and all logs up to a common instant.
 //!
-//! Keys may move between ranges while the bases are taken, so the bases alone can miss a key or have it twice.
+//! Keys may move between ranges while the bases are taken, so the bases alone can miss a key or contain it
+//! twice.
 
 use super::{
     Capture, ExportOptions, GroupOutcome, SMALL_REQUESTS_MAX,
@@ -28,9 +29,10 @@ use tokio::time::{Instant, sleep};
 
 /// The interval at which the logs of exported ranges are archived while other ranges are being exported.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(5);
-/// A backup fails if new ranges or gaps have appeared this many times.
+/// The maximum number of rounds. Another round is needed whenever a new range or a log gap appears.
 const ROUNDS_MAX: u32 = 64;
-/// How long consecutive failures are retried. A new range needs a moment to start, and a merged one to leave the map.
+/// How long consecutive failures are retried. A new range takes some time to start, and a merged range to be
+/// removed from the catalog.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
@@ -41,7 +43,7 @@ struct ShardedBackup<'a> {
     capture: &'a Capture,
     inventory: &'a Inventory,
     options: ExportOptions,
-    /// The name of the log holds.
+    /// The name of the log holds, which keep nodes from compacting unarchived entries.
     holder: String,
     /// The ranges that have a base, with their last archived entries.
     archived: Mutex<BTreeMap<HistoryId, (Position, GroupOutcome)>>,
@@ -83,8 +85,8 @@ impl ShardedBackup<'_> {
         self.archived().get(&range.history).map(|(cursor, _)| *cursor)
     }
 
-    /// Exports the ranges that have no base. If there are none, the view's instant is after all bases, and archiving
-    /// the logs up to it completes the backup.
+    /// Exports the ranges that have no base, and returns `None`. Once all ranges have a base, the view's time
+    /// is later than all bases, so archiving the logs up to that time completes the backup.
     async fn round(&self, view: &View, sharded: GroupId) -> Result<Option<Outcomes>> {
         let ranges: Vec<_> =
             view.groups.iter().filter(|group| group.history.sharded == Some(sharded)).collect();
@@ -104,11 +106,11 @@ impl ShardedBackup<'_> {
         let archived: Option<Vec<_>> =
             ranges.iter().map(|range| self.archived().get(&range.history).cloned()).collect();
         let Some(archived) = archived else { return Ok(None) };
-        // A local export may be stale, and a deleted group's name may belong to a successor by now.
+        // A local export may be stale, and a deleted group's name may belong to another group by now.
         let time_ms = if self.options.local || ranges[0].is_deleted {
             archived.iter().map(|(end, _)| end.time_ms).fold(0, u64::max)
         } else {
-            // The final marks must be the newest, also if the bases were timed by another node's clock.
+            // The final marks must be newer than all bases, even if another node's clock timed the bases.
             let taken = archived.iter().filter_map(|(_, outcome)| match outcome {
                 GroupOutcome::Exported(base) => Some(base.taken_ms),
                 _ => None,
@@ -118,7 +120,8 @@ impl ShardedBackup<'_> {
         let mut outcomes = Vec::new();
         for (range, (end, outcome)) in ranges.iter().zip(archived) {
             let mark = Mark { index: end.index, time_ms };
-            // A sibling's newer entry does not prove that a local replica was current at that time.
+            // A newer entry in another range does not prove that a replica read with `--local` was current at
+            // that time.
             let mark = if self.options.local { Part::LocalMark(mark) } else { Part::Mark(mark) };
             self.capture.archive.write_mark_with_ranges(&range.history, mark, &range.ranges).await?;
             outcomes.push((range.name.clone(), outcome));
@@ -142,7 +145,7 @@ impl ShardedBackup<'_> {
     async fn follow(&self, ranges: &[&SourceGroup]) -> Infallible {
         loop {
             sleep(FOLLOW_INTERVAL).await;
-            // The final round reports a failure that persists.
+            // Errors are ignored here, because the final round reports any failure that persists.
             let _ = self.for_each(ranges, async |range, poll| self.catch_up(range, poll).await).await;
         }
     }
@@ -169,7 +172,7 @@ impl ShardedBackup<'_> {
         Ok(())
     }
 
-    /// The end of the newest base, if both its state and its sharding policy are current.
+    /// Returns the end of the newest base, if both its state and its sharding policy are current.
     async fn unchanged(&self, range: &SourceGroup, poll: &Poll) -> Result<Option<Position>> {
         let history = self.inventory.histories.get(&range.history).filter(|_| !self.options.full);
         let index = self.capture.unchanged_index(history, poll).await?;

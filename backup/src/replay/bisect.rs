@@ -8,7 +8,7 @@ use quorate_replica::{
     replayer::{AnswerChange, ReplayedEntry, answer_changes, is_same_outcome},
 };
 
-/// How much of the history is searched.
+/// Whether a search finds only the first change or all changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Search {
     /// Bisects over the bases, and stops at the first change after the last base that has the initial answer.
@@ -17,12 +17,12 @@ pub enum Search {
     Every,
 }
 
-/// A changed answer and the entry in which it changed.
+/// A change in the query's answer, and the entry that caused it.
 #[derive(Debug)]
 pub struct Change<'a> {
-    /// The entry. The state at the previous index does not have the change.
+    /// The entry that changed the answer. The state at the previous index does not have the change.
     pub entry: &'a ReplayedEntry,
-    /// The responsible call and both answers.
+    /// The call that caused the change, with the answers before and after.
     pub answer: AnswerChange,
 }
 
@@ -60,7 +60,7 @@ impl ReplayContext {
             let Some(entry) = replay.step()? else { break };
             let after = replay.query(request)?.outcome;
             if !is_same_outcome(&before, &after) {
-                // A progress bar would overwrite the caller's output.
+                // Hide the progress bar, which would overwrite the caller's output.
                 task = None;
                 let changes = answer_changes(&point, &entry, request, (&before, &after), changes_max);
                 for answer in changes.map_err(BackupError::from)? {
@@ -74,7 +74,8 @@ impl ReplayContext {
         Ok(result)
     }
 
-    /// Shrinks the span until it has no base inside. The answer at its start stays the same.
+    /// Bisects over the bases until no base lies strictly inside the span. The answer at the span's start
+    /// stays the same.
     fn narrow(&self, mut span: Span, request: &Bytes) -> Result<Span, BackupError> {
         let middle_base = |span: Span| {
             let indexes = self.history.bases.iter().map(|base| base.index);

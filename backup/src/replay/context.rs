@@ -1,4 +1,4 @@
-//! The thread on which a replay runs, and its bridge to the asynchronous archive.
+//! Runs a replay on its own thread, and gives that thread blocking access to the asynchronous archive.
 
 use super::{ReplayOptions, plugins::Compiler};
 use crate::{BackupError, Progress, archive::Archive, plan::History};
@@ -15,7 +15,7 @@ use std::{
 use tokio::{runtime::Handle, sync::oneshot};
 use tokio_util::sync::CancellationToken;
 
-/// How long a cancelled replay may take to finish its plugin call and remove its scratch directories.
+/// How long a canceled replay may take to finish its plugin call and remove its scratch directories.
 const CANCEL_GRACE: Duration = Duration::from_secs(5);
 
 /// Gives access to one archived history. All methods block.
@@ -73,10 +73,10 @@ where
     result.await.map_err(|_| BackupError::new(errors::INTERNAL, "the replay thread panicked"))?
 }
 
-/// Stops the thread on drop.
+/// A guard that stops the replay thread when dropped.
 struct Worker {
     cancel: CancellationToken,
-    /// Disconnects when the work has ended.
+    /// A channel that disconnects when the replay thread has finished its work.
     finished: mpsc::Receiver<Infallible>,
 }
 
@@ -88,7 +88,7 @@ impl Drop for Worker {
 }
 
 impl ReplayContext {
-    /// Whether the history is that of a range.
+    /// Whether the history belongs to a range of a sharded group.
     #[must_use]
     pub fn is_range(&self) -> bool {
         self.history.id.sharded.is_some()
@@ -97,7 +97,7 @@ impl ReplayContext {
     /// Blocks until a future completes.
     ///
     /// # Errors
-    /// Returns `INTERRUPTED` if the replay is cancelled first.
+    /// Returns `INTERRUPTED` if the replay is canceled first.
     pub fn wait<T>(&self, future: impl Future<Output = T>) -> Result<T, BackupError> {
         self.check_cancelled()?;
         self.runtime.block_on(self.cancel.run_until_cancelled(future)).ok_or_else(interrupted)

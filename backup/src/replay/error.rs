@@ -37,7 +37,8 @@ pub(super) fn scratch_failed(error: impl Display) -> BackupError {
         .with_remedy("pass --scratch with a writable directory that has enough free space")
 }
 
-/// Plugins choose parts of these messages, so control characters must not reach the terminal.
+/// Escapes control characters. Plugins choose parts of these messages, so such characters must not reach the
+/// terminal.
 fn escaped(fault: &ReplayFault) -> String {
     let mut text = String::new();
     for character in fault.to_string().chars() {

@@ -1,4 +1,4 @@
-//! A replayer on scratch storage.
+//! Runs a replayed state machine on temporary storage.
 
 use super::{
     ReplayContext, Scratch,
@@ -15,14 +15,16 @@ use quorate_storage::{DataFolder, NodeIdentity, StorageOptions};
 use quorate_types::{MachineKind, NodeId, ReplicaId};
 use std::{io::Read, sync::Arc};
 
-/// With up to 96 MiB of write buffers, and the downloads, a machine must fit in 256 MiB.
+/// The size of the block cache. Together with up to 96 MiB of write buffers and the downloads, a machine must
+/// fit in 256 MiB.
 const BLOCK_CACHE_BYTES: usize = 32 << 20;
-/// Keeps several machines within the usual limit of 1,024 open files.
+/// The maximum number of open table files, chosen to keep several machines within the usual limit of 1,024
+/// open files.
 const TABLE_FILES_MAX: u16 = 128;
 
 pub(super) struct Machine {
     pub(super) replayer: Replayer,
-    /// A store machine never reads an entry twice.
+    /// The entries since the last checkpoint. `None` for a store machine, which never reads an entry twice.
     spool: Option<Arc<Spool>>,
     /// Declared last, so that the database is closed before its files are removed.
     pub(super) scratch: Scratch,
@@ -61,7 +63,7 @@ impl Machine {
         Ok(Self { replayer: opened?, spool: (header.kind == MachineKind::Memory).then_some(spool), scratch })
     }
 
-    /// Applies the next entry. The code that it needs must be compiled.
+    /// Applies the next entry. The plugin that the entry needs must already be compiled.
     pub(super) fn apply(&mut self, entry: CommittedEntry) -> Result<ReplayedEntry, BackupError> {
         let replayed = self.replayer.apply(entry)?;
         match (&self.spool, &replayed.checkpoint) {

@@ -1,4 +1,4 @@
-//! The engine, and the plugins that it compiled most recently.
+//! Compiles plugins for a replay, and caches the most recent ones.
 
 use super::ReplayOptions;
 use crate::BackupError;
@@ -12,14 +12,17 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-/// Enough for two machines with their query and checkpoint instances. Each slot reserves address space only.
+/// The number of instance slots: enough for two machines with their query and checkpoint instances. A slot
+/// reserves only address space.
 const INSTANCES_MAX: u32 = 16;
-/// A history can have any number of upgrades. A machine holds its running plugin itself.
+/// The capacity of the plugin cache. A history can have any number of upgrades, and a machine holds its own
+/// reference to its running plugin.
 const PLUGINS_KEPT_MAX: usize = 2;
 
 type Recent = VecDeque<(CodeId, Arc<dyn Plugin>)>;
 
-/// A replay never ticks the watchdog: fuel bounds every call, and a slow computer must not change an outcome.
+/// Compiles and caches plugins. A replay never ticks the watchdog: fuel bounds every call, and a slow
+/// computer must not change an outcome.
 pub(super) struct Compiler {
     pub(super) engine: Engine,
     recent: Mutex<Recent>,
@@ -37,7 +40,8 @@ impl Compiler {
         Ok(Self { engine, recent: Mutex::default() })
     }
 
-    /// Makes `code` available at least until the next call. Calls `read` only if it must compile.
+    /// Returns the compiled plugin for `code`, which stays cached at least until the next call. Calls `read`
+    /// only on a cache miss.
     pub(super) fn provide(
         &self,
         code: CodeId,

@@ -1,7 +1,7 @@
-//! A local copy of the entries since a memory machine's last checkpoint.
+//! Stores a local copy of the entries since a memory machine's last checkpoint.
 //!
-//! The machine reads them again after every trap, for queries and for background checkpoints. They need not fit in
-//! memory, and downloading them each time would be slow.
+//! The machine reads these entries again after every trap, for queries and for background checkpoints. They
+//! may not fit in memory, and downloading them each time would be slow.
 
 use quorate_replica::{
     CommittedEntry, EntryBody,
@@ -50,7 +50,7 @@ impl Spool {
         Ok(())
     }
 
-    /// Discards all entries, and reuses their space for those after index `after`.
+    /// Discards all entries, and reuses their space for the entries after index `after`.
     pub(super) fn restart(&self, after: u64) {
         *self.extent() = Extent { after, entries: 0, body_bytes: 0 };
     }

@@ -1,4 +1,4 @@
-//! Reads which keys a range held at each index.
+//! Reconstructs which keys a range owned at each index.
 
 use super::{Replay, ReplayContext, ReplayOptions, base::DecodedBase, older_base, run};
 use crate::{
@@ -12,8 +12,8 @@ use crate::{
 };
 use quorate_replica::{EntryBody, Order};
 
-/// The timeline from a member's base up to index `last`. The plugin chooses the borders of slices, so the log is
-/// replayed, but only as far as it contains reshardings.
+/// Reads a range's timeline from its base up to index `last`. The plugin chooses the borders of slices, so
+/// the log must be replayed, but only up to its last resharding entry.
 pub(crate) async fn timeline(
     archive: &Archive,
     member: &Member<'_>,
@@ -24,7 +24,7 @@ pub(crate) async fn timeline(
     let (history, mut base) = (archive.expand(member.history).await?, member.base);
     loop {
         match timeline_from(archive, &history, base, last, options, progress).await {
-            // The restore reports the damage if it needs that base too.
+            // Fall back to an older base silently. The restore reports the damage if it needs that base too.
             Err(error) => base = older_base(&history, &error)?,
             timeline => return timeline,
         }

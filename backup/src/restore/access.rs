@@ -10,17 +10,21 @@ use quorate_types::TenantName;
 #[derive(Default)]
 pub(super) struct AccessPlan {
     missing_tenants: Vec<String>,
-    /// Pauses and plugin sharing. They precede the groups, so that no timer of a paused tenant fires.
+    /// Changes to pauses and plugin sharing. They are applied before the groups are restored, so that no
+    /// timer of a paused tenant fires.
     flags: Vec<ChangeTenantRequest>,
-    /// Quotas follow the groups, because a tenant keeps what it had before a quota was lowered.
+    /// Quota changes. They are applied after the groups are restored, because a tenant may hold more than a
+    /// quota that was lowered later.
     quotas: Vec<ChangeTenantRequest>,
     tokens: Vec<ExportedToken>,
-    /// Whether a tenant already has a quota of groups, against which every unfinished import counts.
+    /// Whether a tenant already has a quota on its number of groups, against which every unfinished import
+    /// counts.
     pub(super) limits_groups: bool,
 }
 
 impl Restorer {
-    /// Never overwrites a tenant's existing quotas or lifts its pause, which an admin may have set for this restore.
+    /// Plans the changes to tenants and tokens. Never overwrites a tenant's existing quotas or lifts its
+    /// pause, which an admin may have set for this restore.
     pub(super) async fn plan_access(
         &self,
         catalog: &ExportCatalogResponse,
@@ -98,7 +102,7 @@ impl Restorer {
                 let address = nodes::address(node, &self.nodes, self.client.addresses());
                 Ok(self.client.security_at(address).await?.step() == SecurityStep::Required)
             }
-            // A tenant can neither read nor change the policy.
+            // Only a cluster admin can read or change the authentication policy.
             _ => Ok(true),
         }
     }
@@ -127,7 +131,8 @@ impl Restorer {
 
     pub(super) async fn restore_quotas(&self, plan: AccessPlan, report: &mut RestoreReport) {
         for change in plan.quotas {
-            // A tenant may be above its quotas, which would then refuse the repeated restore.
+            // Defer the quotas: the tenant's data may exceed them, and they would then block a retry of the
+            // restore.
             if report.failed.iter().any(|(name, _)| name.split('/').next() == Some(&change.name)) {
                 let tenant = &change.name;
                 report.warnings.push(format!(

@@ -13,11 +13,12 @@ use quorate_types::GroupName;
 impl Restorer {
     /// Creates the group `name` from the current state of `source`, which keeps running.
     ///
-    /// The state passes through a temporary archive in the scratch directory, because a memory machine's log must be
-    /// replayed under its original identity. With `local`, the source needs no quorum, and the copy may be stale.
+    /// The state passes through a temporary archive in the scratch directory, because a memory machine's log
+    /// must be replayed under its original identity. With `local`, the source needs no quorum, and the copy
+    /// may be stale.
     ///
-    /// A copy has no consumers, because nobody would acknowledge its events. They are kept only if a deleted group
-    /// returns under its former name, which undoes a restore.
+    /// A copy has no consumers, because no client would acknowledge its events. Consumers are kept only if a
+    /// deleted group is recreated under its former name, which undoes a restore.
     ///
     /// # Errors
     /// Fails if the source cannot be exported, and like [`Restorer::restore_group`].

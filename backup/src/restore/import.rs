@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(20);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(250);
-/// How often the user is told what an unfinished import is waiting for.
+/// How often the user is notified of the reason why an import is still waiting.
 const NOTICE_INTERVAL: Duration = Duration::from_secs(30);
 /// How often an import is renewed while its state is prepared. The cluster deletes it after an hour without progress.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(300);
@@ -27,13 +27,14 @@ pub(super) struct Import<'a> {
     pub(super) group: Group,
     /// The ID of the node that receives the state.
     node: u64,
-    /// That node's address, once the state is durable there. From then on, the import may have finished.
+    /// The receiving node's address, once the state is durable there. From then on, the import may have
+    /// finished.
     pub(super) uploaded_to: Option<String>,
     pub(super) state_bytes: u64,
 }
 
 impl<'a> Import<'a> {
-    /// The import of a group that the cluster has created under a temporary name.
+    /// Tracks the import of a group that the cluster has created under a temporary name.
     pub(super) fn of(client: &'a Client, progress: &'a Progress, group: Group) -> Self {
         let name = group.name.split('~').next().unwrap_or_default().to_owned();
         let node = group.members.first().map_or(0, |member| member.node);
@@ -46,11 +47,12 @@ impl<'a> Import<'a> {
         nodes::addresses(self.client).await?.remove(&self.node).ok_or_else(removed)
     }
 
-    /// Keeps an import that has no state yet from expiring. An attempt to finish it only renews it.
+    /// Prevents an import that has no state yet from expiring. Trying to finish such an import only renews
+    /// it.
     pub(super) async fn keep_alive(&self) -> Infallible {
         loop {
             sleep(RENEWAL_INTERVAL).await;
-            // The upload reports a failure that persists.
+            // Errors are ignored here, because the upload reports any failure that persists.
             if let Ok(address) = self.address().await {
                 let _ = self.client.finish_import_at(&address, &self.group.name).await;
             }
@@ -90,7 +92,8 @@ impl<'a> Import<'a> {
         Ok(address)
     }
 
-    /// Waits until the group has its name. Polling renews the import, so a stalled one waits until it is interrupted.
+    /// Waits until the group has its final name. Polling renews the import, so a stalled import waits until
+    /// it is interrupted.
     pub(super) async fn finish(&self, address: &str) -> Result<FinishImportResponse, BackupError> {
         let _task = self.progress.task(format!("replicating {}", self.name), Unit::Groups, Some(1));
         let (mut interval, mut noticed) = (POLL_INTERVAL_MIN, Instant::now());
@@ -137,7 +140,8 @@ impl<'a> Import<'a> {
         }
     }
 
-    /// Recovers the lost response, which names the replaced group, if the receiving node is still up.
+    /// Recovers the lost response of `Finish`, which names the replaced group, if the receiving node is still
+    /// up.
     async fn finished(&self, group: Group) -> FinishImportResponse {
         if let Some(address) = &self.uploaded_to
             && let Ok(response) = self.client.finish_import_at(address, &self.group.name).await

@@ -1,4 +1,4 @@
-//! The number and the nodes of a new group's replicas.
+//! Chooses the number and the nodes of a new group's replicas.
 
 use super::{Restorer, refused};
 use crate::{BackupError, plan::restore::Voters};
@@ -9,11 +9,11 @@ use quorate_client::{Group, MemberRole, NodeUse};
 pub struct Placement {
     /// The number of replicas that hold data.
     pub replicas: Option<u32>,
-    /// Their node IDs; if empty, the cluster chooses.
+    /// The node IDs of the data replicas; if empty, the cluster chooses.
     pub nodes: Vec<u64>,
     /// The number of witnesses.
     pub witnesses: Option<u32>,
-    /// Their node IDs; if empty, the cluster chooses.
+    /// The node IDs of the witnesses; if empty, the cluster chooses.
     pub witness_nodes: Vec<u64>,
 }
 
@@ -28,7 +28,8 @@ impl Placement {
 }
 
 impl Restorer {
-    /// An import finishes only when all its replicas have joined, so it cannot use a node that is down.
+    /// Returns the nodes that are reachable and not draining. An import finishes only when all its replicas
+    /// have joined, so it cannot use a node that is down.
     fn usable_nodes(&self) -> impl Iterator<Item = u64> {
         self.nodes
             .iter()
@@ -78,7 +79,8 @@ impl Restorer {
         voters
     }
 
-    /// The nodes to name for the replicas and the witnesses. A pinned source returns to its own, which pins it again.
+    /// Returns the nodes to request for the data replicas and the witnesses. A pinned source is restored to
+    /// its original nodes if possible, which pins the new group too.
     pub(super) fn named_nodes(
         &self,
         source: Option<&Group>,

@@ -1,16 +1,16 @@
-//! The results of a restore.
+//! Defines the results of a restore.
 
 use super::{Retained, import::required};
 use crate::BackupError;
 use quorate_client::{FinishImportResponse, Group, MemberRole};
 use quorate_types::GroupName;
 
-/// A group that is complete and has its name.
+/// A group that was restored completely, and has its final name.
 #[derive(Clone, Debug, Default)]
 pub struct RestoredGroup {
     /// The new group's catalog record, which includes its source.
     pub group: Group,
-    /// The number of voters with data, in each range of a sharded group.
+    /// The number of voting data replicas. For a sharded group, this is the number per range.
     pub replicas: u64,
     /// For a sharded group, the time up to which all ranges are complete, in milliseconds since the Unix epoch.
     pub ranges_until_ms: Option<u64>,
@@ -22,7 +22,7 @@ pub struct RestoredGroup {
     pub overdue_timers: u64,
     /// The name under which the replaced group is retained, if it is.
     pub replaced: Option<String>,
-    /// Hazards, and differences from the source that were not requested.
+    /// Warnings about risks, and about differences from the source that were not requested.
     pub warnings: Vec<String>,
 }
 
@@ -39,7 +39,7 @@ impl RestoredGroup {
     }
 }
 
-/// What a restore changed.
+/// A summary of the changes that a restore made.
 #[derive(Clone, Debug, Default)]
 pub struct RestoreReport {
     /// The restored groups, ordered by name.
@@ -58,6 +58,6 @@ pub struct RestoreReport {
     pub tokens: u64,
     /// Whether the source cluster required tokens, and the target cluster does not.
     pub needs_securing: bool,
-    /// Differences from the backup that concern no restored group.
+    /// Differences from the backup that do not concern a specific restored group.
     pub warnings: Vec<String>,
 }

@@ -23,9 +23,9 @@ use std::{
     sync::Arc,
 };
 
-/// The number of groups in flight. One uploads its state while the others wait for their replicas.
+/// The maximum number of concurrent imports. One uploads its state while the others wait for their replicas.
 const IMPORTS_MAX: usize = 8;
-/// The number of problems that a refusal lists.
+/// The maximum number of problems that an error message lists.
 const LISTED_PROBLEMS_MAX: usize = 10;
 
 /// A tenant or a cluster to restore.
@@ -37,7 +37,7 @@ pub struct ScopeRequest {
     pub target: Target,
     /// Whether to import the archived tokens, which only a backup of the whole cluster has.
     pub tokens: bool,
-    /// Whether to start although some groups or plugins are known to fail.
+    /// Whether to proceed even if some groups or plugins are known to fail.
     pub partial: bool,
 }
 
@@ -50,10 +50,11 @@ struct ScopePlan {
 }
 
 impl Restorer {
-    /// Restores tenants with their plugins, groups, pauses and quotas, and a cluster's settings. Repeating the call resumes the restore.
+    /// Restores tenants with their plugins, groups, pauses and quotas, and a cluster's settings. Repeating
+    /// the call resumes the restore.
     ///
-    /// Each group is restored completely or not at all. A group or plugin that fails or is cancelled does not stop the
-    /// others, and is listed in [`RestoreReport::failed`].
+    /// Each group is restored completely or not at all. A group or plugin that fails or is canceled does not
+    /// stop the others, and is listed in [`RestoreReport::failed`].
     ///
     /// # Errors
     /// Fails without changing the cluster if a name is in use or the archive does not cover a group, unless
@@ -107,7 +108,7 @@ impl Restorer {
         {
             let earlier_ms = archive.last_time_with_groups(&inventory, cluster, &scope).await?;
             let empty = empty_backup(&scope, catalog.time_ms, earlier_ms);
-            // A tenant without any record does not exist, but a cluster does.
+            // An empty backup of a tenant means that the tenant did not exist, but an empty cluster is valid.
             if scope != Scope::Cluster {
                 return Err(empty);
             }
@@ -235,7 +236,8 @@ impl Restorer {
         report.groups.sort_by(|left, right| left.group.name.cmp(&right.group.name));
     }
 
-    /// Stops offering replaced groups as an undo if a quota has since caused them to be purged.
+    /// Removes replaced groups from the report if a quota has since caused them to be purged, so that they
+    /// are not offered for an undo.
     async fn drop_purged(&self, tenant: Option<&TenantName>, report: &mut RestoreReport) {
         if report.groups.iter().all(|group| group.replaced.is_none()) {
             return;
@@ -276,7 +278,7 @@ fn empty_backup(scope: &Scope, time_ms: u64, earlier_ms: Option<u64>) -> BackupE
     }
 }
 
-/// A warning for each name that has a backup up to the target, but is not in the catalog.
+/// Returns a warning for each group name that has a backup up to the target, but is not in the catalog.
 fn omitted_groups(
     inventory: &Inventory,
     cluster: ClusterId,
@@ -306,7 +308,7 @@ fn is_restored_from(groups: &[&Group], point: &RestorePoint) -> bool {
     })
 }
 
-/// Combines the problems that planning found into one error, which has the reason of the first.
+/// Fails if planning found problems, combining them into one error with the reason of the first.
 fn refuse_problems(problems: &[(String, BackupError)]) -> Result<(), BackupError> {
     let Some((_, first)) = problems.first() else { return Ok(()) };
     let mut lines = vec!["nothing was restored:".to_owned()];

@@ -1,4 +1,5 @@
-//! Finds what operators had set at the restored time. Those settings are in the catalog, not in a group's log.
+//! Finds the settings that a group had at the restored time. These are stored in the catalog, not in the
+//! group's log.
 
 use super::{RestoreReport, Restorer, group::GroupPlan};
 use crate::{
@@ -14,15 +15,16 @@ use quorate_proto::v1::{ClusterSettings, ExportCatalogResponse as Catalog, Group
 use quorate_types::{ClusterId, GroupId, GroupName, PluginDigest};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-/// The catalog snapshots that have been read, which the groups of a tenant share; `None` for a damaged one.
+/// A cache of the catalog snapshots that have been read, shared by a tenant's groups; `None` for a damaged
+/// snapshot.
 pub(super) type Snapshots = BTreeMap<ObjectName, Option<Arc<Catalog>>>;
 
-/// A source group at the restored time.
+/// A source group's catalog record at the restored time.
 pub(super) struct SourceRecord {
     pub(super) group: Group,
     /// The time at which `group` was read from the catalog.
     pub(super) read_ms: u64,
-    /// The versions that rollbacks would have returned to, oldest first.
+    /// The plugin versions that the group could be rolled back to, oldest first.
     pub(super) previous: Vec<Version>,
 }
 
@@ -51,7 +53,8 @@ impl Restorer {
                 (group, read_ms) = (record.clone(), snapshot_ms);
             }
             is_best = false;
-            // An upgrade reaches the log before a snapshot, so this one may not know the restored version yet.
+            // An upgrade is in the log before it is in a catalog snapshot, so this snapshot may not list the
+            // restored version yet.
             if let Some(previous) = versions_before(&catalog, record, id.whole(), summary.plugin) {
                 return Ok(SourceRecord { group, read_ms, previous });
             }
@@ -59,7 +62,8 @@ impl Restorer {
         Ok(SourceRecord { group, read_ms, previous: Vec::new() })
     }
 
-    /// The group that had a name at `time_ms`, according to the newest catalog snapshot up to then.
+    /// Returns the group that owned `name` at `time_ms`, according to the newest catalog snapshot up to that
+    /// time.
     pub(super) async fn listed_holder(
         &self,
         archive: &Archive,
@@ -100,7 +104,8 @@ impl Restorer {
         Ok(snapshot)
     }
 
-    /// Runs after the groups, so that the target's own retention period still protects those that are replaced.
+    /// Restores the cluster's settings. Runs after the groups, so that the target's own retention period
+    /// still protects the groups that are replaced.
     pub(super) async fn restore_settings(&self, settings: ClusterSettings, report: &mut RestoreReport) {
         let restored = self.cancellable(async {
             let retention = Duration::from_millis(settings.delete_retention_ms);
@@ -121,7 +126,7 @@ impl Restorer {
     }
 }
 
-/// The versions that preceded `running`; `None` if the snapshot does not know that version.
+/// Returns the plugin versions that preceded `running`, or `None` if the snapshot does not list that version.
 fn versions_before(
     catalog: &Catalog,
     record: &Group,

@@ -1,11 +1,12 @@
-//! The callers of an entry's commands. An entry stores each distinct caller once.
+//! Encodes the callers of an entry's commands. An entry stores each distinct caller once.
 
 use super::{Command, EntryError, command::damaged};
 use crate::log::v1 as wire;
 use quorate_types::Caller;
 use std::collections::BTreeMap;
 
-/// The most that protobuf adds to a caller's text: six tags with their lengths, and the command's number.
+/// The maximum protobuf overhead of a caller: six tags with their lengths, and the command's index into the
+/// caller list.
 pub(super) const CALLER_FRAME_BYTES_MAX: usize = 32;
 
 /// Returns `None` if no command has a caller, so that the entry is encoded as in earlier releases.
@@ -31,7 +32,7 @@ pub(super) fn encode(commands: &[Command]) -> Option<wire::Callers> {
     Some(wire::Callers { distinct, numbers })
 }
 
-/// Gives decoded commands their callers.
+/// Attaches the callers to the decoded commands.
 pub(super) fn decode(
     mut commands: Vec<Command>,
     callers: Option<wire::Callers>,

@@ -1,51 +1,51 @@
-//! The members of a group.
+//! Defines a group's membership configuration, and its protobuf encoding.
 
 use super::EntryError;
 use crate::log::v1 as wire;
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
 use std::collections::BTreeMap;
 
-/// The members of a group. While a change is under way the configuration is joint: both the voters among
-/// `members` and the `outgoing` ones must agree to everything.
+/// A group's membership. During a membership change the configuration is joint: every decision needs both a
+/// majority of the voters in `members` and a majority of `outgoing`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Configuration {
-    /// The members, in the order of their replicas.
+    /// The members, ordered by replica ID.
     pub members: Vec<Member>,
-    /// The voters of the configuration that is being left; empty unless this one is joint.
+    /// The voters of the outgoing configuration; empty except during joint consensus.
     pub outgoing: Vec<Member>,
-    /// The priorities by which voters lead: the one with the highest that lives should, and one with 0 never.
-    /// Members that are not named here have [`DEFAULT_PRIORITY`](Self::DEFAULT_PRIORITY).
+    /// The leader priorities. The live voter with the highest priority should lead, and a voter with priority
+    /// 0 never leads. Members that are not listed have [`DEFAULT_PRIORITY`](Self::DEFAULT_PRIORITY).
     pub priorities: BTreeMap<ReplicaId, u32>,
     /// The node and priority of a broken replica that was removed, until its replacement is added.
     pub reserved_priority: Option<(NodeId, u32)>,
-    /// The number of times that the group has been recovered after it had lost a majority of its voters.
+    /// The number of times that the group has been recovered from quorum loss.
     pub epoch: u64,
 }
 
 impl Configuration {
-    /// The priority of a member whose own is not said.
+    /// The priority of a member that has no explicit priority.
     pub const DEFAULT_PRIORITY: u32 = 100;
 
-    /// A configuration of these members that is not joint.
+    /// Creates a non-joint configuration with these members.
     #[must_use]
     pub fn new(mut members: Vec<Member>) -> Self {
         members.sort_by_key(|member| member.replica);
         Self { members, ..Self::default() }
     }
 
-    /// Whether a change is under way.
+    /// Returns whether the group is in joint consensus, that is, in the middle of a membership change.
     #[must_use]
     pub fn is_joint(&self) -> bool {
         !self.outgoing.is_empty()
     }
 
-    /// The member that is this replica, also when it is only in the configuration that is being left.
+    /// Returns the member with this replica ID, from either the incoming or the outgoing configuration.
     #[must_use]
     pub fn member(&self, replica: ReplicaId) -> Option<&Member> {
         self.members.iter().chain(&self.outgoing).find(|member| member.replica == replica)
     }
 
-    /// How much the group prefers this replica as its leader. A witness never leads.
+    /// Returns the replica's leader priority. A witness has priority 0, because it never leads.
     #[must_use]
     pub fn priority(&self, replica: ReplicaId) -> u32 {
         if self.is_witness(replica) {
@@ -54,24 +54,24 @@ impl Configuration {
         self.priorities.get(&replica).copied().unwrap_or(Self::DEFAULT_PRIORITY)
     }
 
-    /// Whether this replica is a member that holds no commands and no state.
+    /// Returns whether the replica is a witness: a member that stores no commands and no state.
     #[must_use]
     pub fn is_witness(&self, replica: ReplicaId) -> bool {
         self.member(replica).is_some_and(|member| member.role.is_witness())
     }
 
-    /// The priority of the voter that should lead.
+    /// Returns the highest priority among the voters, which is that of the preferred leader.
     #[must_use]
     pub fn highest_priority(&self) -> u32 {
         self.voters().map(|voter| self.priority(voter)).max().unwrap_or(Self::DEFAULT_PRIORITY)
     }
 
-    /// The replicas that vote, of the incoming configuration, witnesses among them.
+    /// Returns the voters of the incoming configuration, including witnesses.
     pub fn voters(&self) -> impl Iterator<Item = ReplicaId> {
         self.members.iter().filter(|member| member.role.votes()).map(|member| member.replica)
     }
 
-    /// Whether one of them is on this node.
+    /// Returns whether the incoming configuration has a voter on `node`.
     #[must_use]
     pub fn has_voter_on(&self, node: NodeId) -> bool {
         self.members.iter().any(|member| member.node == node && member.role.votes())
@@ -81,7 +81,7 @@ impl Configuration {
 impl From<&Configuration> for wire::Configuration {
     fn from(configuration: &Configuration) -> Self {
         let member = |member: &Member| {
-            // What is said of it, also of a witness, whose priority is 0 whatever is said.
+            // Encode the configured priority, even for a witness, whose effective priority is always 0.
             let priority = configuration.priorities.get(&member.replica).copied();
             let priority = priority.unwrap_or(Configuration::DEFAULT_PRIORITY);
             let priority = (priority != Configuration::DEFAULT_PRIORITY).then_some(priority);

@@ -1,40 +1,41 @@
-//! Orders of operators to groups, by way of their logs.
+//! Defines control entries (`Order`): administrative operations that are replicated through a group's log.
 
 use super::{EntryError, RangeOrder, SlicePart};
 use crate::log::v1 as wire;
 use bytes::Bytes;
 use quorate_types::{PluginDigest, SettingsEdit};
 
-/// An order of an operator to a group, which follows it at one place of its log.
+/// A control entry: an administrative operation that every replica performs at the same log index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// Run another plugin from here on, even if it does not read all that the one before has saved. What
-    /// older builds have written to logs stays what it was.
+    /// Switches to another plugin, even if the new plugin does not read the entire state that the previous
+    /// one saved. Older builds wrote this variant, so its behavior must not change.
     Activate(Activation),
-    /// Run another plugin from here on.
+    /// Switches to another plugin. The upgrade fails unless the new plugin reads the entire saved state.
     ActivateWhole(Activation),
-    /// Take commands again, after too many have trapped.
+    /// Makes a frozen group accept commands again.
     Unfreeze,
-    /// Take no more commands once so many have trapped in a row; 0: go on whatever traps.
+    /// Sets the number of consecutive traps after which the group freezes and refuses commands.
     FreezeAfter {
-        /// The number of traps.
+        /// The number of consecutive traps; 0 disables freezing.
         traps: u32,
     },
-    /// Take only what leaves the state no fuller: the group's tenant has stored all that it may.
+    /// Restricts the group to commands that do not grow its state, because its tenant has reached its storage
+    /// quota.
     Full {
-        /// The bytes of the state, as the leader has measured them.
+        /// The size of the state in bytes, as measured by the leader.
         bytes: u64,
     },
-    /// Take everything again: there is room.
+    /// Lifts the restriction set by `Full`, because the tenant has free capacity again.
     Room,
-    /// Change the execution version or the limits from here on. The group keeps its plugin.
+    /// Changes the execution version or the limits. The group keeps its plugin.
     Reconfigure {
-        /// Shares one sequence with [`Activation::number`].
+        /// The sequence number of the change, from the same sequence as [`Activation::number`].
         number: u64,
         /// The settings that change.
         edit: SettingsEdit,
     },
-    /// Change the bounds of a range.
+    /// Changes the bounds of a range.
     Range(Box<RangeOrder>),
 }
 
@@ -44,17 +45,17 @@ impl From<RangeOrder> for Order {
     }
 }
 
-/// The change of a group to another plugin.
+/// A group's switch to another plugin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Activation {
-    /// The number of the upgrade; one that is not above the last does nothing.
+    /// The sequence number of the upgrade. The entry has no effect unless this exceeds the previous number.
     pub number: u64,
-    /// The plugin.
+    /// The digest of the new plugin.
     pub plugin: PluginDigest,
 }
 
 impl Order {
-    /// The change to another plugin that it is.
+    /// Returns the activation, if this entry switches the group to another plugin.
     #[must_use]
     pub fn activation(&self) -> Option<Activation> {
         match self {
@@ -68,7 +69,7 @@ impl Order {
         }
     }
 
-    /// The part of a slice that the order delivers.
+    /// Returns the part of a slice that this entry delivers, if any.
     #[must_use]
     pub fn slice_part(&self) -> Option<&SlicePart> {
         let Self::Range(order) = self else { return None };

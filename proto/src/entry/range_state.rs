@@ -1,4 +1,4 @@
-//! The encoding of a range's state, in applied points and between nodes.
+//! Encodes a range's state, for storage with the applied index and for messages between nodes.
 
 use crate::log::v1::{self as wire, resharding_progress::Failure};
 use bytes::Bytes;

@@ -1,31 +1,33 @@
-//! The routing keys of an entry's commands. They share one buffer, so a key needs no allocation of its own.
+//! Encodes the routing keys of an entry's commands. The keys share one buffer, so a key needs no allocation
+//! of its own.
 
 use super::{Command, EntryError, command::damaged};
 use crate::log::v1 as wire;
 use bytes::Bytes;
 use quorate_types::Route;
 
-/// The most that protobuf adds to a routing key: three tags with their lengths, and the key's shape.
+/// The maximum protobuf overhead of a routing key: three tags with their lengths, and the key's element of
+/// `shapes`.
 pub(super) const ROUTE_FRAME_BYTES_MAX: usize = 20;
-/// The most that marking a key as retained adds: a tag, a length and the mark.
+/// The maximum additional overhead of a retained key: a tag, a length and the flag.
 const RETAINED_FRAME_BYTES_MAX: usize = 8;
 
 const SHAPE_UNROUTED: u64 = 0;
 const SHAPE_LOCAL: u64 = 1;
 const SHAPE_FIRST_KEY: u64 = 2;
 
-/// How a command relates to the bounds of a range.
+/// Determines which range of a sharded group may apply a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Routing {
-    /// It has no routing key, so a range must own all positions to apply it.
+    /// The command has no routing key, so a range must own all positions to apply it.
     #[default]
     Unrouted,
-    /// The range's own plugin proposed it, so it needs no key.
+    /// The range's own plugin proposed the command, so it needs no key.
     Local,
-    /// Only the range that the route selects applies it.
+    /// Only the range that the route selects applies the command.
     Key(Route),
-    /// The same, and the group stores the key with the command's retained events. The log states this, because nodes
-    /// before level 17 store no keys.
+    /// Like `Key`, but the group also stores the key with the command's retained events. Recorded in the log,
+    /// because nodes before level 17 store no keys.
     RetainedKey(Route),
 }
 
@@ -39,7 +41,8 @@ impl Routing {
         }
     }
 
-    /// The key that the command's events carry. A route to the range before a key names no key of that range.
+    /// Returns the key that the command's events carry. A route with `before` has no such key, because its
+    /// key may lie outside the selected range.
     #[must_use]
     pub fn event_key(&self) -> Option<&Bytes> {
         self.route().filter(|route| !route.before).map(|route| &route.key)
@@ -89,7 +92,7 @@ pub(super) fn encode(commands: &[Command]) -> Option<wire::Routes> {
     Some(wire::Routes { shapes: shapes.collect(), keys: keys.into(), retained })
 }
 
-/// Gives decoded commands their routing.
+/// Attaches the routing to the decoded commands.
 pub(super) fn decode(
     mut commands: Vec<Command>,
     routes: Option<wire::Routes>,

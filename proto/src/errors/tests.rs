@@ -1,4 +1,5 @@
-//! Holds `docs/reference/errors.md` to the table, and writes it when `QUORATE_WRITE_DOCS` is set.
+//! Checks that `docs/reference/errors.md` matches the error table, and regenerates it if `QUORATE_WRITE_DOCS`
+//! is set.
 
 use super::{ALL, ErrorKind, NOT_LEADER};
 use std::{env, fs, path::Path};
@@ -10,7 +11,8 @@ fn sentence(text: &str) -> String {
     format!("{}{rest}.", first.to_uppercase())
 }
 
-/// What the page says of an error beyond its row. That is written by hand, and kept.
+/// Returns the manually written text that follows an error's generated paragraphs, so that regeneration
+/// preserves it.
 fn details<'a>(reason: &str, now: &'a str) -> &'a str {
     let section = now.split_once(&format!("\n## {reason}\n")).map_or("", |(_, behind)| behind);
     let section = section.split("\n## ").next().unwrap_or_default();

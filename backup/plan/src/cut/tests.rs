@@ -1,4 +1,5 @@
-//! Cuts random histories of splits and merges. One counter is both the time and every log's index.
+//! Tests of consistent cuts on random histories of splits and merges. One counter serves as both the time and
+//! every log's index.
 
 use super::*;
 use std::{
@@ -44,7 +45,8 @@ impl World {
         range.start + self.random.finish() % (range.end - range.start)
     }
 
-    /// Logs the current keys of a range of the map, and returns its new generation.
+    /// Appends the current bounds of the range at `map_index` to its log. Returns its new generation, which
+    /// exceeds `seen_generation`.
     fn log(&mut self, place: usize, outgoing: Option<(GroupId, Bounds)>, seen: u64) -> u64 {
         let (group, keys) = self.map[place].clone();
         let log = self.logs.entry(group).or_default();
@@ -94,7 +96,8 @@ impl World {
         (group, Timeline { initial: self.holding_at(group, base), steps: steps.cloned().collect(), last })
     }
 
-    /// Checks the cut against the logs, without trusting its bounds.
+    /// Asserts that the cut holds each key exactly once, using the logs rather than the bounds that the cut
+    /// reports.
     fn assert_each_key_once(&self, cut: &Cut, seed: u64) {
         for key in (0..KEYS).map(key) {
             let holders = cut.pieces.iter().filter(|piece| {

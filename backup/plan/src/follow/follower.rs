@@ -1,4 +1,4 @@
-//! The archiving state of one history.
+//! Tracks the archiving progress of one history, and decides what to export or fetch next.
 
 use super::{Poll, Position};
 use crate::{History, Mark};
@@ -8,24 +8,25 @@ use quorate_types::NodeId;
 const BACKOFF_MS_MIN: u64 = 1_000;
 const BACKOFF_MS_MAX: u64 = 300_000;
 
-/// Work for the caller. At most one action of each kind is in flight for a history.
+/// An operation for the caller to execute. At most one action of each kind is in flight for a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Archive a base. Call [`Follower::export_started`] when its position is known, and then
-    /// [`Follower::exported`] or [`Follower::export_failed`].
+    /// Archive a base. Call [`HistoryFollower::on_export_started`] when its position is known, and then
+    /// [`HistoryFollower::on_export_finished`] or [`HistoryFollower::on_export_failed`].
     Export {
         /// The nodes to try, in order.
         sources: Vec<NodeId>,
-        /// Whether the node must keep the entries after the export, because no cursor holds them yet.
+        /// Whether the node must retain the entries after the export, because no cursor protects them from
+        /// compaction yet.
         holds_log: bool,
     },
-    /// Check that the archive can still restore this index, and call [`Follower::checked`] or
-    /// [`Follower::check_failed`].
+    /// Check that the archive can still restore this index, and call [`HistoryFollower::on_check_finished`]
+    /// or [`HistoryFollower::on_check_failed`].
     Check {
         /// The newest index that is believed to be restorable.
         index: u64,
     },
-    /// Archive one log object, and call [`Follower::fetched`].
+    /// Archive one log object, and call [`HistoryFollower::on_fetch_finished`].
     Fetch {
         /// The last archived entry.
         after: Position,
@@ -41,30 +42,32 @@ pub enum Fetched {
     All(Position),
     /// The entries up to this position are durable, and more may follow.
     Part(Position),
-    /// No source delivered the next entry, and at least one reported that it never will.
+    /// No source delivered the next entry, and at least one reported that the entry is permanently
+    /// unavailable.
     Gap,
-    /// Nothing is known to be stored. The next poll retries.
+    /// The fetch failed, and no entry is known to be stored. The next poll retries it.
     Failed,
 }
 
-/// Decides when one history needs a base or a log object, and tracks how far it is restorable.
+/// Decides when one history needs a new base or log object, and tracks how far it is restorable.
 ///
-/// Entries are archived only if they continue a durable base, but a scheduled base never delays them. A recovery
-/// starts a new history, which needs a new follower.
+/// Entries are archived only if they continue a durable base, but a scheduled base never delays them. A
+/// recovery starts a new history, which needs a new `HistoryFollower`.
 #[derive(Clone, Debug, Default)]
 pub struct Follower {
     is_continuous: bool,
-    /// The end of the newest base, and the last time at which that was the group's last entry.
+    /// The last index of the newest base, and the latest time at which that index was still the group's last.
     base: Option<Mark>,
     restorable: Option<Mark>,
-    /// The last entry of the log that continues a base. `None` before the first base and after a gap.
+    /// The last archived entry of the log that continues a base. `None` before the first base and after a
+    /// gap.
     log: Option<Position>,
     /// The position of the state that is being exported.
     export_state: Option<Position>,
     fetch: Option<Fetch>,
     is_exporting: bool,
     is_checking: bool,
-    /// The last time at which the base was written, or found in the archive.
+    /// The last time at which the newest base was written, or was verified to be in the archive.
     checked_ms: u64,
     backoff_ms: u64,
     retry_at_ms: u64,
@@ -74,23 +77,25 @@ pub struct Follower {
 struct Fetch {
     after: Position,
     sources: Vec<NodeId>,
-    /// What the leader confirmed in the poll that caused this fetch.
+    /// The index that the leader confirmed in the poll that triggered this fetch, with the time of that poll.
     goal: Option<Mark>,
-    /// When that poll was sent.
+    /// The time at which the triggering poll was sent.
     polled_ms: u64,
 }
 
 impl Follower {
-    /// A follower of a history that is not in the archive. It archives the log only if `is_continuous`.
+    /// Creates a follower for a history that is not in the archive yet. It archives the log only if
+    /// `is_continuous`.
     #[must_use]
     pub fn new(is_continuous: bool) -> Self {
         Self { is_continuous, ..Self::default() }
     }
 
-    /// A follower that continues an archived history. `tip` is its last restorable entry.
+    /// Creates a follower that continues an archived history. `tip` is the history's last restorable entry.
     #[must_use]
     pub fn resume(is_continuous: bool, history: &History, tip: Position) -> Self {
-        // The end of the range is not used, because it includes the timestamps of entries.
+        // The restorable range's end time is not used, because it includes entry timestamps, which may come
+        // from a clock that is ahead.
         let marks = history.marks.iter().filter(|mark| mark.index <= tip.index).map(|mark| mark.time_ms);
         let base_ms =
             history.newest_base().map_or(0, |base| base.taken_ms.min(tip.time_ms.max(base.time_ms)));
@@ -103,13 +108,13 @@ impl Follower {
         }
     }
 
-    /// The cursor to send to every replica, so that it keeps the later entries.
+    /// Returns the cursor to send to every replica, so that the replica retains the entries after it.
     #[must_use]
     pub fn cursor(&self) -> Option<Position> {
         self.log.or(self.export_state)
     }
 
-    /// The newest restorable index, and the time up to which it includes every acknowledged command.
+    /// Returns the newest restorable index, and the time up to which it includes every acknowledged command.
     #[must_use]
     pub fn restorable(&self) -> Option<Mark> {
         self.restorable
@@ -123,7 +128,7 @@ impl Follower {
             .is_some_and(|(log, mark)| log.index >= mark.index && mark.time_ms >= time_ms)
     }
 
-    /// Whether an action is in flight.
+    /// Whether an export or a fetch is in flight.
     #[must_use]
     pub fn is_busy(&self) -> bool {
         self.is_exporting || self.fetch.is_some()
@@ -133,13 +138,15 @@ impl Follower {
         self.is_exporting && self.base.is_none()
     }
 
-    /// The last time at which the newest base was known to be both current and stored, or 0 if there is none.
+    /// Returns the last time at which the newest base was known to be both current and stored, or 0 if there
+    /// is no base.
     pub(super) fn base_ms(&self) -> u64 {
         self.base.map_or(0, |base| base.time_ms.min(self.checked_ms))
     }
 
-    /// Handles a poll that was sent at `now_ms`. A base is due unless one was current at or after `due_ms`.
-    /// Otherwise a check is due, because nothing else would reveal that an idle group's base was lost.
+    /// Handles a poll that was sent at `now_ms`, and returns the actions to execute. A new base is due unless
+    /// the newest base was still current at or after `due_ms`. In that case the base is checked instead,
+    /// because nothing else would reveal that an idle group's base was lost.
     pub fn polled(&mut self, poll: &Poll, now_ms: u64, due_ms: u64) -> Vec<Action> {
         let confirmed = poll.confirmed_index().map(|index| Mark { index, time_ms: now_ms });
         for mark in [&mut self.base, &mut self.restorable].into_iter().flatten() {
@@ -177,13 +184,14 @@ impl Follower {
 
     /// Handles the result of a fetch. Returns the next fetch if a backlog remains.
     pub fn fetched(&mut self, result: Fetched) -> Option<Action> {
-        // Without a log, a check has found the base missing while this fetch was in flight.
+        // If `log` is `None`, a check found the base missing while this fetch was in flight.
         let fetch = self.fetch.take().filter(|_| self.log.is_some())?;
         match result {
             Fetched::All(end) | Fetched::Part(end) => {
                 self.log = Some(end);
                 let reached = fetch.goal.filter(|goal| goal.index <= end.index);
-                // A timestamp shows progress through a backlog, unless it comes from a clock that is ahead.
+                // An entry's timestamp shows progress through a backlog, unless it comes from a clock that is
+                // ahead.
                 let stamped_ms = if end.time_ms <= fetch.polled_ms { end.time_ms } else { 0 };
                 self.advance(end, reached.map_or(stamped_ms, |goal| goal.time_ms));
             }
@@ -194,7 +202,8 @@ impl Follower {
         self.start_fetch(Fetch { after, ..fetch })
     }
 
-    /// Records the position of an export's state, so that polls hold the later entries however long the export takes.
+    /// Records the position of the state being exported, so that polls make the replicas retain the later
+    /// entries, however long the export takes.
     pub fn export_started(&mut self, state: Position) {
         self.export_state = (self.is_continuous && self.is_exporting).then_some(state);
     }
@@ -206,7 +215,8 @@ impl Follower {
         self.checked_ms = taken_ms;
         self.advance(end, taken_ms);
         if self.is_continuous {
-            // An intact log must not skip ahead to the base, because that would leave a gap.
+            // If the archived log has no gap, its cursor must not jump ahead to the base, because that would
+            // create a gap.
             self.log.get_or_insert(end);
         }
     }
@@ -217,7 +227,8 @@ impl Follower {
         self.back_off(now_ms);
     }
 
-    /// Handles the result of a check that ended at `now_ms`. After a loss, the history starts over with a new base.
+    /// Handles the result of a check that ended at `now_ms`. If the base was lost, archiving restarts with a
+    /// new base.
     pub fn checked(&mut self, is_restorable: bool, now_ms: u64) {
         (self.is_checking, self.checked_ms) = (false, now_ms);
         if !is_restorable {

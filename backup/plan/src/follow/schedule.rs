@@ -9,7 +9,7 @@ const CATALOG_DELAY_MS_MAX: u64 = 60_000;
 /// A request to archive the catalog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CatalogWrite {
-    /// If the write completes a backup: the time at or after which every group's base was current.
+    /// Set if this write completes a backup: the time at or after which every group's base was current.
     pub completes_ms: Option<u64>,
 }
 
@@ -22,14 +22,14 @@ pub struct Schedule {
     /// The due time of the oldest incomplete backup.
     pending_ms: u64,
     catalog_changed_ms: Option<u64>,
-    /// The time of the oldest change that the write in flight includes.
+    /// The time of the oldest catalog change that the write in flight includes.
     writing_changed_ms: Option<u64>,
     is_writing_catalog: bool,
     is_retention_due: bool,
 }
 
 impl Schedule {
-    /// A schedule whose first backup is due immediately.
+    /// Creates a schedule whose first backup is due immediately.
     #[must_use]
     pub fn new(interval_ms: u64, now_ms: u64) -> Self {
         let mut schedule = Self {
@@ -44,7 +44,8 @@ impl Schedule {
         schedule
     }
 
-    /// The latest time up to `now_ms` at which a backup became due. It is never 0, which stands for no base.
+    /// Returns the latest time up to `now_ms` at which a backup became due. Never returns 0, which means "no
+    /// base".
     #[must_use]
     pub fn due_ms(&self, now_ms: u64) -> u64 {
         (now_ms - now_ms % self.interval_ms).max(1)
@@ -106,7 +107,8 @@ impl Schedule {
         (self.is_writing_catalog, self.writing_changed_ms) = (false, None);
     }
 
-    /// Returns `true` once after each complete backup. Nothing expires while backups fail.
+    /// Returns `true` once after each complete backup, to trigger pruning. Nothing expires while backups
+    /// fail.
     pub fn take_retention(&mut self) -> bool {
         mem::take(&mut self.is_retention_due)
     }

@@ -1,4 +1,4 @@
-//! These tests only parse. They build no client, and so cannot send a request.
+//! Tests of location and credentials parsing. They build no client, and so cannot send a request.
 
 use super::*;
 use object_store::gcp::GoogleConfigKey;

@@ -1,4 +1,4 @@
-//! Requests to a mock of S3 on loopback. Every test names that mock as its endpoint.
+//! Tests of the store client against a mock of S3 on loopback. Every test names that mock as its endpoint.
 
 use super::*;
 use crate::archive::{Credentials, location::Variables, objects::store_error};
@@ -15,7 +15,7 @@ use tokio::{net::TcpListener, time::sleep};
 
 const CHECKSUM: &str = "x-amz-checksum-sha256";
 
-/// Serves until the test ends, and returns the URL.
+/// Starts the mock, which serves until the test ends, and returns its URL.
 async fn serve(
     respond: impl Fn(&Request<Incoming>) -> (u16, &'static str) + Send + Sync + 'static,
 ) -> String {
@@ -147,7 +147,8 @@ async fn a_full_bucket_or_volume_is_recognized() {
     }
 }
 
-/// Runs itself in a child process, because the certificates are selected by environment variables.
+/// This test reruns itself in a child process, because the certificates are selected by environment
+/// variables.
 #[test]
 fn missing_ca_certificates_are_reported_as_a_tls_problem() {
     const CHILD: &str = "QUORATE_TEST_WITHOUT_CERTIFICATES";

@@ -1,7 +1,7 @@
-//! The backup service: scheduled bases, continuous log archiving and retention.
+//! Runs the backup service: scheduled bases, continuous log archiving and retention.
 //!
-//! One loop owns all state. Transfers run as separate tasks and report [`Event`]s, so a slow store or a large base
-//! delays neither the polls nor the log holds that they renew.
+//! One loop owns all state. Transfers run as separate tasks and report [`Event`]s, so a slow store or a large
+//! base delays neither the polls nor the log holds that they renew.
 
 mod groups;
 mod publish;
@@ -42,7 +42,6 @@ const LAG_LIMIT_MIN: Duration = Duration::from_secs(60);
 /// The settings of a backup service.
 #[derive(Clone, Debug)]
 pub struct RunOptions {
-    /// What to back up.
     pub scope: Scope,
     /// The interval between bases.
     pub every: Duration,
@@ -50,17 +49,18 @@ pub struct RunOptions {
     pub keep: Option<Duration>,
     /// Whether to archive the log between bases.
     pub is_continuous: bool,
-    /// The interval between polls. Nodes release their log holds after ten minutes without one.
+    /// The interval between polls. Nodes release their log holds after ten minutes without a poll.
     pub poll_interval: Duration,
 }
 
 impl RunOptions {
-    /// The logs of ranges are always archived, because their bases alone do not fit together.
+    /// Whether the history's log is archived. The logs of ranges always are, because their bases alone are
+    /// not consistent with each other.
     fn archives_log(&self, history: &HistoryId) -> bool {
         self.is_continuous || history.sharded.is_some()
     }
 
-    /// The lag that a healthy service does not exceed.
+    /// Returns the highest archiving lag that is normal for these options.
     pub(super) fn lag_limit(&self) -> Duration {
         let bases = if self.is_continuous { Duration::ZERO } else { self.every.saturating_mul(2) };
         bases.saturating_add(self.poll_interval.saturating_mul(3)).max(LAG_LIMIT_MIN)
@@ -72,15 +72,15 @@ enum Event {
     Refreshed(Result<Box<View>>),
     Exported(HistoryId, Result<Exported>),
     Fetched(HistoryId, Result<Fetched>),
-    /// Carries whether the history is still restorable.
+    /// A check has finished. Carries whether the history is still restorable.
     Checked(HistoryId, Result<bool>),
-    /// Carries the plugins of the archived catalog.
+    /// A catalog write has finished. Carries the plugins of the archived catalog.
     CatalogWritten(CatalogWrite, Result<Vec<Plugin>>),
-    /// Carries the number of retired marks that were stored.
+    /// A write of the service's record has finished. Carries the number of retired marks that were stored.
     RecordWritten(Result<usize>),
     Pruned(Result<Pruned>),
     Reported,
-    /// The archive's format objects are gone.
+    /// The archive's format objects have disappeared, so the archive was probably emptied.
     Emptied,
 }
 
@@ -89,7 +89,8 @@ pub struct Runner {
     capture: Arc<Capture>,
     options: RunOptions,
     metrics: Arc<Metrics>,
-    /// The name of the log holds. They outlive the process, so a prompt restart leaves no gap.
+    /// The name of the service's log holds, which keep nodes from compacting unarchived entries. The holds
+    /// outlive the process, so a prompt restart leaves no gap.
     holder: String,
     view: View,
     is_refreshing: bool,
@@ -98,7 +99,7 @@ pub struct Runner {
     schedule: Schedule,
     published: Published,
     tasks: JoinSet<Event>,
-    /// Carries one message for each export attempt.
+    /// Receives the position of the exported state at the start of each export attempt.
     export_starts: mpsc::UnboundedReceiver<(HistoryId, Position)>,
     export_starts_sender: mpsc::UnboundedSender<(HistoryId, Position)>,
 }
@@ -135,7 +136,8 @@ impl Runner {
         Ok(runner)
     }
 
-    /// Writes the first record. In a full archive, the new retention period is applied first.
+    /// Writes the service's first record. If the archive is full, prunes it with the new retention period and
+    /// retries.
     async fn start_record(&self) -> Result<()> {
         let (archive, record) = (&self.capture.archive, self.record());
         match (archive.start_run(&record).await, record.keep_ms) {
@@ -150,7 +152,6 @@ impl Runner {
         }
     }
 
-    /// The service's metrics.
     #[must_use]
     pub fn metrics(&self) -> Arc<Metrics> {
         self.metrics.clone()
@@ -190,7 +191,7 @@ impl Runner {
 
     async fn flush(&mut self) -> Result<()> {
         if self.options.scope == Scope::Cluster {
-            // Reading tokens is audited, so polls leave them out and cannot tell whether they have changed.
+            // Reading tokens is audited, so polls omit them and cannot detect whether they have changed.
             self.schedule.catalog_changed(self.view.clock.now_ms());
         } else if !self.options.is_continuous {
             return Ok(());
@@ -225,7 +226,7 @@ impl Runner {
         Ok(())
     }
 
-    /// Handles events until the deadline or until `is_done`. Cancelling it loses no event.
+    /// Handles events until the deadline or until `is_done` returns `true`. Cancel safe.
     async fn handle_events(&mut self, deadline: Instant, is_done: fn(&Self) -> bool) -> Result<()> {
         while !is_done(self) {
             tokio::select! {
