@@ -10,7 +10,8 @@ pub(crate) async fn addresses(client: &Client) -> Result<BTreeMap<u64, String>> 
     Ok(nodes.iter().map(|node| (node.id, address(node, &nodes, client.addresses()).to_owned())).collect())
 }
 
-/// The address of one of the cluster's `nodes`, for a client with the `configured` addresses.
+/// Returns the address at which a client with the `configured` addresses reaches `node`, one of the cluster's
+/// `nodes`.
 pub(crate) fn address<'a>(node: &'a Node, nodes: &[Node], configured: &'a [String]) -> &'a str {
     match (nodes, configured) {
         // A single node is often behind a forwarded port, where its advertised address does not work.

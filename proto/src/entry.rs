@@ -1,5 +1,5 @@
-//! Entries of a group's raft log as plain Rust values, and the bytes they are kept and sent as
-//! (`quorate.log.v1`).
+//! Defines the entries of a group's Raft log as plain Rust values, and their encoding for storage and
+//! replication (`quorate.log.v1`).
 
 mod callers;
 mod command;
@@ -22,36 +22,36 @@ pub use range_order::{RangeOrder, Release, SLICE_PART_BYTES_MAX, SetBounds, Slic
 pub use retention::{ConsumerChange, ConsumerCommand, KeyedCommand};
 pub use routes::Routing;
 
-/// The size of a state's digest.
+/// The size of a replica's digest, in bytes.
 const DIGEST_BYTES: usize = 32;
 
-/// Why bytes are not an entry that this build can apply.
+/// An error from decoding a log entry.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EntryError {
-    /// An entry that another build has written.
+    /// The entry was written in a format that this build does not support.
     #[error(
         "the log entry has format {format}, this build reads format {ENTRY_FORMAT}: run the version of \
          Quorate that wrote it, or a newer one"
     )]
     Format {
-        /// The format the entry says it has.
+        /// The format version in the entry's header.
         format: u8,
     },
-    /// A kind this build does not know.
+    /// The entry's kind is unknown to this build.
     #[error("the log entry has unknown kind {kind}: run a newer version of Quorate")]
     Kind {
-        /// The kind the entry says it is.
+        /// The kind in the entry's header.
         kind: u8,
     },
-    /// Bytes that do not read as what they say they are.
+    /// The entry is truncated, or its content is invalid for its kind.
     #[error("the log entry is damaged: {cause}")]
     Damaged {
-        /// What is wrong with them.
+        /// A description of the corruption.
         cause: String,
     },
 }
 
-/// A place in a log.
+/// The index and term that identify a log entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogPoint {
     /// The index of the entry.
@@ -60,25 +60,25 @@ pub struct LogPoint {
     pub term: u64,
 }
 
-/// An entry as it is stored and sent: its place, and its body as bytes.
+/// A log entry as it is stored and replicated: its index, term and encoded body.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogEntry {
     /// The index of the entry.
     pub index: u64,
-    /// The term of the leader that made it.
+    /// The term of the leader that created the entry.
     pub term: u64,
-    /// An encoded [`EntryBody`].
+    /// The entry's content: an encoded [`EntryBody`].
     pub data: Bytes,
 }
 
 impl LogEntry {
-    /// The place of the entry.
+    /// Returns the entry's index and term.
     #[must_use]
     pub fn point(&self) -> LogPoint {
         LogPoint { index: self.index, term: self.term }
     }
 
-    /// CRC-32C over index, term and data, kept beside the entry on disk and on the wire.
+    /// Returns the CRC-32C of the index, term and data, which accompanies the entry on disk and on the wire.
     #[must_use]
     pub fn checksum(&self) -> u32 {
         let place =
@@ -87,14 +87,14 @@ impl LogEntry {
     }
 }
 
-/// An entry that is committed, as it is handed to apply: without gaps.
+/// A committed entry, decoded for apply. Entries are delivered in log order, without gaps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommittedEntry {
     /// The index of the entry.
     pub index: u64,
-    /// The term of the leader that made it.
+    /// The term of the leader that created the entry.
     pub term: u64,
-    /// The meaning of the entry.
+    /// The decoded content of the entry.
     pub body: EntryBody,
 }
 
@@ -106,83 +106,86 @@ impl TryFrom<&LogEntry> for CommittedEntry {
     }
 }
 
-/// The meaning of an entry.
+/// The decoded content of a log entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum EntryBody {
-    /// Nothing: the first entry of a leader's term.
+    /// A no-op: the first entry of a leader's term.
     #[default]
     Empty,
-    /// Commands of clients.
+    /// A batch of client commands.
     Commands {
-        /// The leader's stamp, in milliseconds since the Unix epoch; never less than in an earlier entry.
+        /// The log time assigned by the leader, in milliseconds since the Unix epoch. It never decreases
+        /// along the log.
         time_ms: u64,
         /// The commands, in order.
         commands: Vec<Command>,
     },
-    /// Every replica saves its state here and starts again from what it saved.
+    /// An inline checkpoint: every replica saves its state at this entry, and loads it into a fresh instance.
     Checkpoint {
-        /// The leader's stamp.
+        /// The log time, in milliseconds since the Unix epoch.
         time_ms: u64,
     },
-    /// Every replica begins to save its state as of here, on another instance, while commands go on.
+    /// Starts a background checkpoint: every replica saves its state as of this entry on a second instance,
+    /// while commands continue to be applied.
     BackgroundCheckpoint {
-        /// The leader's stamp.
+        /// The log time, in milliseconds since the Unix epoch.
         time_ms: u64,
     },
-    /// Every replica goes on from what it saved as of a checkpoint, with the entries since applied to it
-    /// again. Does nothing when that checkpoint is not under way any more.
+    /// Completes a background checkpoint: every replica switches to the saved state, with the later entries
+    /// replayed on it. Has no effect if that checkpoint is no longer in progress.
     TakeOver {
-        /// The leader's stamp.
+        /// The log time, in milliseconds since the Unix epoch.
         time_ms: u64,
-        /// The index of the checkpoint.
+        /// The index of the `BackgroundCheckpoint` entry.
         checkpoint: u64,
     },
-    /// Every replica notes the digest of all it has applied, and tells its leader: the first half of a
-    /// consistency check.
+    /// The first phase of a consistency check: every replica records its digest at this entry, and reports it
+    /// to the leader.
     ComputeDigest {
-        /// The leader's stamp.
+        /// The log time, in milliseconds since the Unix epoch.
         time_ms: u64,
     },
-    /// The digest that most replicas have noted. One that has noted something else stops.
+    /// The second phase of a consistency check: announces the majority's digest. A replica that recorded a
+    /// different digest stops.
     VerifyDigest {
-        /// The leader's stamp.
+        /// The log time, in milliseconds since the Unix epoch.
         time_ms: u64,
-        /// The index at which the digest was noted.
+        /// The index at which the replicas recorded their digests.
         index: u64,
-        /// The digest.
+        /// The digest that the majority reported.
         digest: [u8; DIGEST_BYTES],
-        /// The last index before that at which all replicas had noted the same; 0: not known.
+        /// The last earlier index at which all replicas reported the same digest; 0 if unknown.
         agreed: u64,
     },
-    /// The members from here on.
+    /// The group's membership from this entry on.
     Configuration(Configuration),
-    /// The timers of the group that are due fire.
+    /// Fires the group's timers that are due.
     Timers {
-        /// The leader's stamp.
+        /// The log time, in milliseconds since the Unix epoch.
         time_ms: u64,
     },
-    /// The group does what an operator has ordered.
+    /// A control entry, such as a plugin upgrade or a change of the group's limits.
     Order {
-        /// The leader's stamp.
+        /// The log time, in milliseconds since the Unix epoch.
         time_ms: u64,
-        /// The order.
+        /// The operation to perform.
         order: Order,
     },
-    /// An entry whose content is not here: the log is that of a witness.
+    /// The placeholder that a witness stores instead of an entry's content.
     Withheld {
-        /// The kind of that entry, as its header says.
+        /// The kind in the original entry's header.
         kind: u8,
     },
 }
 
 impl EntryBody {
-    /// An entry of these commands, with this stamp in milliseconds since the Unix epoch.
+    /// Creates a batch of commands with the log time `time_ms`, in milliseconds since the Unix epoch.
     #[must_use]
     pub fn commands(time_ms: u64, commands: impl IntoIterator<Item = impl Into<Command>>) -> Self {
         Self::Commands { time_ms, commands: commands.into_iter().map(Into::into).collect() }
     }
 
-    /// The stamp of an entry that has one.
+    /// Returns the entry's log time, or `None` if entries of this kind have no timestamp.
     #[must_use]
     pub fn time_ms(&self) -> Option<u64> {
         match self {
@@ -198,8 +201,8 @@ impl EntryBody {
         }
     }
 
-    /// Whether the entry is the host's own affair, which nobody waits for and which a leader proposes again
-    /// if it is lost.
+    /// Returns whether the entry is internal to the host: no caller waits for it, and the leader proposes it
+    /// again if it is lost.
     #[must_use]
     pub fn is_own(&self) -> bool {
         matches!(
@@ -212,7 +215,8 @@ impl EntryBody {
         )
     }
 
-    /// The same entry with this stamp, if it is one that has a stamp.
+    /// Returns the entry with its log time set to `stamp_ms`. An entry without a timestamp is returned
+    /// unchanged.
     #[must_use]
     pub fn stamped(mut self, stamp_ms: u64) -> Self {
         match &mut self {

@@ -1,9 +1,9 @@
-//! The contract with clients and peers, and what the log and the disk hold.
+//! Defines the protocols for clients and peers, and the formats of the log and the disk.
 //!
-//! One module a protobuf package, generated from `proto/`. The clients and servers of the services come with
-//! the feature `grpc`; without it there are only messages, so that pure crates can use them.
+//! Each protobuf package has one module, generated from `proto/`. The feature `grpc` adds the clients and
+//! servers of the services. Without it, only the messages are compiled, so that pure crates can use them.
 
-#![deny(missing_docs)] // Strangers build on this crate.
+#![deny(missing_docs)] // Third parties depend on this crate.
 
 pub mod batch;
 pub mod entry;
@@ -11,28 +11,28 @@ pub mod errors;
 pub mod reason;
 pub mod settings;
 
-/// What an entry of a group's raft log holds (`quorate.log.v1`).
+/// The content of Raft log entries (`quorate.log.v1`).
 #[allow(missing_docs, clippy::all, clippy::pedantic, unreachable_pub, unused_qualifications)]
 pub mod log {
-    /// Format 1.
+    /// Version 1 of the log format.
     pub mod v1 {
         include!(concat!(env!("OUT_DIR"), "/quorate.log.v1.rs"));
     }
 }
 
-/// What a node keeps on disk (`quorate.storage.v1`).
+/// A node's on-disk formats (`quorate.storage.v1`).
 #[allow(missing_docs, clippy::all, clippy::pedantic, unreachable_pub, unused_qualifications)]
 pub mod storage {
-    /// Format 1.
+    /// Version 1 of the on-disk formats.
     pub mod v1 {
         include!(concat!(env!("OUT_DIR"), "/quorate.storage.v1.rs"));
     }
 }
 
-/// What nodes say to each other (`quorate.peer.v1`).
+/// The protocol between nodes (`quorate.peer.v1`).
 #[allow(missing_docs, clippy::all, clippy::pedantic, unreachable_pub, unused_qualifications)]
 pub mod peer {
-    /// Version 1.
+    /// Version 1 of the peer protocol.
     pub mod v1 {
         include!(concat!(env!("OUT_DIR"), "/quorate.peer.v1.rs"));
     }
@@ -41,19 +41,19 @@ pub mod peer {
 /// Commands and state of the catalog (`quorate.catalog.v1`).
 #[allow(missing_docs, clippy::all, clippy::pedantic, unreachable_pub, unused_qualifications)]
 pub mod catalog {
-    /// Version 1.
+    /// Version 1 of the catalog's formats.
     pub mod v1 {
         include!(concat!(env!("OUT_DIR"), "/quorate.catalog.v1.rs"));
     }
 }
 
-/// What a node says to a collector of traces, from the OpenTelemetry protocol.
+/// The OpenTelemetry messages with which a node exports traces to a collector.
 #[allow(missing_docs, clippy::all, clippy::pedantic, unreachable_pub, unused_qualifications)]
 pub mod traces {
     include!(concat!(env!("OUT_DIR"), "/opentelemetry.proto.collector.trace.v1.rs"));
 }
 
-/// What clients say to a cluster (`quorate.v1`).
+/// The client API (`quorate.v1`).
 #[allow(missing_docs, clippy::all, clippy::pedantic, unreachable_pub, unused_qualifications)]
 pub mod v1 {
     include!(concat!(env!("OUT_DIR"), "/quorate.v1.rs"));

@@ -6,16 +6,16 @@ use quorate_types::{
     with_group_limits,
 };
 
-/// Why stored settings cannot be read.
+/// An error from decoding a group's stored settings.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SettingsError {
-    /// They name an execution version that this release does not have.
+    /// The settings name an execution version that this release does not support.
     #[error("{0}")]
     Execution(#[from] UnknownExecutionVersion),
-    /// They name a limit that this release does not have.
+    /// The settings name a limit that this release does not know.
     #[error("{0}")]
     Limit(#[from] UnknownLimit),
-    /// They have no limits.
+    /// The settings have no `limits` field.
     #[error("the settings have no limits")]
     NoLimits,
 }

@@ -1,8 +1,10 @@
-//! Chooses one index in each range's log, so that the restored ranges hold every key exactly once.
+//! Finds a consistent cut of a sharded group: one index in each range's log, such that the restored ranges
+//! hold every key exactly once.
 //!
-//! Logs are archived independently, so their ends can disagree about a slice. If the source has settled a slice that the
-//! target has not adopted, its keys are missing. If the target has adopted a slice that the source has not released, they
-//! exist twice. Either way one log is ahead of its cause, and is cut before the offending entry.
+//! Logs are archived independently, so their ends can disagree about a slice of keys that was moving between
+//! ranges. If the source has settled a slice that the target has not adopted, its keys are missing. If the
+//! target has adopted a slice that the source has not released, they exist twice. In both cases one log
+//! contains an entry whose cause is missing from the other, and is truncated before that entry.
 
 #[cfg(test)]
 mod tests;
@@ -10,21 +12,21 @@ mod tests;
 use quorate_types::{Bounds, GroupId, RangeState, SliceId};
 use std::collections::BTreeMap;
 
-/// The keys whose state a range has.
+/// The keys for which a range stores state at one log index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Holding {
     /// The keys that the range serves.
     pub bounds: Bounds,
-    /// The target and the keys of a slice that is released but not settled.
+    /// The target range and the bounds of a slice that is released but not yet settled.
     pub outgoing: Option<(GroupId, Bounds)>,
-    /// Orders the successive holders of a key.
+    /// The generation of the bounds, which orders the successive owners of a key.
     pub generation: u64,
-    /// The outgoing slice, or else the last one on which the range decided.
+    /// The ID of the outgoing slice, or else of the last slice that the range adopted or refused.
     pub slice: Option<SliceId>,
 }
 
 impl Holding {
-    /// The holding of a range. A group that is not sharded yet holds all keys.
+    /// Extracts the ownership from a range's state. A group that is not sharded yet (`None`) owns all keys.
     #[must_use]
     pub fn of(range: Option<&RangeState>) -> Self {
         range.map_or_else(Self::default, |range| Self {
@@ -39,7 +41,7 @@ impl Holding {
         })
     }
 
-    /// The bounds after taking the outgoing slice back.
+    /// Returns the bounds that the range would have after taking its outgoing slice back.
     fn with_outgoing(&self) -> Bounds {
         match &self.outgoing {
             None => self.bounds.clone(),
@@ -49,30 +51,29 @@ impl Holding {
     }
 }
 
-/// An entry that changed a range's holding.
+/// A log entry that changed which keys a range owns.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// The entry's index.
     pub index: u64,
     /// The entry's log time.
     pub time_ms: u64,
-    /// The holding after the entry.
+    /// The ownership after the entry.
     pub holding: Holding,
 }
 
-/// A range's holdings from a base up to the last index that may be restored.
+/// The changes of a range's key ownership, from a base up to the last index that may be restored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timeline {
-    /// The holding in the base.
+    /// The ownership in the base.
     pub initial: Holding,
     /// The later changes, in order.
     pub steps: Vec<Step>,
-    /// The last index.
+    /// The last index that may be restored.
     pub last: u64,
 }
 
 impl Timeline {
-    /// The holding after this many steps.
+    /// Returns the ownership after the first `steps` steps.
     fn after(&self, steps: usize) -> &Holding {
         self.steps[..steps].last().map_or(&self.initial, |step| &step.holding)
     }
@@ -81,7 +82,8 @@ impl Timeline {
         self.after(self.steps.len())
     }
 
-    /// The last step by which the range gained a position, or else lost it.
+    /// Returns the index of the step in which the range last gained `position` (if `is_gain`) or lost it.
+    /// Returns `None` if there is no such step, or if the change was later reversed.
     fn last_change(&self, position: &[u8], is_gain: bool) -> Option<usize> {
         let holds = |steps| self.after(steps).with_outgoing().contains(position);
         let current = self.steps.len();
@@ -92,11 +94,11 @@ impl Timeline {
 /// One range of a [`Cut`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Piece {
-    /// The range.
+    /// The range's group ID.
     pub group: GroupId,
-    /// The last entry to include.
+    /// The index of the last entry to restore.
     pub index: u64,
-    /// The keys of the restored range. They may be empty.
+    /// The bounds of the restored range, which may be empty.
     pub bounds: Bounds,
     /// Whether the range must take its outgoing slice back, because the target has not adopted it.
     pub returns_outgoing: bool,
@@ -107,18 +109,20 @@ pub struct Piece {
 pub struct Cut {
     /// The ranges in key order, followed by those without keys.
     pub pieces: Vec<Piece>,
-    /// The time of the earliest entry that had to be left out.
+    /// The log time of the earliest entry that had to be excluded; `None` if no log was truncated.
     pub omitted_from_ms: Option<u64>,
 }
 
-/// Finds the latest cut. Returns `None` if a range is missing, or if the logs do not reach a common state.
+/// Finds the latest consistent cut. Returns `None` if a range is missing, or if the logs do not reach a
+/// common state.
 #[must_use]
 pub fn latest(mut timelines: BTreeMap<GroupId, Timeline>) -> Option<Cut> {
     let mut omitted_from_ms = None;
     loop {
         let pieces = pieces(&timelines);
         let (group, step) = if let Some((position, is_overlap)) = first_fault(&pieces) {
-            // The newest change of the position's holder is the one whose cause is missing.
+            // Drop the newest change of the position's owner, because its counterpart is missing from another
+            // log.
             timelines
                 .iter()
                 .filter_map(|(group, timeline)| Some((*group, timeline.last_change(position, is_overlap)?)))
@@ -136,13 +140,14 @@ pub fn latest(mut timelines: BTreeMap<GroupId, Timeline>) -> Option<Cut> {
     }
 }
 
-/// A step that settles a slice whose target's log ends before the adoption. If a third range has taken the keys from
-/// that target, they are covered, but the events that they emitted in between would be missing.
+/// Finds a step that settles a slice although the target's log ends before the adoption. If a third range has
+/// since taken the keys from that target, they are covered, but the events emitted for them in between would
+/// be missing.
 fn unadopted_settlement(timelines: &BTreeMap<GroupId, Timeline>) -> Option<(GroupId, usize)> {
     timelines.iter().find_map(|(&group, timeline)| {
         (0..timeline.steps.len()).find_map(|step| {
             let (target, slice) = timeline.after(step).outgoing.as_ref()?;
-            // A range's start never rises, so it shows an adoption even after the keys have left again.
+            // A range's lower bound never rises, so it proves an adoption even after the keys have moved on.
             let target = timelines.get(target)?.current();
             let is_adopted = target.generation > 0 && target.bounds.start <= slice.start;
             let holds = |later: &Step| later.holding.with_outgoing().contains(&slice.start);
@@ -154,7 +159,7 @@ fn unadopted_settlement(timelines: &BTreeMap<GroupId, Timeline>) -> Option<(Grou
 fn pieces(timelines: &BTreeMap<GroupId, Timeline>) -> Vec<Piece> {
     let is_adopted = |(target, slice): &(GroupId, Bounds), id| {
         timelines.get(target).is_some_and(|target| {
-            // The target may have refused this slice, and adopted the same keys in a later one.
+            // The target may have refused this slice, and adopted the same keys in a later slice.
             let gain = target.last_change(&slice.start, true);
             target.current().with_outgoing().contains(&slice.start)
                 && gain.is_none_or(|step| target.steps[step].holding.slice == id)
@@ -172,7 +177,8 @@ fn pieces(timelines: &BTreeMap<GroupId, Timeline>) -> Vec<Piece> {
     pieces
 }
 
-/// The lowest position that is not in exactly one piece, and whether it is in several.
+/// Returns the lowest position that is not in exactly one range, with `true` for an overlap and `false` for a
+/// gap.
 fn first_fault(pieces: &[Piece]) -> Option<(&[u8], bool)> {
     let mut next: Option<&[u8]> = Some(&[]);
     for Bounds { start, end } in pieces.iter().map(|piece| &piece.bounds).filter(|bounds| !bounds.is_empty())

@@ -1,15 +1,16 @@
-//! Decides which group had a name at a given time.
+//! Determines which group owned a name at a given time.
 //!
-//! A group's log does not show when it lost its name, because a retained group still holds elections. A name passes
-//! only to groups with higher IDs, so it belongs to the highest one that existed.
+//! A group's log does not show when the group lost its name, because a retained (deleted) group still holds
+//! elections. A name is reused only by groups with higher IDs, so it belongs to the group with the highest ID
+//! that existed at that time.
 
 use crate::{History, Inventory, Scope, Selector, Target};
 use quorate_types::{ClusterId, GroupId, GroupName};
 use std::collections::BTreeMap;
 
 impl Inventory {
-    /// One history of each group that took its name from another archived group. The manifests of these provide
-    /// [`created_ms`](Self::created_ms).
+    /// Returns one history for each group that took over its name from another archived group. Their
+    /// manifests provide [`created_ms`](Self::created_ms).
     #[must_use]
     pub fn successors(&self) -> Vec<&History> {
         let mut names = BTreeMap::<_, BTreeMap<_, &History>>::new();
@@ -27,7 +28,7 @@ impl Inventory {
         names.into_values().flat_map(|groups| groups.into_values().skip(1)).collect()
     }
 
-    /// The last group with this name that has a state from `time_ms` or earlier.
+    /// Returns the last group with this name that has a base from `time_ms` or earlier.
     #[must_use]
     pub fn last_archived_holder(
         &self,
@@ -42,13 +43,15 @@ impl Inventory {
             .max()
     }
 
-    /// The histories with the selected name, without the groups that had lost it by the selected time.
+    /// Returns the histories with the selected name, excluding groups that had lost the name by the selected
+    /// time.
     pub(crate) fn histories_named(&self, cluster: Option<ClusterId>, selector: &Selector) -> Vec<&History> {
         let mut histories: Vec<_> = self
             .histories_in(&Scope::Group(selector.name.clone()))
             .filter(|history| cluster.is_none_or(|cluster| cluster == history.id.cluster))
             .collect();
-        // An index has no time, and stays the way to select a point of a group that a restore has replaced.
+        // Selecting by index skips this filter, so that a group that a restore has replaced can still be
+        // selected.
         if !matches!(selector.target, Target::Index(_)) {
             let (time_ms, mut holders) = (selector.target.time_ms().unwrap_or(u64::MAX), BTreeMap::new());
             for History { id, .. } in
@@ -67,7 +70,8 @@ impl Inventory {
     fn exists_since_ms(&self, history: &History) -> u64 {
         let created_ms = self.created_ms.get(&(history.id.cluster, history.id.whole())).copied();
         let first_ms = history.bases.iter().map(|base| base.time_ms).chain(created_ms).min();
-        // Marks count only if all bases are lost, because that of a local backup may precede the creation.
+        // Marks are used only if all bases are lost, because the mark of a local backup may predate the
+        // group's creation.
         first_ms.or_else(|| history.marks.iter().map(|mark| mark.time_ms).min()).unwrap_or(u64::MAX)
     }
 }

@@ -1,7 +1,7 @@
-//! Pure decisions about backup archives: object names, restorable ranges and retention.
+//! Makes the decisions about backup archives, without any I/O: object names, restorable ranges and retention.
 //!
-//! Object names carry the indexes and times that these decisions need, so a listing is their only input, except for
-//! a [`cut`]. All times are milliseconds since the Unix epoch, on the source cluster's clock.
+//! Object names carry the indexes and times that these decisions need, so a listing is their only input,
+//! except for a [`cut`]. All times are milliseconds since the Unix epoch, on the source cluster's clock.
 
 pub mod cut;
 pub mod follow;

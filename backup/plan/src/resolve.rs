@@ -1,4 +1,4 @@
-//! Finds the history that a user means by a name and a time or index.
+//! Resolves a group name and a time or index to an archived history.
 
 use crate::{History, HistoryId, Inventory, Mark, Range, Scope};
 use quorate_types::{ClusterId, GroupName};
@@ -18,7 +18,7 @@ pub fn time_text(time_ms: u64) -> String {
     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time_ms.min(TIME_MS_MAX))).to_string()
 }
 
-/// A point in a group's life.
+/// The point in a group's history to restore or replay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
     /// The last archived entry.
@@ -32,7 +32,7 @@ pub enum Target {
 }
 
 impl Target {
-    /// The time, if the point is selected by one.
+    /// Returns the time, if the target is specified by time.
     #[must_use]
     pub fn time_ms(self) -> Option<u64> {
         match self {
@@ -42,14 +42,13 @@ impl Target {
     }
 }
 
-/// A group and a point in its life.
+/// Selects a group and a point in its history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Selector {
-    /// `tenant/name` for any group that had the name, or `tenant/name~ID` for one of them.
+    /// `tenant/name` for any group that had the name, or `tenant/name~ID` for one specific group.
     pub name: GroupName,
     /// Restricts the search to one epoch.
     pub epoch: Option<u64>,
-    /// The point.
     pub target: Target,
 }
 
@@ -67,26 +66,27 @@ pub enum ResolveError {
     /// The scope has no backup, or none in the given epoch.
     #[error("the archive has no backup of {}{}", .0, .1.map(|epoch| format!(" in epoch {epoch}")).unwrap_or_default())]
     NotFound(Scope, Option<u64>),
-    /// No range covers the target. Holds the nearest one.
+    /// No restorable range covers the target. Holds the nearest range.
     #[error("the archive does not cover {1} of {0}; the nearest range is {2}")]
     NotCovered(Scope, Target, Range),
-    /// The described histories or clusters all match.
+    /// Several histories or clusters match. Holds a description of each.
     #[error("the archive has more than one match: {}", .0.join(", "))]
     Ambiguous(Vec<String>),
-    /// The request needs one log, but names a sharded group.
+    /// The request needs a single log, but names a sharded group.
     #[error("group {0} is sharded, and each of its ranges has its own log and indexes")]
     Sharded(GroupName),
-    /// The target is in a span for which an object is lost.
+    /// The target is in a span of indexes that cannot be restored, because an object is lost.
     #[error("indexes {} to {} of group {} cannot be restored: a manifest or log object is missing from {}", .1.start(), .1.end(), .0.name, .0.prefix())]
     Missing(HistoryId, RangeInclusive<u64>),
 }
 
 impl Inventory {
-    /// Finds the history and the range that hold the selected point, in one cluster or in any.
+    /// Finds the history and the restorable range that contain the selected point, in `cluster` or else in
+    /// any cluster.
     ///
     /// # Errors
-    /// Fails rather than choose between clusters or between histories that reuse an index, and rather than substitute an
-    /// earlier point for one that is lost or not covered.
+    /// Fails if several clusters match, or several histories have the selected index. Also fails if the point
+    /// is lost or not covered: an earlier point is never substituted.
     pub fn resolve(
         &self,
         cluster: Option<ClusterId>,
@@ -103,7 +103,8 @@ impl Inventory {
         if let (Target::Index(_), None, &[(unsharded, _)]) =
             (target, selector.name.detached_id(), &matches[..])
         {
-            // The index may have been taken from a range. Only the first range continues the unsharded log.
+            // The index may refer to the log of a range. Only the first range continues the log from before
+            // the group was sharded.
             let others = ranges.iter().filter(|range| range.id.group != unsharded.id.group);
             matches.extend(others.filter_map(|range| Some((*range, range.find(target)?))));
         }
@@ -132,7 +133,8 @@ impl Inventory {
         }
     }
 
-    /// An earlier epoch of the same group, and its last index, if the recovery discarded entries that it has.
+    /// Returns the group's previous epoch and its last archived index, if that epoch has entries that the
+    /// recovery discarded.
     #[must_use]
     pub fn longer_epoch(&self, history: &History) -> Option<(u64, u64)> {
         let id = &history.id;
@@ -142,10 +144,10 @@ impl Inventory {
         (last > start).then_some((previous.epoch, last))
     }
 
-    /// Finds the cluster whose catalog snapshots describe `scope`, at a time or last.
+    /// Finds the cluster whose catalog snapshots describe `scope` at `target`.
     ///
     /// # Errors
-    /// Fails unless exactly one cluster has such snapshots and covers the time.
+    /// Fails unless exactly one cluster has such snapshots and covers the target.
     pub fn resolve_cluster(
         &self,
         cluster: Option<ClusterId>,
@@ -176,7 +178,7 @@ fn nearest<'a>(histories: impl Iterator<Item = &'a History>, target: Target) -> 
 }
 
 impl History {
-    /// The latest time up to `time_ms` that was archived, even if its objects have since been lost.
+    /// Returns the latest time up to `time_ms` that was archived, even if its objects have since been lost.
     pub(crate) fn point_before(&self, time_ms: u64) -> Option<u64> {
         if self.find(Target::Time(time_ms)).is_some() {
             return Some(time_ms);
@@ -187,13 +189,14 @@ impl History {
         ends.chain(lost.map(|point| point.time_ms)).filter(|time| *time <= time_ms).max()
     }
 
-    /// The indexes whose times are known from the names of log objects and marks.
+    /// Returns the indexes whose times are known from the names of log objects and marks.
     fn points(&self) -> impl Iterator<Item = Mark> {
         let logs = self.logs.iter().map(|log| Mark { index: log.last, time_ms: log.time_ms });
         logs.chain(self.marks.iter().copied())
     }
 
-    /// The range that covers the target, or else the lost span that would.
+    /// Returns the restorable range that covers the target, or `Err` with the lost span that would have
+    /// covered it.
     pub(crate) fn find(&self, target: Target) -> Option<Result<Range, RangeInclusive<u64>>> {
         let target = match target {
             Target::Before(time) => Target::Time(self.point_before(time)?),

@@ -6,7 +6,8 @@
 use crate::{BaseName, History, HistoryId, Inventory, LogName, Part, Scope};
 use quorate_types::ClusterId;
 
-/// A backup that takes longer is abandoned, because pruning does not protect its objects indefinitely.
+/// The maximum duration of a backup. A backup that takes longer is abandoned, because pruning does not
+/// protect its objects indefinitely.
 pub const BACKUP_DURATION_MS_MAX: u64 = 24 * 3_600_000;
 /// How long unreferenced objects are kept for running backups. The second day allows for clock differences.
 pub const GRACE_MS: u64 = 2 * BACKUP_DURATION_MS_MAX;
@@ -18,8 +19,8 @@ pub fn is_past_grace(time_ms: u64, now_ms: u64) -> bool {
 }
 
 impl Inventory {
-    /// The start of the retention window of `scope`, for the longest of `keep_ms` and the periods of all backup services
-    /// that include the scope.
+    /// Returns the start of the retention window of `scope`. The window is the longest of `retention_ms` and
+    /// the retention periods of all backup services that include the scope.
     #[must_use]
     pub fn cutoff_ms(&self, cluster: ClusterId, scope: &Scope, keep_ms: u64, now_ms: u64) -> u64 {
         let runs = self.runs.iter().filter(|(id, of, _)| *id == cluster && of.includes(scope));
@@ -60,7 +61,7 @@ impl Inventory {
 }
 
 impl History {
-    /// Whether there may be chunks that no base needs. Finding them requires reading the manifests.
+    /// Whether there may be unreferenced chunks. Identifying them requires reading the manifests.
     #[must_use]
     pub fn may_have_garbage(&self, now_ms: u64) -> bool {
         self.has_retired
@@ -77,7 +78,8 @@ impl History {
         times.chain(self.marks.union(&self.local_marks).map(|mark| mark.time_ms)).max().unwrap_or(0)
     }
 
-    /// The newest complete base from before the retention window.
+    /// Returns the newest complete base from before the retention window. It is the oldest base that must be
+    /// kept.
     fn anchor(&self, cutoff_ms: u64) -> Option<&BaseName> {
         let old = self.bases.iter().take_while(|base| base.taken_ms.max(base.time_ms) <= cutoff_ms);
         old.filter(|base| self.logs_for(base.index + 1, base.end).is_ok()).last()
@@ -88,13 +90,14 @@ impl History {
         log.export_ms.is_some_and(|taken| !self.has_backup(taken) && !is_past_grace(taken, now_ms))
     }
 
-    /// Shrinks the history from its start.
+    /// Plans the deletion of the objects that precede the oldest required base, starting with the oldest
+    /// base.
     fn expire_before(&self, cutoff_ms: u64, now_ms: u64) -> Vec<Vec<Part>> {
         let Some(anchor) = self.anchor(cutoff_ms) else { return Vec::new() };
         let is_kept = |taken| self.bases.range(anchor..).any(|base| base.taken_ms == taken);
         let logs = self.logs.iter().filter(|log| match log.export_ms {
             None => log.last <= anchor.index,
-            // The anchor has its own copy of the entries up to its end.
+            // The oldest required base has its own copy of the entries up to its `end`.
             Some(taken) => log.last <= anchor.end && !is_kept(taken) && !self.is_in_flight(log, now_ms),
         });
         let marks = self.marks.iter().filter(|mark| {
@@ -107,7 +110,8 @@ impl History {
         self.bases.range(..anchor).map(|base| vec![Part::Base(*base)]).chain([rest]).collect()
     }
 
-    /// Shrinks the history from its end, so that no log object outlives the base that it continues.
+    /// Plans the deletion of the whole history. The log is deleted from its end, so that no log object
+    /// outlives the base that it continues.
     fn expire_all(&self, now_ms: u64) -> Vec<Vec<Part>> {
         let logs = self.logs.iter().filter(|log| !self.is_in_flight(log, now_ms));
         let (exported, followed): (Vec<LogName>, Vec<LogName>) =

@@ -1,31 +1,31 @@
-//! Finds the times at which a sharded group may be restorable, and the ranges that it had then.
+//! Finds the times at which a sharded group may be restorable, and the ranges that it had at those times.
 
 use crate::{BaseName, History, Inventory, Part, Range, ResolveError, Selector, Target};
 use quorate_types::{ClusterId, GroupId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A sharded group at one time. Only a [cut](crate::cut) shows whether its archived ranges are complete.
+/// A candidate restore time of a sharded group. Only a [cut](crate::cut) shows whether the archived ranges
+/// cover all keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Moment {
-    /// The time.
     pub time_ms: u64,
     /// The ID of the sharded group.
     pub sharded: GroupId,
 }
 
-/// A range whose archived log includes a [`Moment`].
+/// A range whose archived log covers a [`ShardedInstant`].
 #[derive(Clone, Copy, Debug)]
 pub struct Member<'a> {
-    /// The range's history.
     pub history: &'a History,
-    /// The restorable span that includes the moment.
+    /// The restorable span that includes the instant.
     pub span: Range,
-    /// The last base before the moment.
+    /// The last base before the instant.
     pub base: BaseName,
 }
 
 impl Member<'_> {
-    /// The mark whose list of ranges applies at `time_ms`: the first from that time on, or else the last.
+    /// Returns the mark whose list of ranges applies at `time_ms`: the first mark at or after that time, or
+    /// else the last mark.
     #[must_use]
     pub fn mark_for(&self, time_ms: u64) -> Option<Part> {
         let History { marks, local_marks, .. } = self.history;
@@ -43,12 +43,13 @@ impl Member<'_> {
 pub struct RangeHistories<'a> {
     histories: Vec<&'a History>,
     target: Target,
-    /// The point that the selector matches in a group that was not sharded.
+    /// The instant that the selector matches in an unsharded group with the same name, if any.
     unsharded: Option<Moment>,
 }
 
 impl Inventory {
-    /// A range that existed at a moment, according to a backup service that had no base of it.
+    /// Returns a range that is not in `archived` although it existed at `instant`, according to a backup
+    /// service that had no base for it.
     #[must_use]
     pub fn unarchived_range(
         &self,
@@ -64,10 +65,11 @@ impl Inventory {
         })
     }
 
-    /// Collects the ranges for a selector that names a whole group. An index or an epoch selects none.
+    /// Collects the histories of the ranges that `selector` matches. A selector with a range name, an index
+    /// or an epoch matches none.
     ///
     /// # Errors
-    /// Fails rather than choose between clusters.
+    /// Fails if ranges of several clusters could match.
     pub fn range_histories(
         &self,
         cluster: Option<ClusterId>,
@@ -98,12 +100,13 @@ impl Inventory {
 }
 
 impl<'a> RangeHistories<'a> {
-    /// The moments to try, newest first. Those that an unsharded group of the same name supersedes are left out.
+    /// Returns the instants to try, newest first. Instants that a newer unsharded group with the same name
+    /// supersedes are omitted.
     #[must_use]
     pub fn moments(&self) -> Vec<Moment> {
         let (limit, mut moments) = (self.target.time_ms(), BTreeSet::new());
         for history in &self.histories {
-            // Only a mark proves that an idle range still existed, so the timestamps of entries are no candidates.
+            // Only a mark proves that an idle range still existed, so entry timestamps are not candidates.
             let marks = history
                 .marks
                 .union(&history.local_marks)
@@ -115,7 +118,7 @@ impl<'a> RangeHistories<'a> {
         moments.into_iter().rev().filter(|moment| Some(*moment) >= self.unsharded).collect()
     }
 
-    /// Whether a local backup ended at this moment.
+    /// Whether a `--local` backup ended at this instant.
     #[must_use]
     pub fn is_local(&self, Moment { time_ms, sharded }: Moment) -> bool {
         self.histories.iter().any(|history| {
@@ -123,15 +126,16 @@ impl<'a> RangeHistories<'a> {
         })
     }
 
-    /// The ranges whose logs include a moment; none if a backup service knew of a range that it had not archived so far.
+    /// Returns the ranges whose archived logs cover an instant. The result is empty if a backup service knew
+    /// of a range that it had not archived up to that instant.
     ///
     /// # Errors
-    /// Fails if an object that covers the moment is lost.
+    /// Fails if an object that covers the instant is lost.
     pub fn members(&self, Moment { time_ms, sharded }: Moment) -> Result<Vec<Member<'a>>, ResolveError> {
         let mut members = BTreeMap::new();
         for history in self.histories.iter().copied().filter(|history| history.id.whole() == sharded) {
             match self.span_at(history, time_ms)? {
-                // As for any group, the earlier epoch was still serving at a time that two epochs cover.
+                // If two epochs cover the time, the earlier one was still serving, as for unsharded groups.
                 Some(span) => _ = members.entry(history.id.group).or_insert((history, span)),
                 None if history.lags.iter().any(|&(own, newest)| own < time_ms && time_ms <= newest) => {
                     return Ok(Vec::new());
@@ -149,7 +153,7 @@ impl<'a> RangeHistories<'a> {
     }
 
     fn span_at(&self, history: &History, time_ms: u64) -> Result<Option<Range>, ResolveError> {
-        // A leader whose clock is ahead stamps a base later than the mark that follows it.
+        // If the leader's clock is ahead, a base has a later timestamp than the mark that follows it.
         let marks = history.marks.union(&history.local_marks);
         let mark = marks.filter(|mark| mark.time_ms == time_ms && !self.is_exact()).max();
         let found = history.find(mark.map_or(Target::Time(time_ms), |mark| Target::Index(mark.index)));
@@ -267,7 +271,8 @@ mod tests {
         let mut inventory = Inventory::default();
         let unsharded = back_up(&mut inventory, 1, false, 10, 10);
         let range = back_up(&mut inventory, 1, true, 30, 30);
-        // This history sorts between the two, so the range is not found as a later epoch.
+        // This history sorts between the other two, so the range cannot be found by scanning for a later
+        // epoch.
         back_up(&mut inventory, 2, false, 40, 40);
         let expired = |id: &HistoryId, cutoff_ms| {
             inventory.expired(&inventory.histories[id], true, cutoff_ms, 100).concat().len()

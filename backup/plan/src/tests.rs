@@ -1,3 +1,5 @@
+//! Tests of object names, restorable ranges, target resolution and retention.
+
 use crate::*;
 use quorate_types::{GroupId, PluginDigest};
 
@@ -6,7 +8,7 @@ fn id(cluster: u8, group: u64, epoch: u64) -> HistoryId {
     HistoryId { cluster, name: "acme/orders".parse().unwrap(), group: GroupId(group), epoch, sharded: None }
 }
 
-// In these histories, entry N has the time 10 N.
+// In these histories, entry N has the timestamp 10 × N.
 fn base(index: u64, end: u64) -> Part {
     Part::Base(BaseName { index, time_ms: index * 10, end, taken_ms: end * 10, state_bytes: 1 })
 }
@@ -43,7 +45,8 @@ fn resolve(inventory: &Inventory, name: &str, target: Target) -> Result<HistoryI
         .map(|(history, _)| history.id.clone())
 }
 
-/// Two ranges with overlapping logs, in the order of writing.
+/// Returns the objects of two restorable ranges with overlapping logs, in the order in which they are
+/// written.
 fn sample() -> Vec<Part> {
     let first = [
         exported(3, 5),
@@ -244,7 +247,7 @@ fn an_epoch_does_not_select_a_predecessor() {
     assert!(matches!(inventory.resolve(None, &selector), Err(ResolveError::NotFound(_, Some(1)))));
 }
 
-/// Range `group` of sharded group 1.
+/// Returns the history ID of range `group` in sharded group 1.
 fn range(group: u64) -> HistoryId {
     let id = id(1, group, 0);
     HistoryId { name: id.name.range(id.group), sharded: Some(GroupId(1)), ..id }

@@ -1,4 +1,4 @@
-//! Reads a base.
+//! Reads a base from the archive: its manifest, snapshot header and state.
 
 use super::{
     Archive,
@@ -27,7 +27,7 @@ pub(super) const PREFETCH_CHUNKS: usize = 8;
 const HEADER_BYTES_MAX: u64 = 3 << 30;
 
 impl wire::Chunk {
-    /// Whether a listing has the chunk with its full size.
+    /// Whether `sizes`, a listing of the archive, contains this chunk with its full size.
     pub(super) fn is_in(&self, sizes: &BTreeMap<Part, u64>) -> bool {
         sizes.get(&Part::Chunk(self.name())) == Some(&self.size_bytes.saturating_add(OVERHEAD_BYTES))
     }
@@ -48,7 +48,6 @@ pub struct Base {
     pub state: LogPosition,
     /// The position after the entries that were exported with the state.
     pub end: LogPosition,
-    /// The base's name.
     pub name: BaseName,
     archive: Archive,
     history: HistoryId,
@@ -90,7 +89,7 @@ impl Archive {
         })
     }
 
-    /// Whether a fresh listing has everything that a restore of `index` needs.
+    /// Lists the history again, and returns whether it has everything that a restore of `index` needs.
     pub(crate) async fn is_restorable(&self, id: &HistoryId, index: u64) -> Result<bool> {
         let mut inventory = Inventory::default();
         self.list(id.prefix(), |name, size| inventory.add_summarized(name, size)).await?;
@@ -124,7 +123,8 @@ impl Archive {
         Ok(base.header_chunks.iter().chain(base.state_chunks.iter()).all(|chunk| chunk.is_in(&sizes)))
     }
 
-    /// Does not hash the content again: the envelope already binds it to a name that is never reused.
+    /// Reads a chunk and checks its size. The content is not hashed again, because the envelope already binds
+    /// it to a name that is never reused.
     pub(super) async fn read_chunk(self, name: ObjectName, size_bytes: u64) -> Result<Bytes> {
         let content = self.get(&name).await?;
         if content.len() as u64 != size_bytes {
@@ -174,8 +174,8 @@ pub struct StateReader {
 }
 
 impl StateReader {
-    /// Returns the next checked piece of at most 4 MiB, or `None` at the end. Neither an error nor cancellation skips a
-    /// piece.
+    /// Returns the next verified chunk of at most 4 MiB, or `None` at the end. Neither an error nor
+    /// cancellation skips a chunk.
     pub async fn next(&mut self) -> Result<Option<Bytes>> {
         let mut downloads = std::mem::take(&mut self.downloads);
         for chunk in self.chunks[self.position..].iter().take(PREFETCH_CHUNKS).skip(downloads.len()) {

@@ -1,4 +1,5 @@
-//! Catalog snapshots, which record the tenants, plugins and groups that existed at a time.
+//! Writes and reads catalog snapshots, which record the tenants, plugins and groups that existed at a given
+//! time.
 
 use super::{Archive, envelope::sha256, objects::check_level};
 use crate::{
@@ -35,7 +36,7 @@ impl Archive {
             };
             let (key, digest) = ((cluster, scope), sha256(&[&part.encode_to_vec()]));
             if written.get(&key) != Some(&digest) {
-                // A write that fails may still take effect.
+                // A write that fails may still take effect, so invalidate the cached digest first.
                 written.remove(&key);
                 let name = ObjectName::Catalog(cluster, key.1.clone(), catalog.time_ms);
                 self.put_message(&name, &Catalog { time_ms: catalog.time_ms, ..part }).await?;
@@ -48,11 +49,13 @@ impl Archive {
         Ok(())
     }
 
-    /// Reads the catalog of `scope` as of a time, or the latest. For a group, it is the catalog of its tenant. The result
-    /// includes deleted groups that the cluster still retained. A corrupt snapshot is passed over with a warning.
+    /// Reads the catalog of `scope` as of `target`. For a group, this is the catalog of its tenant. The
+    /// result includes deleted groups that the cluster still retained. A corrupt snapshot is skipped with a
+    /// warning.
     ///
     /// # Errors
-    /// Fails with `BACKUP_NOT_FOUND`, `BACKUP_POINT_NOT_COVERED` or `ARCHIVE_AMBIGUOUS` unless one cluster matches.
+    /// Fails with `BACKUP_NOT_FOUND`, `BACKUP_POINT_NOT_COVERED` or `ARCHIVE_AMBIGUOUS` unless exactly one
+    /// cluster matches.
     pub async fn read_catalog(
         &self,
         inventory: &Inventory,
@@ -66,9 +69,10 @@ impl Archive {
         let (before, after): (Vec<u64>, Vec<u64>) =
             inventory.catalogs[&(cluster, scope.clone())].iter().partition(|time| **time <= at_ms);
         let earlier = self.first_intact(cluster, &scope, before.into_iter().rev(), progress).await?;
-        // With `Before`, a group that is newer than the earlier snapshot may have had no backup yet.
+        // `Before` ignores the next snapshot, because a group created after the earlier snapshot may not have
+        // had a backup yet.
         let needs_later = earlier.is_none() || !matches!(target, Target::Before(_));
-        // Only the next snapshot knows the groups that were created between the two.
+        // Groups that were created between the two snapshots appear only in the later one.
         let after = after.into_iter().filter(|_| needs_later);
         let Some(mut later) = self.first_intact(cluster, &scope, after, progress).await? else {
             return Ok(earlier.unwrap_or_default());
@@ -105,7 +109,8 @@ impl Archive {
         damage.map_or(Ok(None), Err)
     }
 
-    /// The last time at which a superseded snapshot of `scope` that has a group was still the newest.
+    /// Returns the last time at which the newest snapshot of `scope` contained an active group, considering
+    /// only snapshots that have since been superseded.
     pub(crate) async fn last_time_with_groups(
         &self,
         inventory: &Inventory,
@@ -147,7 +152,8 @@ pub(super) fn owner(name: &str) -> &str {
     name.split_once('/').map_or(name, |(tenant, _)| tenant)
 }
 
-/// The name and ID of a group in service. For a range, they are those of its sharded group.
+/// Returns the name and ID of an active group, or `None` for a group in any other phase. For a range, returns
+/// those of its sharded group.
 pub(crate) fn whole_of(group: &Group) -> Option<(&str, u64)> {
     let name = group.name.split(':').next().filter(|_| group.phase() == GroupPhase::Unspecified)?;
     Some((name, whole_id(group)))
@@ -157,7 +163,7 @@ fn whole_id(group: &Group) -> u64 {
     group.range.map_or(group.id, |range| range.sharded)
 }
 
-/// The records of one tenant, without tokens, audit records or the time.
+/// Extracts the records of one tenant, without tokens, audit records or the snapshot time.
 fn tenant_part(catalog: &Catalog, tenant: &str) -> Catalog {
     let groups: Vec<_> =
         catalog.groups.iter().filter(|group| owner(&group.name) == tenant).cloned().collect();
@@ -183,7 +189,8 @@ fn tenant_part(catalog: &Catalog, tenant: &str) -> Catalog {
     }
 }
 
-/// The records of the groups that `name` selects. A change of their settings writes no log entry.
+/// Extracts the records of the groups that `name` selects. They must be archived because a change of their
+/// settings writes no log entry.
 fn group_part(catalog: &Catalog, name: &GroupName) -> Catalog {
     let scope = Scope::Group(name.clone());
     let groups = catalog.groups.iter().filter(|group| {
@@ -200,12 +207,12 @@ fn versions_of(catalog: &Catalog, groups: &[Group]) -> Vec<GroupVersions> {
     catalog.versions.iter().filter(|versions| ids.contains(&versions.group)).cloned().collect()
 }
 
-/// A group's record without the fields that change by themselves.
+/// Returns a group's record without its volatile fields: the leader and the alarms.
 pub(crate) fn durable(group: &Group) -> Group {
     Group { leader_node: 0, alarms: Vec::new(), node_alarms: Vec::new(), ..group.clone() }
 }
 
-/// Adds the tenants and groups that only `later` has, and the plugins of those groups.
+/// Adds to `catalog` the tenants and groups that only `later` contains, and the plugins of those groups.
 fn with_new_groups(mut catalog: Catalog, mut later: Catalog) -> Catalog {
     let known: BTreeSet<u64> = catalog.groups.iter().map(|group| group.id).collect();
     later.groups.retain(|group| !known.contains(&group.id));

@@ -1,4 +1,5 @@
-//! Parses the credentials files of S3 and Azure. No problem description quotes a file, because any part may be secret.
+//! Parses the credentials files of S3 and Azure. Error messages never quote a file, because any part of it
+//! may be secret.
 
 use std::collections::BTreeMap;
 use toml::{Table, Value};
@@ -24,7 +25,7 @@ impl Settings {
         Ok(Self(table))
     }
 
-    /// Whether a file has the profiles of the AWS command line, or its variables.
+    /// Whether the text is an AWS CLI profile file, or a list of AWS environment variables.
     pub(super) fn is_aws_format(text: &str) -> bool {
         text.lines().map(str::trim).any(|line| {
             line.starts_with('[')
@@ -32,7 +33,8 @@ impl Settings {
         })
     }
 
-    /// Parses such a file. Other programs share it, so unknown keys are skipped.
+    /// Parses an AWS CLI profile file or a list of AWS variables. Other programs share such files, so unknown
+    /// keys are skipped.
     pub(super) fn from_aws(text: &str, profile: Option<&str>) -> Result<Self, String> {
         let (mut sections, mut section) = (BTreeMap::<_, Vec<_>>::new(), None);
         for (line, number) in text.lines().map(str::trim).zip(1..) {

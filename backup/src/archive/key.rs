@@ -1,4 +1,4 @@
-//! Archive keys: a root key, the tenant keys derived from it, and their text form.
+//! Generates, derives and parses archive keys: a root key, and the tenant keys derived from it.
 
 use super::secret_file;
 use crate::{BackupError, Result};
@@ -57,7 +57,7 @@ impl Key {
         Some(Self { secret, tenant }).filter(|key| key.expose() == text)
     }
 
-    /// The content of a key file, including the secret.
+    /// Returns the content of a key file, including the secret.
     #[must_use]
     pub fn expose(&self) -> String {
         let tenant = self.tenant.as_ref().map_or("*", TenantName::as_str);
@@ -76,7 +76,7 @@ impl Key {
         self.tenant.as_ref()
     }
 
-    /// The key for a tenant's objects, or with `None` for cluster-wide objects.
+    /// Returns the key for a tenant's objects, or for cluster-wide objects if `tenant` is `None`.
     ///
     /// # Errors
     /// Fails with `ARCHIVE_KEY_MISMATCH` if this key is limited to another tenant.

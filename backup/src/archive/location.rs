@@ -1,6 +1,7 @@
-//! Builds the object store for a location. No other code builds one.
+//! Builds the object store client for an archive location. No other module builds such a client.
 //!
-//! A builder without credentials falls back to the cloud's metadata service. Only [`Credentials::Instance`] may cause that.
+//! A builder without credentials falls back to the cloud's metadata service. Only [`Credentials::Instance`]
+//! may cause that.
 
 #[cfg(test)]
 mod tests;
@@ -39,7 +40,8 @@ const S3_KEYS: [&str; 7] = [
 ];
 const AZURE_KEYS: [&str; 4] = ["account", "access_key", "endpoint", "allow_http"];
 
-/// The variables of EKS and ECS, and the address of the metadata service.
+/// The environment variables that configure an EKS or ECS workload identity, and the address of the metadata
+/// service.
 const S3_IDENTITY_VARIABLES: [(&str, S3Key); 8] = [
     ("AWS_WEB_IDENTITY_TOKEN_FILE", S3Key::WebIdentityTokenFile),
     ("AWS_ROLE_ARN", S3Key::RoleArn),
@@ -50,7 +52,7 @@ const S3_IDENTITY_VARIABLES: [(&str, S3Key); 8] = [
     ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", S3Key::ContainerAuthorizationTokenFile),
     ("AWS_EC2_METADATA_SERVICE_ENDPOINT", S3Key::MetadataEndpoint),
 ];
-/// The variables of AKS.
+/// The environment variables that configure an AKS workload identity.
 const AZURE_IDENTITY_VARIABLES: [(&str, AzureKey); 4] = [
     ("AZURE_CLIENT_ID", AzureKey::ClientId),
     ("AZURE_TENANT_ID", AzureKey::AuthorityId),
@@ -63,9 +65,8 @@ const AZURE_IDENTITY_VARIABLES: [(&str, AzureKey); 4] = [
 pub enum Credentials {
     /// A file in one of the formats that `docs/reference/archive.md` lists. It is read again when it changes.
     File {
-        /// The file.
         path: PathBuf,
-        /// The profile to use, if the file is that of the AWS command line.
+        /// The profile to use, if the file is an AWS CLI credentials file.
         profile: Option<String>,
     },
     /// The identity of the pod, the task or the machine.
@@ -75,7 +76,7 @@ pub enum Credentials {
 /// Environment variables, by name.
 pub(super) type Variables = BTreeMap<String, String>;
 
-/// The process's variables that may concern a cloud.
+/// Returns the process's environment variables that may configure a cloud provider.
 pub(super) fn cloud_variables() -> Variables {
     let variables = env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
@@ -84,7 +85,7 @@ pub(super) fn cloud_variables() -> Variables {
     variables.filter(|(name, value)| is_of_cloud(name) && !value.is_empty()).collect()
 }
 
-/// A validated location.
+/// A validated archive location.
 pub(super) enum Location {
     Directory(PathBuf),
     Bucket(Box<Bucket>),
@@ -97,7 +98,7 @@ enum Cloud {
     Azure,
 }
 
-/// Everything that a client for a bucket is built from.
+/// The settings from which a client for a bucket is built.
 #[derive(Clone)]
 pub(super) struct Bucket {
     cloud: Cloud,
@@ -117,7 +118,7 @@ enum Builder {
 }
 
 impl Location {
-    /// Errors never quote a URL, because it may contain a secret.
+    /// Parses and validates a location. Errors never quote the URL, because it may contain a secret.
     pub(super) fn parse(
         location: &str,
         credentials: Option<&Credentials>,
@@ -174,7 +175,8 @@ impl Bucket {
         }
     }
 
-    /// Reads the credentials file again. Returns `None` if it is unchanged, or a pipe that can be read only once.
+    /// Reads the credentials file again. Returns `None` if the file is unchanged, or is a pipe that can be
+    /// read only once.
     pub(super) fn rotated(&self) -> Result<Option<Self>> {
         let Credentials::File { path, .. } = &self.credentials else { return Ok(None) };
         if !path.is_file() {
@@ -192,7 +194,7 @@ impl Bucket {
         Ok(Some(rotated))
     }
 
-    /// The same bucket, if it is written with checksums so far.
+    /// Returns a copy of this bucket with upload checksums disabled, or `None` if they are already disabled.
     pub(super) fn without_checksums(&self) -> Option<Self> {
         self.sends_checksums.then(|| Self { sends_checksums: false, ..self.clone() })
     }
@@ -226,7 +228,8 @@ impl Bucket {
         self.variables.get(name).map(String::as_str)
     }
 
-    /// Refuses half of a workload identity, with which the library would silently use that of the machine.
+    /// Fails if the variable `present` is set but `needed` is not. With an incomplete workload identity, the
+    /// library would silently use the machine's identity.
     fn require_with(&self, present: &str, needed: &str) -> Result<(), String> {
         match (self.variable(present), self.variable(needed)) {
             (Some(_), None) => Err(format!("{present} is set, but {needed} is not")),
@@ -343,7 +346,7 @@ impl Bucket {
 }
 
 impl Builder {
-    /// The settings that decide where requests go.
+    /// Returns the settings that determine where requests are sent.
     fn destination(&self) -> [Option<String>; 2] {
         match self {
             Self::S3(builder) => [S3Key::Endpoint, S3Key::Region].map(|key| builder.get_config_value(&key)),

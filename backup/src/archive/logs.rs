@@ -1,4 +1,4 @@
-//! Writes and reads log objects and marks.
+//! Writes and reads log objects and progress marks.
 
 use super::{Archive, envelope::corrupt, objects::is_damage, wire};
 use crate::{
@@ -23,7 +23,7 @@ pub(super) const PREFETCH_LOGS: usize = 4;
 /// Consecutive entries from one log object.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LogBatch {
-    /// At least one entry.
+    /// The entries; never empty.
     pub entries: Vec<LogEntry>,
     /// The plugins that the object's entries activate.
     pub plugins: Vec<PluginIdentity>,
@@ -44,7 +44,7 @@ impl Archive {
         Ok(self.put_log(history, previous, entries, digest, None).await?.0)
     }
 
-    /// Also returns the number of bytes written.
+    /// Stores a log object. Returns the position of its last entry, and the number of bytes written.
     pub(super) async fn put_log(
         &self,
         history: &HistoryId,
@@ -70,14 +70,14 @@ impl Archive {
         Ok((LogPosition { epoch: history.epoch, index: last, term, time_ms, digest }, bytes))
     }
 
-    /// Stores a mark, whose index must be restorable. It extends the range in time, and reveals a later loss of the
-    /// range's last objects.
+    /// Stores a progress mark, whose index must be restorable. The mark extends the restorable range in time,
+    /// and reveals a later loss of the range's last objects.
     pub async fn write_mark(&self, history: &HistoryId, mark: Mark) -> Result<()> {
         self.put(&history.object(Part::Mark(mark)), BytesMut::new()).await.map(drop)
     }
 
-    /// Stores a mark that lists the IDs and creation times of a sharded group's ranges. Nothing else reveals that a
-    /// backup lacks a range that has events but no keys.
+    /// Stores a mark that lists the IDs and creation times of a sharded group's ranges. Without that list, a
+    /// restore could not detect that a backup lacks a range that has retained events but no keys.
     pub(crate) async fn write_mark_with_ranges(
         &self,
         history: &HistoryId,
@@ -89,7 +89,7 @@ impl Archive {
         self.put_message(&history.object(mark), &wire::MarkContent { ranges }).await.map(drop)
     }
 
-    /// The ranges that a mark lists and that were created by `time_ms`.
+    /// Returns the ranges that a mark lists and that were created by `time_ms`.
     pub(crate) async fn read_mark_ranges(
         &self,
         history: &HistoryId,
@@ -97,7 +97,8 @@ impl Archive {
         time_ms: u64,
     ) -> Result<Vec<GroupId>> {
         let content = match self.get_message::<wire::MarkContent>(&history.object(mark)).await {
-            // A mark from a run record has no object, and a damaged mark must not prevent a restore.
+            // A mark from a backup service's record has no object of its own, and a damaged mark must not
+            // prevent a restore.
             Err(error) if is_damage(&error) => return Ok(Vec::new()),
             content => content?,
         };
@@ -105,8 +106,8 @@ impl Archive {
         Ok(created.map(|range| GroupId(range.group)).collect())
     }
 
-    /// The last restorable position. Returns `None` if the history needs a new base, because it has none or its last
-    /// object is damaged.
+    /// Returns the last restorable position, or `None` if the history needs a new base because it has none or
+    /// its last object is damaged.
     pub async fn tip(&self, history: &History) -> Result<Option<LogPosition>> {
         let Some(range) = history.ranges().pop() else { return Ok(None) };
         let position = if let Some(base) = history.bases.iter().rfind(|base| base.end == range.last) {

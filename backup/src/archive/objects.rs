@@ -1,4 +1,4 @@
-//! Access to single objects.
+//! Writes, reads, lists and deletes individual archive objects.
 
 use super::{
     Archive,
@@ -19,7 +19,8 @@ use tokio::task::spawn_blocking;
 
 /// The largest plugin that a node can be configured to accept.
 const PLUGIN_BYTES_MAX: u64 = 256 << 20;
-/// The limit for manifests, log objects and catalog snapshots. A manifest of this size describes over 2 TiB.
+/// The size limit for manifests, log objects and catalog snapshots. A manifest of this size describes over 2
+/// TiB of state.
 const RECORD_BYTES_MAX: u64 = 128 << 20;
 
 impl Archive {
@@ -53,7 +54,8 @@ impl Archive {
         Ok(true)
     }
 
-    /// Forgets which format objects and catalog snapshots were written, so that lost ones are written again.
+    /// Clears the cache of written format objects and catalog snapshots, so that any that were lost are
+    /// written again.
     pub(crate) async fn forget_written(&self) {
         self.shared.prepared.lock().await.clear();
         self.shared.catalogs.lock().await.clear();
@@ -164,7 +166,7 @@ fn missing(name: &ObjectName) -> BackupError {
     BackupError::new(errors::ARCHIVE_OBJECT_MISSING, format!("object {name} is missing"))
 }
 
-/// Whether the error concerns one object, rather than access to the store.
+/// Whether the error is a problem with one object, rather than a failure to access the store.
 pub(super) fn is_damage(error: &BackupError) -> bool {
     ![errors::ARCHIVE_UNAVAILABLE, errors::ARCHIVE_CREDENTIALS_INVALID, errors::INTERNAL]
         .iter()
@@ -179,7 +181,7 @@ pub(super) fn optional<T>(result: Result<T>) -> Result<Option<T>> {
     }
 }
 
-/// Refuses data from a cluster whose formats this release may misread.
+/// Refuses data from a cluster with a higher protocol level, whose formats this release may misread.
 pub(super) fn check_level(subject: impl Display, level: u32) -> Result<()> {
     if Level(level) <= Level::READ {
         return Ok(());

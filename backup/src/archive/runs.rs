@@ -1,4 +1,4 @@
-//! The records of backup services.
+//! Writes and reads the progress records of backup services (`quorate backup run`).
 
 use super::{
     Archive,
@@ -17,7 +17,7 @@ use quorate_types::{ClusterId, GroupId};
 pub struct RunRecord {
     /// The source cluster.
     pub cluster: ClusterId,
-    /// What the service backs up.
+    /// The scope that the service backs up.
     pub scope: Scope,
     /// The retention period, which other services also respect; `None` keeps everything.
     pub keep_ms: Option<u64>,
@@ -27,7 +27,8 @@ pub struct RunRecord {
     pub archived_until_ms: u64,
     /// The progress in each group.
     pub marks: Vec<(HistoryId, Mark)>,
-    /// The ranges that have no base. Nothing else reveals one that has retained events but no keys.
+    /// The ranges that have no base yet. Without this list, a restore could not detect a missing range that
+    /// has retained events but no keys.
     pub unarchived: Vec<UnarchivedRange>,
 }
 
@@ -40,7 +41,8 @@ impl Archive {
             earlier.add(name, size);
         })
         .await?;
-        // Times that only the earlier records cover must stay restorable.
+        // Store the marks of earlier records as objects, so that the times that only those records cover stay
+        // restorable.
         for run in self.read_runs(&earlier).await? {
             for (history, mark) in run.marks {
                 if !self.list_parts(&history, "base").await?.is_empty() {
@@ -85,7 +87,8 @@ impl Archive {
             .map(drop)
     }
 
-    /// Reads the listed records. A damaged one is skipped with a warning, because it holds no data of any group.
+    /// Reads the records in `inventory`. A damaged record is skipped with a warning, because it holds no
+    /// group data.
     pub async fn read_runs(&self, inventory: &Inventory) -> Result<Vec<RunRecord>> {
         let mut records = Vec::new();
         for (cluster, scope, keep_ms) in &inventory.runs {

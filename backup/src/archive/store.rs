@@ -1,4 +1,5 @@
-//! The client of an archive's store. It is replaced when the credentials file changes, or the store refuses checksums.
+//! Manages the client of an archive's object store. The client is replaced when the credentials file changes,
+//! or when the store refuses checksums.
 
 #[cfg(test)]
 mod tests;
@@ -22,10 +23,10 @@ pub(super) struct Store(Mutex<State>);
 
 struct State {
     client: Arc<dyn ObjectStore>,
-    /// What `client` was built from; `None` for a directory.
+    /// The settings from which `client` was built; `None` for a directory.
     bucket: Option<Arc<Bucket>>,
     read_at: Instant,
-    /// The last problem with the credentials file, which is reported only once.
+    /// The last error from reloading the credentials file, remembered so that it is logged only once.
     problem: Option<BackupError>,
 }
 
@@ -45,7 +46,7 @@ impl Store {
         Self(Mutex::new(State { client, bucket, read_at: Instant::now(), problem: None }))
     }
 
-    /// The client for the next request.
+    /// Returns the client for the next request, after reloading the credentials if that is due.
     pub(super) async fn current(&self) -> Arc<dyn ObjectStore> {
         self.refreshed().await.0
     }

@@ -1,3 +1,5 @@
+//! Tests of writing, reading, resolving and pruning archives.
+
 use super::*;
 use crate::{
     Progress,
@@ -15,7 +17,7 @@ fn archive() -> Archive {
     Archive::with_store(Arc::new(InMemory::new()), Some(Key::generate().unwrap()))
 }
 
-// Entry N has the time 10 N.
+// Entry N has the timestamp 10 × N.
 fn position(index: u64) -> v1::LogPosition {
     v1::LogPosition { index, term: 1, time_ms: index * 10, ..Default::default() }
 }

@@ -30,7 +30,6 @@ pub struct Exported {
     pub taken_ms: u64,
     /// The node that served the export.
     pub node: NodeId,
-    /// The size of the state, in bytes.
     pub state_bytes: u64,
     /// The bytes written to the archive, without plugins.
     pub uploaded_bytes: u64,
@@ -41,7 +40,7 @@ pub(super) struct BaseRequest<'a> {
     /// The nodes to try first, in order. The group's other replicas follow.
     pub(super) sources: &'a [NodeId],
     pub(super) options: ExportOptions,
-    /// Empty if the node need not keep the later entries.
+    /// The name of the log hold that makes the node retain the entries after the export; empty for no hold.
     pub(super) holder: &'a str,
     pub(super) clock: Clock,
     /// Receives the position of the state at the start of each attempt.
@@ -71,7 +70,7 @@ impl Capture {
             if started.elapsed() > OVERLOAD_TIMEOUT
                 || !failures.iter().any(|error| error.is(errors::OVERLOADED))
             {
-                // The error of a node that responded explains more.
+                // Prefer the error of a node that responded, because it is more informative.
                 let error = failures.into_iter().min_by_key(|error| error.is(errors::UNREACHABLE));
                 return Err(error.unwrap_or_else(|| group.unreachable()));
             }
@@ -121,7 +120,7 @@ impl Capture {
             written.map_err(Fault::Archive)?;
         };
         let summary = writer.finish(end.clone()).await.map_err(Fault::Archive)?;
-        // A local export may be stale, and a deleted group's name may belong to a successor by now.
+        // A local export may be stale, and a deleted group's name may belong to another group by now.
         let time_ms = if options.local || group.is_deleted { end.time_ms.min(taken_ms) } else { taken_ms };
         let mark = Part::Mark(Mark { index: end.index, time_ms });
         self.archive.write_mark_with_ranges(&history, mark, &group.ranges).await.map_err(Fault::Archive)?;

@@ -1,4 +1,4 @@
-//! One backup of a group, a tenant or the cluster.
+//! Takes a one-off backup of a group, a tenant or the cluster.
 
 use super::{
     Capture, Exported, SMALL_REQUESTS_MAX,
@@ -16,16 +16,17 @@ use quorate_proto::v1::{ExportCatalogResponse, RecordBackupRequest};
 use quorate_types::{ClusterId, GroupName};
 use std::collections::BTreeMap;
 
-/// How groups are exported.
+/// The options for exporting groups.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ExportOptions {
-    /// Reads replicas without confirming that they are current, which needs no quorum.
+    /// Whether to read replicas without confirming that they are current, which needs no quorum.
     pub local: bool,
-    /// Uploads the whole state and the plugins of every group, even if the archive already has them.
+    /// Whether to upload the whole state and the plugins of every group, even if the archive already has
+    /// them.
     pub full: bool,
 }
 
-/// What a backup did with one group.
+/// The outcome of a backup for one group.
 #[derive(Clone, Debug)]
 pub enum GroupOutcome {
     /// The archive has a new base.
@@ -43,7 +44,7 @@ pub enum GroupOutcome {
 pub struct Backup {
     /// The source cluster.
     pub cluster: ClusterId,
-    /// Every group of the scope. A sharded group is listed by range, unless it failed.
+    /// The outcome for every group in the scope. A sharded group is listed by range, unless it failed.
     pub groups: BTreeMap<GroupName, GroupOutcome>,
     /// The archived catalog, or the reason why it was not archived. `None` if the scope is one group.
     pub catalog: Option<Result<ExportCatalogResponse, BackupError>>,
@@ -155,7 +156,7 @@ pub async fn export_group(
 }
 
 impl Capture {
-    /// The group's last index, if the newest base ends there and has all its objects.
+    /// Returns the group's last index, if the newest base ends at that index and has all its objects.
     pub(super) async fn unchanged_index(
         &self,
         history: Option<&History>,
@@ -181,7 +182,7 @@ impl Capture {
         self.store_base(&BaseRequest { group, sources, options, holder: "", clock, on_start: &|_| () }).await
     }
 
-    /// Extends the period that an unchanged group's base covers.
+    /// Writes a mark that extends the period covered by an unchanged group's base.
     async fn confirm(&self, group: &SourceGroup, mark: Mark) -> Result<GroupOutcome, BackupError> {
         if !group.is_deleted {
             self.archive.write_mark(&group.history, mark).await?;

@@ -1,4 +1,4 @@
-//! The Prometheus endpoint of a backup service.
+//! Serves the Prometheus metrics of a backup service.
 
 use super::RunOptions;
 use hyper::{
@@ -31,13 +31,14 @@ use tokio::{
 const CONNECTIONS_MAX: usize = 64;
 /// The lifetime of a connection, which serves one request.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
-/// The pause after a failed `accept`, which usually means that no file descriptor is free.
+/// The delay after a failed `accept`, which usually means that no file descriptor is free.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// The metrics of a [`Runner`](super::Runner).
+/// The metrics of a [`BackupService`](super::BackupService).
 #[derive(Debug)]
 pub struct Metrics {
-    /// The last measured lag, and when it was measured. A scrape adds the time since, so a stuck service shows up.
+    /// The last measured lag, and when it was measured. A scrape adds the time since then, so that a stuck
+    /// service shows growing lag.
     lag: watch::Sender<(Duration, Instant)>,
     lag_limit: Duration,
     pub(super) last_success: Gauge<f64, AtomicU64>,

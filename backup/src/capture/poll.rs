@@ -1,4 +1,5 @@
-//! Asks all nodes for the positions of their replicas, which also renews the log holds.
+//! Polls all nodes for the applied positions of their replicas. A poll also renews the log holds, which keep
+//! unarchived entries from being compacted.
 
 use super::{Capture, from_wire, to_wire, view::SourceGroup};
 use crate::{
@@ -18,13 +19,14 @@ use std::{
 };
 use tokio::time::timeout;
 
-/// The API's limit for one request.
+/// The maximum number of cursors that the API accepts in one request.
 const CURSORS_MAX: usize = 10_000;
 /// How long an unresponsive node can delay the archiving of all groups.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Capture {
-    /// Returns one poll for each group, in order. A node that fails is left out. Idle groups stay asleep.
+    /// Returns one poll for each group, in order. A node that fails is omitted. Hibernating groups are not
+    /// woken.
     pub(super) async fn poll(&self, groups: &[(&SourceGroup, Option<Position>)], holder: &str) -> Vec<Poll> {
         let mut requests: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (SourceGroup { history, replicas, .. }, cursor) in groups {
@@ -101,7 +103,7 @@ fn collect(epoch: u64, responses: Vec<(NodeId, FollowResponse)>) -> Poll {
     poll
 }
 
-/// Whether a replica that reports `gap` will never continue from the cursor.
+/// Whether `gap` means that the replica will never be able to serve the entries after the cursor.
 pub(super) fn is_permanent(gap: i32) -> bool {
     matches!(FollowGap::try_from(gap), Ok(FollowGap::Compacted | FollowGap::HistoryChanged))
 }

@@ -1,4 +1,4 @@
-//! The groups to back up, and where their replicas are.
+//! Reads from the catalog which groups to back up, and where their replicas are.
 
 use crate::{
     BackupError,
@@ -37,7 +37,7 @@ pub(super) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// A group in the scope.
+/// A group to back up.
 #[derive(Clone, Debug)]
 pub(super) struct SourceGroup {
     /// The current name, which is `tenant/name~ID` for a deleted group.
@@ -52,7 +52,7 @@ pub(super) struct SourceGroup {
     pub(super) replicas: BTreeMap<NodeId, String>,
 }
 
-/// A scope's part of the catalog, as of one catalog index.
+/// The part of the catalog that a backup's scope covers, as of one catalog index.
 #[derive(Debug)]
 pub(super) struct View {
     pub(super) cluster: ClusterId,
@@ -64,7 +64,7 @@ pub(super) struct View {
 /// How to read the catalog.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ViewOptions {
-    /// Includes tokens and the audit log if the scope is the cluster.
+    /// Whether to include tokens and the audit log. Applies only if the scope is the cluster.
     pub(super) access: bool,
     pub(super) local: bool,
 }
@@ -111,7 +111,8 @@ impl View {
         Ok(Self { cluster, catalog, groups, clock })
     }
 
-    /// Refuses a scope of which the catalog has no trace, so that a misspelled name is not backed up as empty.
+    /// Fails if the catalog has no record of the scope, so that a misspelled name does not produce an empty
+    /// backup.
     pub(super) fn check_exists(&self, scope: &Scope) -> Result<(), BackupError> {
         match scope {
             _ if !self.groups.is_empty() => Ok(()),
@@ -123,13 +124,14 @@ impl View {
         }
     }
 
-    /// The group that has exactly this name, or one of its ranges.
+    /// Returns the group that has exactly this name, or one of its ranges if it is sharded.
     pub(super) fn group(&self, name: &GroupName) -> Result<&SourceGroup, BackupError> {
         let missing = || BackupError::new(errors::GROUP_NOT_FOUND, format!("group {name} does not exist"));
         self.groups.iter().find(|group| group.whole_name() == *name).ok_or_else(missing)
     }
 
-    /// The catalog by which to prune. One clock that is far ahead must not expire backups early.
+    /// Returns the catalog to use for pruning. Its time is capped by the local clock, so that one clock that
+    /// is far ahead cannot expire backups early.
     pub(super) fn retention_catalog(&self) -> ExportCatalogResponse {
         let time_ms = self.catalog.time_ms.min(UNIX_EPOCH.elapsed().map_or(0, millis));
         ExportCatalogResponse { time_ms, ..self.catalog.clone() }
@@ -174,7 +176,7 @@ impl SourceGroup {
         })
     }
 
-    /// The current name of the sharded group for a range, and otherwise the group's own.
+    /// Returns the current name of the sharded group if this is a range, and otherwise the group's own name.
     pub(super) fn whole_name(&self) -> GroupName {
         let name = self.name.logical();
         if self.is_deleted { name.detached(self.history.whole()) } else { name }

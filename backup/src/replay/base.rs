@@ -77,25 +77,25 @@ pub(super) fn base_for(history: &History, index: u64) -> Result<BaseName, Backup
     })
 }
 
-/// The base with which to try again after `error`. Returns the error unless a damaged base caused it, and the log
-/// connects an older one.
+/// Returns the older base with which to retry after `error`. Returns the error itself unless a damaged base
+/// caused it and the log connects an older base to it.
 pub(crate) fn older_base(history: &History, error: &BackupError) -> Result<BaseName, BackupError> {
     let damaged = error.damaged_base().filter(|(id, _)| **id == history.id);
     damaged.and_then(|(_, base)| history.base_instead_of(base)).ok_or_else(|| error.clone())
 }
 
-/// The warning for a damaged base that [`older_base`] replaces.
+/// Returns the warning to show when [`older_base`] replaces a damaged base.
 pub(crate) fn fallback_warning(error: &BackupError, older: BaseName) -> String {
     format!("{error}; replaying the log from the older base at index {}", older.index)
 }
 
-/// A base's state as a blocking reader.
+/// Adapts a base's state to a blocking reader.
 pub(super) struct Download<'a> {
     context: &'a ReplayContext,
     pieces: StateReader,
     piece: Bytes,
     task: Task,
-    /// The archive's own error, which `io::Error` would strip of its reason.
+    /// The original archive error, saved because conversion to `io::Error` would lose its reason.
     failure: Option<BackupError>,
 }
 
@@ -104,7 +104,7 @@ impl<'a> Download<'a> {
         Self { context, pieces: base.read_state(), piece: Bytes::new(), task, failure: None }
     }
 
-    /// Returns the reason if a read failed.
+    /// Returns the archive's error if a read failed.
     pub(super) fn finish(self) -> Result<(), BackupError> {
         self.failure.map_or(Ok(()), Err)
     }

@@ -1,4 +1,4 @@
-//! Runs a candidate plugin next to the recorded one.
+//! Replays a history with a candidate plugin and with the recorded plugin, and compares the results.
 
 use super::{ReplayContext, Span};
 use crate::BackupError;
@@ -10,9 +10,9 @@ use quorate_types::CodeId;
 /// The totals of a comparison.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Comparison {
-    /// The recorded commands and timers, without those that only manage sessions or consumers.
+    /// The number of recorded commands and timers, excluding commands that only manage sessions or consumers.
     pub commands: u64,
-    /// The commands and timers whose results differ.
+    /// The number of commands and timers whose results differ.
     pub differences: u64,
 }
 
@@ -55,7 +55,7 @@ impl ReplayContext {
             }
             totals.commands += original.plugin_calls().count() as u64;
             for difference in original.differences(&replayed) {
-                // A progress bar would overwrite the caller's output.
+                // Hide the progress bar, which would overwrite the caller's output.
                 task = None;
                 totals.differences += 1;
                 report(&original, difference)?;

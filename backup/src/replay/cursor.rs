@@ -1,4 +1,4 @@
-//! Steps through an archived log, and checks every recorded digest on the way.
+//! Steps through an archived log, and verifies every recorded digest.
 
 use super::{
     ReplayContext, Span,
@@ -29,9 +29,10 @@ pub struct Replay<'a> {
     digest: Option<Bytes>,
     /// The number of recorded digests that matched.
     pub(super) digests: u64,
-    /// Whether a later digest may overrule one that differs. A diverged follower may have supplied the latter.
+    /// Whether a digest mismatch is tolerated until a later digest is checked. The mismatching digest may
+    /// have come from a diverged follower.
     awaits_later_digest: bool,
-    /// The first difference that no later digest has overruled.
+    /// The first digest mismatch that no later matching digest has overruled.
     mismatch: Option<BackupError>,
     /// The names of the plugins in the log so far, by digest.
     pub(super) references: BTreeMap<Bytes, String>,
@@ -64,7 +65,7 @@ impl ReplayContext {
     /// As [`Self::open`].
     pub fn query_at(&self, index: u64, request: &Bytes) -> Result<Call, BackupError> {
         let mut replay = self.open(Span { after: index, last: index })?;
-        // The query needs an instance of its own, and no more entries follow.
+        // Release the apply instances: the query needs an instance of its own, and no more entries follow.
         replay.machine.replayer.release_instances();
         replay.query(request)
     }
@@ -146,7 +147,8 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
-    /// Like `run_to`, but accepts a differing digest if a later one matches, because each covers all earlier entries.
+    /// Like `run_to`, but tolerates a digest mismatch if a later digest matches, because each digest covers
+    /// all earlier entries.
     pub(super) fn run_to_confirmed(&mut self, index: u64) -> Result<(), BackupError> {
         self.awaits_later_digest = true;
         let result = self.run_to(index);

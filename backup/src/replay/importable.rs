@@ -1,4 +1,4 @@
-//! The state that a restore uploads.
+//! Reconstructs the state that a restore uploads.
 
 use super::{Replay, ReplayContext, ReplayOptions, Scratch, base::DecodedBase, error::scratch_failed, run};
 use crate::{
@@ -14,7 +14,7 @@ use quorate_types::SettingsEdit;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::task::spawn_blocking;
 
-/// The limit of `UploadStateRequest.state`.
+/// The size limit of `UploadStateRequest.state`.
 const PIECE_BYTES_MAX: usize = 1 << 20;
 
 /// A group's state at one index, in the format of an import. Dropping it removes its scratch directory.
@@ -41,13 +41,13 @@ struct ReplayedState {
     _scratch: Scratch,
 }
 
-/// Reconstructs the state at `index`. A base without a tail is streamed from the archive, and runs no plugin.
-/// Otherwise, a memory machine saves its state under any limits that `overrides` raises. With `returns_outgoing`, a
-/// range takes its outgoing slice back.
+/// Reconstructs the state at `index`. If no log entries need to be replayed, the base is streamed from the
+/// archive without running the plugin. Otherwise, a memory machine saves its state under any limits that
+/// `overrides` raises. With `returns_outgoing`, a range takes its outgoing slice back.
 ///
 /// # Errors
-/// Fails if the archive does not cover the index or is damaged, if the last recorded digest differs, or if the plugin cannot
-/// save its state.
+/// Fails if the archive does not cover the index or is damaged, if the last recorded digest differs, or if
+/// the plugin cannot save its state.
 pub async fn state_at(
     archive: &Archive,
     history: &History,

@@ -39,7 +39,7 @@ pub struct ReplayOptions {
     pub scratch: Option<PathBuf>,
     /// Keeps compiled plugins between replays. An unusable cache is skipped.
     pub code_cache: Option<CodeCacheConfig>,
-    /// An existing engine, with its own cache and limits. By default, each replay starts one.
+    /// An existing engine, with its own cache and limits. By default, each replay starts its own engine.
     pub engine: Option<Engine>,
 }
 

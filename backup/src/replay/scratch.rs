@@ -1,4 +1,4 @@
-//! Private temporary directories on disk.
+//! Creates private temporary directories on disk.
 
 use super::{ReplayOptions, error::scratch_failed};
 use crate::BackupError;
@@ -12,7 +12,8 @@ use std::{
 use tempfile::TempDir;
 
 const PREFIX: &str = "quorate-scratch-";
-/// Created only after the lock is taken, so a directory that has it and is not locked was abandoned.
+/// The subdirectory that holds the data. It is created only after the lock is taken, so an unlocked directory
+/// that contains it was abandoned.
 const CONTENT: &str = "data";
 /// The conventional location for large temporary files.
 const LARGE_TEMPORARY: &str = "/var/tmp";
@@ -65,7 +66,8 @@ impl Scratch {
         let private = Permissions::from_mode(0o700);
         let directory = tempfile::Builder::new().prefix(PREFIX).permissions(private).tempdir_in(parent)?;
         let lock = File::open(directory.path())?;
-        // Where locks are unsupported, other processes cannot take one either, and leave the directory alone.
+        // If the file system does not support locks, other processes cannot take the lock either, and so
+        // never remove the directory.
         if lock.lock().is_ok() {
             remove_abandoned(parent, lock.metadata()?.uid());
         }

@@ -1,4 +1,4 @@
-//! Archives whose objects are intact, but whose content no healthy replica would export.
+//! Tests of replaying archives whose objects are intact, but whose content no healthy replica would export.
 
 use super::*;
 use crate::{
@@ -22,7 +22,7 @@ const KV: &[u8] = include_bytes!("../../../host/demo/components/kv.wasm");
 #[derive(Clone, Copy, PartialEq)]
 enum Flaw {
     None,
-    /// The log has another command than the group applied.
+    /// The archived log has a different command than the group applied.
     Command,
     /// A value in the second base changed after it was written.
     State,

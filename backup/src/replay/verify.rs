@@ -1,4 +1,4 @@
-//! Proves that each base and the log after it reproduce the next base.
+//! Verifies that each base and the log after it reproduce the next base.
 
 use super::{Replay, ReplayContext, ReplayOptions, base::DecodedBase, error::scratch_failed, run};
 use crate::{
@@ -10,14 +10,14 @@ use bytes::Bytes;
 use quorate_proto::errors;
 use ring::digest::{Context, Digest, SHA256};
 
-/// The extent of a successful verification.
+/// The totals of a successful verification.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReplayVerification {
-    /// The entries that were replayed.
+    /// The number of entries that were replayed.
     pub entries: u64,
-    /// The recorded digests that matched.
+    /// The number of recorded digests that matched.
     pub digests: u64,
-    /// The bases that were reproduced byte for byte.
+    /// The number of bases that were reproduced byte for byte.
     pub bases: u64,
 }
 
@@ -71,7 +71,8 @@ fn verify_range(
     Ok(())
 }
 
-/// The rolling digest covers only changes, so it would miss a state that was damaged on the exporting node.
+/// Whether the replayed state equals the base byte for byte. The rolling digest covers only changes, so it
+/// would miss a state that was corrupted on the exporting node.
 fn reproduces(context: &ReplayContext, replay: &Replay<'_>, base: &DecodedBase) -> Result<bool, BackupError> {
     let replayer = &replay.machine.replayer;
     let Some(mut state) = replayer.exported_state()? else { return Ok(false) };

@@ -1,7 +1,8 @@
-//! Recognizes versions of the included `lock` and `queue` plugins whose counters a restore rewinds.
+//! Detects old versions of the included `lock` and `queue` plugins, whose counters a restore rewinds.
 //!
-//! Users build and name these plugins themselves, so neither a name nor a digest identifies them. A candidate is
-//! therefore run on an empty state: an old version issues the number 1, and a current one derives it from the time.
+//! Users build and name these plugins themselves, so neither a name nor a digest identifies them. A candidate
+//! is therefore run on an empty state: an old version issues the number 1, and a current version derives the
+//! number from the time.
 
 use crate::{BackupError, replay::ReplayContext};
 use bytes::Bytes;

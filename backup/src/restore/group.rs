@@ -30,7 +30,7 @@ const CLOCK_SKEW_MS_MAX: u64 = 1_000;
 pub(super) struct GroupPlan {
     pub(super) name: GroupName,
     pub(super) selection: Selection,
-    /// The listing and the point from which `selection` was resolved.
+    /// The archive listing from which `selection` was resolved.
     pub(super) inventory: Arc<Inventory>,
     pub(super) target: Target,
     pub(super) paused: bool,
@@ -69,7 +69,8 @@ impl Restorer {
         Ok(GroupPlan { name, selection, inventory, target, paused, with_consumers: true })
     }
 
-    /// A warning if the name has passed on, because an index matched the old group or the new one has no backup.
+    /// Returns a warning if the name now belongs to a newer group than the selected one. That happens if an
+    /// index matched the old group, or if the new group has no backup.
     async fn successor_warning(
         &self,
         archive: &Archive,
@@ -110,7 +111,8 @@ impl Restorer {
         }
     }
 
-    /// Imports the only group of this restore, so that a failure can withdraw its plugin too.
+    /// Imports the only group of this restore. After a failure, also removes the plugin that the restore
+    /// published.
     pub(super) async fn import_alone(
         &self,
         archive: &Archive,
@@ -123,7 +125,8 @@ impl Restorer {
         result
     }
 
-    /// Starts over from an older base if one is damaged, which may show only in the middle of the upload.
+    /// Imports a group. Retries from an older base if the selected base is damaged, which may be detected
+    /// only during the upload.
     pub(super) async fn import(
         &self,
         archive: &Archive,
@@ -155,7 +158,7 @@ impl Restorer {
         };
         let (mut restored, mut plugins) = (RestoredGroup::default(), self.plugins.lock().await);
         let state = self.cancellable(self.state(archive, point, false)).await?;
-        // A backup service follows a group for a moment before it learns that the group is sharded.
+        // A backup service keeps archiving a group briefly before it learns that the group is sharded.
         if state.summary.range.as_ref().is_some_and(|range| !range.bounds.is_all()) {
             let message = format!(
                 "{} had begun to split at index {}, and its other ranges are not archived",
@@ -217,7 +220,7 @@ impl Restorer {
         Ok(address)
     }
 
-    /// Publishes a state's plugin, and describes the group that is to receive the state.
+    /// Publishes the state's plugin, and builds the request that creates the new group.
     pub(super) async fn prepare(
         &self,
         plugins: &mut Plugins,
@@ -246,7 +249,7 @@ impl Restorer {
         let record = self.source_record(archive, plan, point, state).await?;
         let original = &record.group;
         let voters = self.voters(original, warnings);
-        // A copy is not meant to share the nodes that were reserved for its source.
+        // A copy must not be pinned to the nodes that were reserved for its source.
         let is_copy = plan.name != history.id.name.logical();
         let (nodes, witness_nodes) = self.named_nodes(Some(original).filter(|_| !is_copy), warnings);
         let preferences = original.placement.clone().unwrap_or_default();
@@ -295,7 +298,7 @@ impl Restorer {
     }
 }
 
-/// A warning if the cluster did not record the versions that rollbacks return to.
+/// Returns a warning if the cluster did not record the plugin versions to roll back to.
 pub(super) fn rollback_warning(requested: &[String], recorded: &[String]) -> Option<String> {
     requested.last().filter(|_| recorded.is_empty()).map(|last| {
         format!(
@@ -310,7 +313,8 @@ pub(super) fn name_taken(name: &GroupName) -> BackupError {
         .with_cause("an existing group is never replaced by default")
 }
 
-/// Indexes and fencing tokens exceed those of the discarded history only because time has passed since.
+/// Returns a warning if the cluster's clock is behind the archive. New indexes and fencing tokens exceed
+/// those of the discarded history only if time has advanced.
 fn clock_warning(point: &RestorePoint, now_ms: u64) -> Option<String> {
     let archived_ms = point.history.ranges().iter().map(|range| range.until_ms).max()?;
     (archived_ms.saturating_sub(now_ms) > CLOCK_SKEW_MS_MAX).then(|| {

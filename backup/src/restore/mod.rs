@@ -31,31 +31,34 @@ use std::{fmt::Display, str::FromStr};
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
-/// How new groups differ from their sources.
+/// The options of a restore, which determine how the new groups differ from their sources.
 #[derive(Clone, Debug, Default)]
 pub struct RestoreOptions {
-    /// Whether to delete a group that has the name, at the moment when the new group is complete.
+    /// Whether to replace an existing group with the same name. It is deleted only when the new group is
+    /// complete.
     pub replace: bool,
     /// Whether new groups stay paused, so that no timer fires.
     pub paused: bool,
-    /// Where the replicas go.
+    /// The number and the nodes of the new replicas.
     pub placement: Placement,
-    /// Changes to the limits and the execution version. Of the replay, they affect only a memory machine's final save.
+    /// Overrides of the limits and the execution version. During the replay, they affect only a memory
+    /// machine's final save.
     pub settings: SettingsEdit,
     /// The local resources for replaying logs.
     pub replay: ReplayOptions,
 }
 
-/// One restore or fork into a cluster.
+/// Performs one restore or fork into a cluster.
 pub struct Restorer {
     client: Client,
     options: RestoreOptions,
     progress: Progress,
     cancel: CancellationToken,
-    /// `None` for an unauthenticated caller, who has all permissions.
+    /// The caller's token; `None` for an unauthenticated caller, who has all permissions.
     caller: Option<Token>,
     nodes: Vec<Node>,
-    /// Held while a state is replayed and uploaded, so that only one state uses memory at a time.
+    /// The target cluster's plugins. Locked while a state is replayed and uploaded, so that only one state
+    /// uses memory at a time.
     plugins: Mutex<plugins::Plugins>,
     snapshots: Mutex<settings::Snapshots>,
 }
@@ -90,7 +93,7 @@ impl Restorer {
         })
     }
 
-    /// Runs a step that is safe to drop.
+    /// Runs `step` until it completes or the restore is canceled. The future must be safe to drop.
     async fn cancellable<T>(
         &self,
         step: impl Future<Output = Result<T, BackupError>>,

@@ -90,7 +90,8 @@ impl Restorer {
         Ok(reference)
     }
 
-    /// Returns a warning if the plugin's counters go back. A failed probe must not prevent a recovery.
+    /// Returns a warning if the restore rewinds the plugin's counters. A failed probe is only a warning too,
+    /// because it must not prevent the restore.
     async fn probe(
         &self,
         archive: &Archive,

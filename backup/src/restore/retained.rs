@@ -7,14 +7,11 @@ use quorate_replica::{
 };
 use quorate_types::{GroupSettings, SettingsEdit};
 
-/// The numbers of retained items that a group was created with.
+/// The numbers of retained events, consumers and idempotency keys that a new group inherited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Retained {
-    /// The retained events.
     pub events: u64,
-    /// The consumers.
     pub consumers: u64,
-    /// The idempotency keys.
     pub idempotency_keys: u64,
 }
 
@@ -27,7 +24,8 @@ impl Retained {
     }
 }
 
-/// The source's settings, with any limit raised that was lowered after the events or keys were stored.
+/// Returns the source's settings, with any limit raised that the stored events or keys exceed. That happens
+/// if the limit was lowered after they were stored.
 pub(super) fn admitting(
     tables: &Tables,
     settings: &GroupSettings,
@@ -43,8 +41,8 @@ pub(super) fn admitting(
     SettingsEdit::new(None, raised).expect("the names are those of limits").applied_to(settings)
 }
 
-/// Encodes `tables` for an import, with a warning for everything that is left out. Only an override of 0 leaves out
-/// events or keys: the node refuses those that exceed any other limit.
+/// Encodes `tables` for an import, with a warning for everything that is omitted. Events or keys are omitted
+/// only if an override sets their limit to 0. If they exceed any other limit, the node refuses them.
 pub(super) fn encode(
     mut tables: Tables,
     overrides: &SettingsEdit,

@@ -16,9 +16,11 @@ use quorate_proto::errors;
 use quorate_types::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How far before a requested time a range's log may be cut, because its leader's clock differed from its neighbor's.
+/// How far before the requested time a range's log may be cut, to allow for clock skew between the leaders of
+/// neighboring ranges.
 const CLOCK_SKEW_MS_MAX: u64 = 1_000;
-/// A restore warns if some ranges are archived for this much longer than the whole group.
+/// A restore warns if some ranges are archived this much further than the time at which the whole group is
+/// complete.
 const UNUSED_MS_MAX: u64 = 30_000;
 
 /// The archived state from which a group is created.
@@ -27,9 +29,9 @@ pub(super) enum Selection {
     Sharded(RangePoints),
 }
 
-/// A point in each range, which together hold every key exactly once.
+/// One restore point for each range of a sharded group. Together they hold every key exactly once.
 pub(super) struct RangePoints {
-    /// In key order, followed by the ranges without keys.
+    /// The ranges in key order, followed by the ranges without keys.
     pub(super) ranges: Vec<(RestorePoint, Piece)>,
     /// Every command that was acknowledged before this time is included, unless the backup was local.
     pub(super) time_ms: u64,
@@ -48,7 +50,7 @@ impl RangePoints {
 }
 
 impl Selection {
-    /// The points that hold keys.
+    /// Returns the restore points, excluding ranges without keys.
     pub(super) fn points(&self) -> Vec<&RestorePoint> {
         match self {
             Self::Single(point) => vec![point],
@@ -71,15 +73,14 @@ impl Selection {
     }
 }
 
-/// The timelines that have been read, by history and base index.
+/// A cache of the timelines that have been read, by history and base index.
 type Timelines = BTreeMap<(HistoryId, u64), Timeline>;
 
-/// Finds restorable states in a listed archive. It needs no cluster.
+/// Finds restorable states in a listed archive, without contacting a cluster.
 #[derive(Clone, Copy)]
 pub struct Selecting<'a> {
-    /// The archive.
     pub archive: &'a Archive,
-    /// Its listing.
+    /// The archive's listing.
     pub inventory: &'a Inventory,
     /// The resources for replaying splits and merges.
     pub replay: &'a ReplayOptions,
@@ -115,9 +116,9 @@ impl Restorer {
 }
 
 impl Selecting<'_> {
-    /// Returns an error for each sharded group in `scope` that has no complete backup, or a later local backup that
-    /// cannot be restored. Of the groups that have had one name, only the last is checked, because retention removes the
-    /// ranges of the others one by one.
+    /// Returns an error for each sharded group in `scope` that has no complete backup, or whose newer local
+    /// backup cannot be restored. If several groups have had the same name, only the last is checked, because
+    /// pruning removes the ranges of the others one at a time.
     pub async fn verify_sharded(self, scope: &Scope) -> Vec<BackupError> {
         let ranges = self.inventory.histories_in(scope).filter(|history| history.id.sharded.is_some());
         let groups: BTreeSet<_> = ranges.map(|range| (range.id.cluster, range.id.name.logical())).collect();
@@ -132,7 +133,8 @@ impl Selecting<'_> {
         errors
     }
 
-    /// Also returns a problem, if there is one that fails a verification but only causes a warning in a restore.
+    /// Resolves `selector`. Also returns any problem that fails a verification but causes only a warning in a
+    /// restore.
     async fn select(self, selector: &Selector) -> Result<(Selection, Option<String>)> {
         let Self { archive, inventory, .. } = self;
         let Selector { name, target, .. } = selector;
@@ -166,7 +168,8 @@ impl Selecting<'_> {
             }
         }
         let partial_ms = partial.as_ref().map_or(0, |(points, _)| points.time_ms);
-        // A range that a service has yet to archive causes no fallback, which could lose hours of commands.
+        // Do not fall back to an older backup for a range that a service has yet to archive, because that
+        // could lose hours of commands.
         let mut absent = best.as_ref().and_then(|points| points.unarchived_range(inventory));
         if best.is_none()
             && let Some((points, range)) = partial
@@ -201,7 +204,8 @@ impl Selecting<'_> {
         Ok((selection, problem))
     }
 
-    /// A range that existed at `time_ms` but is not a member. A cut cannot detect one that has no keys.
+    /// Returns a range that existed at `time_ms` but is not in `archived_ranges`. A cut cannot detect a
+    /// missing range that has no keys.
     async fn absent_range(self, members: &[Member<'_>], time_ms: u64) -> Result<Option<GroupId>> {
         let mut absent = BTreeSet::<GroupId>::new();
         for member in members {

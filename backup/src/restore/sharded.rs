@@ -1,7 +1,7 @@
-//! Restores a sharded group. All its ranges get their names at once.
+//! Restores a sharded group. All its ranges get their final names atomically.
 //!
-//! The cluster needs every range's plugin and limits before the first upload. Each state is therefore reconstructed
-//! twice, which needs scratch space for only one range at a time.
+//! The cluster needs every range's plugin and limits before the first upload. Each state is therefore
+//! reconstructed twice, which needs scratch space for only one range at a time.
 
 use super::{
     RestoredGroup, Restorer,
@@ -88,7 +88,8 @@ impl Restorer {
                 continue;
             }
             let (import, record) = self.prepare(plugins, archive, plan, point, &state, warnings).await?;
-            // Passing the quota would purge the replaced group, so that the restore could not be undone.
+            // Measure the state in advance. Exceeding the quota would purge the replaced group, so that the
+            // restore could not be undone.
             while self.options.replace
                 && let Some(piece) = state.next_piece().await?
             {
@@ -99,7 +100,8 @@ impl Restorer {
                 newest_ms = record.read_ms;
                 (request.partitioning, request.policy) = (membership.partitioning, membership.policy);
             }
-            // The group's version and history are those of the first range, or of one that a rollout has not reached.
+            // Take the version history from the first range or, during a rollout, from the first range that
+            // runs a different version.
             if has_keys && versions.insert(state.summary.plugin) && versions.len() <= 2 {
                 request.previous_plugins = import.previous_plugins;
             }

@@ -1,86 +1,87 @@
-//! Commands as entries of the log hold them.
+//! Defines the commands that log entries contain, and their protobuf encoding.
 
 use super::{ConsumerCommand, EntryError, KeyedCommand, Routing, callers::CALLER_FRAME_BYTES_MAX};
 use crate::log::v1 as wire;
 use bytes::Bytes;
 use quorate_types::{Caller, IdempotencyKey, Level, Route, SessionId};
 
-/// What a client has a group do, by way of its log.
+/// A client request that is replicated through a group's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// Bytes for the group's machine.
+    /// A command for the group's state machine.
     Apply {
-        /// The bytes.
+        /// The payload that is passed to the plugin.
         bytes: Bytes,
-        /// A command with a ticket is applied once, however often it is in the log.
+        /// Deduplicates retries: a command with a ticket is applied once, however often it appears in the
+        /// log.
         ticket: Option<Ticket>,
         /// The token that submitted the command.
         caller: Option<Caller>,
         /// The routing key, if any.
         routing: Routing,
     },
-    /// Bytes for the group's machine, with an idempotency key. Boxed to keep all other commands small.
+    /// A command for the state machine, with an idempotency key. Boxed to keep the other variants small.
     ApplyKeyed(Box<KeyedCommand>),
-    /// A change of a consumer.
+    /// An operation on an event consumer.
     Consumer(ConsumerCommand),
-    /// A session begins.
+    /// Opens a session.
     OpenSession {
-        /// The session ends when so much of the log's time has passed since it was last used, in
-        /// milliseconds.
+        /// The session's idle timeout, in milliseconds of log time.
         timeout_ms: u64,
-        /// Makes the ID differ from those of other groups: see [`SessionId::term`]. 0 before level 10.
+        /// Distinguishes the session ID from those of other groups: see [`SessionId::term`]. Always 0 before
+        /// level 10.
         scope: u32,
     },
-    /// A session is used, without a command for the machine.
+    /// A keep-alive, which resets a session's idle timeout without calling the state machine.
     KeepSession {
-        /// The session.
+        /// The session to keep alive.
         session: SessionId,
-        /// As in [`Ticket`].
+        /// Acknowledges the replies to all commands with a lower sequence number, as in [`Ticket`].
         answered_below: u64,
     },
-    /// A session ends, if it has not.
+    /// Closes a session, if it is still open.
     CloseSession {
-        /// The session.
+        /// The session to close.
         session: SessionId,
     },
 }
 
-/// Which command of a session one is.
+/// Identifies a command within a session, so that retries can be deduplicated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ticket {
-    /// The session.
+    /// The session that the command belongs to.
     pub session: SessionId,
-    /// Which of its commands, counted from 1.
+    /// The command's sequence number in the session, starting at 1.
     pub sequence: u64,
-    /// The client has the answers of all commands of the session before this one, so they need not be kept.
-    /// At most `sequence`.
+    /// Acknowledges the replies to all commands with a lower sequence number, so that the group can discard
+    /// them. At most `sequence`.
     pub answered_below: u64,
 }
 
-/// What protobuf adds to a command at most where one of its entry has to do with a session: its frame and
-/// that of the command within, the session, two numbers.
+/// The maximum protobuf overhead of a command in an entry that uses the session encoding: the outer and inner
+/// framing, the session ID, `sequence` and `answered_below`.
 pub(super) const SESSION_FRAME_BYTES_MAX: usize = 80;
 
 impl Command {
-    /// A command for the machine that is applied as often as it is in the log.
+    /// Creates a command without deduplication: it is applied each time it appears in the log.
     #[must_use]
     pub fn new(bytes: impl Into<Bytes>) -> Self {
         Self::Apply { bytes: bytes.into(), ticket: None, caller: None, routing: Routing::Unrouted }
     }
 
-    /// A command that a range's own plugin proposes.
+    /// Creates a command that a range's own plugin proposes, and that therefore needs no routing key.
     #[must_use]
     pub fn local(bytes: impl Into<Bytes>) -> Self {
         Self::Apply { bytes: bytes.into(), ticket: None, caller: None, routing: Routing::Local }
     }
 
-    /// A command for the machine that is applied once if it has a ticket.
+    /// Creates a command that is applied at most once if `ticket` is set.
     #[must_use]
     pub fn ticketed(bytes: impl Into<Bytes>, ticket: Option<Ticket>) -> Self {
         Self::Apply { bytes: bytes.into(), ticket, caller: None, routing: Routing::Unrouted }
     }
 
-    /// A command for the machine that is applied once while the group retains `key`.
+    /// Creates a command that is applied at most once while the group retains `key`.
     #[must_use]
     pub fn keyed(bytes: impl Into<Bytes>, key: IdempotencyKey) -> Self {
         Self::ApplyKeyed(Box::new(KeyedCommand {
@@ -112,14 +113,15 @@ impl Command {
         }
     }
 
-    /// The command after [`set_caller`](Self::set_caller).
+    /// Returns the command with its caller replaced, as by [`set_caller`](Self::set_caller).
     #[must_use]
     pub fn with_caller(mut self, caller: Option<Caller>) -> Self {
         self.set_caller(caller);
         self
     }
 
-    /// How the command relates to the bounds of a range. Operations on sessions and consumers are unrouted.
+    /// Returns the command's routing, which determines the range that may apply it. Operations on sessions
+    /// and consumers are unrouted.
     #[must_use]
     pub fn routing(&self) -> &Routing {
         static UNROUTED: Routing = Routing::Unrouted;
@@ -136,7 +138,7 @@ impl Command {
         self.routing().route()
     }
 
-    /// Replaces the routing of a command for the machine.
+    /// Replaces the routing. Has no effect on session and consumer operations.
     pub fn set_routing(&mut self, new: Routing) {
         match self {
             Self::Apply { routing, .. } => *routing = new,
@@ -154,7 +156,7 @@ impl Command {
         }
     }
 
-    /// The command with this route, or without any.
+    /// Returns the command with its route replaced. `None` makes the command unrouted.
     #[must_use]
     pub fn with_route(mut self, route: Option<Route>) -> Self {
         self.set_routing(route.into());
@@ -185,7 +187,7 @@ impl Command {
             + self.caller().map_or(0, |caller| CALLER_FRAME_BYTES_MAX + caller.size())
     }
 
-    /// The bytes for the machine; none if the command manages a session or a consumer.
+    /// Returns the payload for the state machine, or `None` if the command manages a session or a consumer.
     #[must_use]
     pub fn bytes(&self) -> Option<&Bytes> {
         match self {
@@ -198,13 +200,14 @@ impl Command {
         }
     }
 
-    /// How many bytes the machine is given.
+    /// Returns the size of the payload in bytes, or 0 if there is no payload.
     #[must_use]
     pub fn size(&self) -> usize {
         self.bytes().map_or(0, Bytes::len)
     }
 
-    /// Whether it keeps a session alive or closes it. Refusing it would expire a live session, or leave an unused one.
+    /// Returns whether the command is a session keep-alive or closes a session. Refusing such a command would
+    /// expire a live session, or leave an unused session open.
     #[must_use]
     pub fn is_sign_of_life(&self) -> bool {
         matches!(self, Self::KeepSession { .. } | Self::CloseSession { .. })

@@ -1,11 +1,11 @@
-//! The bytes of an entry: its format, its kind, and a protobuf message of that kind.
+//! Encodes and decodes entry bodies: a format byte, a kind byte, and the protobuf message for that kind.
 
 use super::{Command, EntryBody, EntryError, callers, command::SESSION_FRAME_BYTES_MAX, routes};
 use crate::log::v1 as wire;
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::{Message, encoding::decode_varint};
 
-/// The format this build writes, and the only one it reads.
+/// The entry format version that this build writes. It reads no other version.
 pub const ENTRY_FORMAT: u8 = 1;
 
 pub(super) const KIND_COMMANDS: u8 = 1;
@@ -19,18 +19,18 @@ const KIND_ATTEST: u8 = 8;
 const KIND_VERDICT: u8 = 9;
 const KIND_ORDER: u8 = 10;
 const KIND_SESSION_COMMANDS: u8 = 11;
-/// One byte for the format, one for the kind.
+/// The size of an entry's header: one byte for the format version, and one for the kind.
 const HEADER_BYTES: usize = 2;
-/// Field 1, a varint.
+/// The protobuf tag of the timestamp: field 1, with wire type varint.
 const TIME_TAG: u8 = 1 << 3;
-/// What protobuf adds to a command: a tag, a length of at most four bytes, and a byte each if only others have a caller
-/// or a routing key.
+/// The maximum protobuf overhead of a command: a tag, a length of at most four bytes, and one byte each if
+/// only other commands in the entry have a caller or a routing key.
 const COMMAND_FRAME_BYTES_MAX: usize = 7;
-/// What an entry of commands holds besides them: the header, and the time with its tag.
+/// The maximum fixed overhead of a `Commands` entry: the header, and the timestamp with its tag.
 const COMMANDS_FRAME_BYTES_MAX: usize = HEADER_BYTES + 11;
 
 impl EntryBody {
-    /// The bytes that stand in the log.
+    /// Encodes the body as it is stored in the log.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         match self {
@@ -72,10 +72,10 @@ impl EntryBody {
         }
     }
 
-    /// Reads what [`encode`](Self::encode) wrote. Commands share the memory of `data`.
+    /// Decodes the output of [`encode`](Self::encode). Command payloads reference `data` and are not copied.
     ///
     /// # Errors
-    /// When the bytes were written in another format, or are damaged.
+    /// Fails if the format or kind is unknown, or if the bytes are corrupt.
     pub fn decode(data: &Bytes) -> Result<Self, EntryError> {
         let Some(kind) = kind(data)? else { return Ok(Self::Empty) };
         let message = data.slice(HEADER_BYTES..);
@@ -149,29 +149,29 @@ impl EntryBody {
         }
     }
 
-    /// Whether these bytes are a configuration, told by the header alone.
+    /// Returns whether `data` encodes a configuration entry. Reads only the header.
     #[must_use]
     pub fn is_configuration(data: &Bytes) -> bool {
         matches!(kind(data), Ok(Some(KIND_CONFIGURATION)))
     }
 
-    /// Whether these bytes are an order. Reads only the header.
+    /// Returns whether `data` encodes a control entry (`Order`). Reads only the header.
     #[must_use]
     pub fn is_order(data: &Bytes) -> bool {
         matches!(kind(data), Ok(Some(KIND_ORDER)))
     }
 
-    /// Whether these bytes stand for content that is not here, told by the header alone.
+    /// Returns whether `data` encodes a witness's placeholder for an entry. Reads only the header.
     #[must_use]
     pub fn is_withheld(data: &Bytes) -> bool {
         matches!(kind(data), Ok(Some(KIND_WITHHELD)))
     }
 
-    /// What a witness is given in place of these bytes: the members as they are, and of all else only the
-    /// kind.
+    /// Returns the entry that a witness receives instead of `data`. Configuration entries and empty entries
+    /// are unchanged, and all others are reduced to their kind.
     ///
     /// # Errors
-    /// When their header cannot be read.
+    /// Fails if the header is truncated or has an unknown format.
     pub fn withhold(data: &Bytes) -> Result<Bytes, EntryError> {
         Ok(match kind(data)? {
             None | Some(KIND_CONFIGURATION | KIND_WITHHELD) => data.clone(),
@@ -179,7 +179,8 @@ impl EntryBody {
         })
     }
 
-    /// The stamp of an encoded entry that has one, told without reading the rest of it.
+    /// Returns the log time of an encoded entry without decoding the rest, or `None` if it has no readable
+    /// timestamp.
     #[must_use]
     pub fn peek_time_ms(data: &Bytes) -> Option<u64> {
         let Ok(Some(
@@ -196,20 +197,22 @@ impl EntryBody {
         else {
             return None;
         };
-        // Fields are written in the order of their numbers, and a stamp of 0 is not written.
+        // Protobuf fields are encoded in field number order, and a timestamp of 0 is omitted.
         match data.get(HEADER_BYTES) {
             Some(&TIME_TAG) => decode_varint(&mut data.get(HEADER_BYTES + 1..)?).ok(),
             _ => Some(0),
         }
     }
 
-    /// How many bytes an entry of these commands has at most: so that a limit can be kept before encoding.
+    /// Returns an upper bound on the encoded size of an entry with `commands` commands that total
+    /// `command_bytes` bytes, so that a size limit can be enforced before encoding.
     #[must_use]
     pub fn commands_bytes_max(commands: usize, command_bytes: usize) -> usize {
         COMMANDS_FRAME_BYTES_MAX + commands * COMMAND_FRAME_BYTES_MAX + command_bytes
     }
 
-    /// How many bytes an entry of these commands has at most where some of them have to do with sessions.
+    /// Returns an upper bound on the encoded size of an entry in which some commands involve a session, an
+    /// idempotency key or a consumer.
     #[must_use]
     pub fn session_commands_bytes_max(commands: usize, command_bytes: usize) -> usize {
         COMMANDS_FRAME_BYTES_MAX + commands * SESSION_FRAME_BYTES_MAX + command_bytes

@@ -1,11 +1,11 @@
-//! The orders that change the bounds of a range. A late or repeated order does nothing.
+//! Defines the control entries that change the bounds of a range. A stale or duplicate entry has no effect.
 
 use super::{EntryError, command::damaged};
 use crate::log::v1 as wire;
 use bytes::Bytes;
 use quorate_types::{Bounds, GroupId, Slice, SliceId, Verdict};
 
-/// The most data of a slice that one log entry carries, in bytes.
+/// The maximum amount of slice data in one log entry, in bytes.
 pub const SLICE_PART_BYTES_MAX: usize = 4 << 20;
 
 /// A step of a resharding or of a recovery. Its result is the range's next [state](quorate_types::RangeState).
@@ -13,28 +13,31 @@ pub const SLICE_PART_BYTES_MAX: usize = 4 << 20;
 pub enum RangeOrder {
     /// Makes an unsharded group an ordered range that owns all positions.
     Shard,
-    /// In the source's log: cuts off the next slice.
+    /// In the source's log: detaches the next slice of keys, to be moved to the target.
     Release(Release),
-    /// In the target's log: delivers a part of a slice. The last part leads to the verdict.
+    /// In the target's log: delivers a part of a slice. After the last part, the target adopts or refuses the
+    /// slice.
     Adopt(SlicePart),
-    /// In the source's log: drops the outgoing slice if it was adopted, and otherwise takes it back and closes the
-    /// resharding. If the plugin fails to take it back, the slice stays outgoing, and the order can be repeated.
+    /// In the source's log: drops the outgoing slice if the target adopted it, and otherwise takes it back
+    /// and closes the resharding. If the plugin fails to take it back, the slice stays outgoing, and the
+    /// entry can be proposed again.
     Settle {
-        /// Must be the outgoing slice.
+        /// The slice to settle, which must be the range's outgoing slice.
         slice: SliceId,
-        /// The decision in the target's log.
+        /// The target's decision to adopt or refuse the slice.
         verdict: Verdict,
     },
-    /// Closes all reshardings up to this one. An outgoing slice must still be settled.
+    /// Closes all reshardings up to and including `resharding`. An outgoing slice must still be settled.
     Close {
-        /// The number of the resharding.
+        /// The number of the last resharding to close.
         resharding: u64,
     },
-    /// Fits a range to its neighbors after a recovery or a restore.
+    /// Aligns a range's bounds with those of its neighbors after a recovery or a restore.
     SetBounds(SetBounds),
 }
 
-/// Cuts the highest positions off a range. A failure leaves the range as it was, and closes the resharding.
+/// Detaches the highest positions of a range as a slice. A failure leaves the range unchanged, and closes the
+/// resharding.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Release {
     /// Must be the range's [next slice](quorate_types::RangeState::next_slice).
@@ -47,25 +50,26 @@ pub struct Release {
     pub bytes: u32,
     /// Whether the slice may take all remaining positions, as in a merge.
     pub may_empty: bool,
-    /// See [`Slice::is_exempt`]. The log states this, because nodes before level 17 enforce the limits.
+    /// See [`Slice::is_exempt`]. Recorded in the log, because nodes before level 17 enforce the limits.
     pub is_exempt: bool,
 }
 
-/// A part of a slice's data. Parts are applied in order, and others are ignored.
+/// A part of a slice's data. Parts are applied in order, and an out-of-order part is ignored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SlicePart {
-    /// The whole slice.
+    /// The slice that this part belongs to.
     pub slice: Slice,
     /// The offset of `data` within the slice's data, in bytes.
     pub offset: u64,
-    /// At most [`SLICE_PART_BYTES_MAX`] bytes.
+    /// The content of this part, at most [`SLICE_PART_BYTES_MAX`] bytes.
     pub data: Bytes,
 }
 
 /// Replaces the bounds of a range that has no outgoing slice, and lifts its fence.
 ///
-/// Added positions have no state. The state above the new end is discarded, one slice for each order, so the order
-/// must be repeated until the range has the new bounds. The start cannot rise, but empty bounds discard everything.
+/// Added positions have no state. The state above the new end is discarded, one slice per entry, so the entry
+/// must be repeated until the range has the new bounds. The start cannot rise, but empty bounds discard
+/// everything.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SetBounds {
     /// Must be the range's current generation.
@@ -76,7 +80,7 @@ pub struct SetBounds {
     pub bounds: Bounds,
     /// The minimum for the new generation, which should exceed those of all other ranges.
     pub generation: u64,
-    /// Closes all reshardings up to this one.
+    /// The highest resharding number to close. All lower ones are closed too.
     pub closed: u64,
     /// The range above the new bounds.
     pub neighbor: Option<GroupId>,

@@ -10,20 +10,21 @@ use quorate_types::{Caller, ConsumerName, Cursor, IdempotencyKey};
 pub struct KeyedCommand {
     /// The payload.
     pub bytes: Bytes,
-    /// The caller's key.
+    /// The idempotency key that the caller chose.
     pub key: IdempotencyKey,
-    /// The routing key, which scopes the idempotency key. The record moves between ranges with it.
+    /// The routing key, which scopes the idempotency key. The stored outcome moves between ranges with the
+    /// routing key.
     pub routing: Routing,
     /// The token that submitted the command.
     pub caller: Option<Caller>,
 }
 
-/// A change of one consumer. The plugin is not called.
+/// An operation on one event consumer. The plugin is not called.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerCommand {
-    /// The consumer.
+    /// The name of the consumer.
     pub name: ConsumerName,
-    /// The change.
+    /// The operation to perform.
     pub change: ConsumerChange,
 }
 
@@ -32,7 +33,7 @@ pub struct ConsumerCommand {
 pub enum ConsumerChange {
     /// Creates the consumer, unless it exists.
     Create {
-        /// Whether it starts with the oldest retained event, instead of after the newest.
+        /// Whether the consumer starts at the oldest retained event, instead of after the newest.
         from_oldest: bool,
     },
     /// Advances the consumer to a cursor.

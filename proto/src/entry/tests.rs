@@ -1,3 +1,5 @@
+//! Tests of the encoding of log entries.
+
 use super::{encoding::KIND_COMMANDS, *};
 use quorate_types::{Cursor, Member, MemberRole, NodeId, PluginDigest, ReplicaId, SessionId};
 
@@ -116,7 +118,7 @@ fn of_what_a_witness_is_given_only_members_can_be_read() {
 
 #[test]
 fn the_bytes_of_an_entry_never_change() {
-    // What is on disk must be read by every later version.
+    // Every later version must be able to read entries that are already on disk.
     let body = EntryBody::commands(300, [Command::new("ab")]);
     assert_eq!(body.encode().as_ref(), [1, 1, 8, 0xac, 2, 0x12, 2, b'a', b'b']);
     let session = SessionId { term: 2, number: 3 };

@@ -1,8 +1,8 @@
-//! Every error that programs can tell apart.
+//! The table of all errors that programs can distinguish.
 //!
-//! The comment of a row and its cause are the first paragraph of its section on the page. `code` is the
-//! status of gRPC; a row without one is said by the command line alone. GROUP and NODE in a remedy stand for
-//! the group and the node that are meant. A reason is never renamed and never used for something else.
+//! A row's comment and its cause form the first paragraph of its section in `docs/reference/errors.md`.
+//! `code` is the gRPC status code; only the command line reports a row without one. GROUP and NODE in a
+//! remedy are placeholders for the affected group and node. A reason is never renamed or reused.
 
 use super::{ErrorKind, StatusCode};
 

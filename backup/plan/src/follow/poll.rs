@@ -1,4 +1,4 @@
-//! What the replicas of a group report, and which of them to read from.
+//! Collects the positions that a group's replicas report, and ranks the replicas as backup sources.
 
 use quorate_types::NodeId;
 use std::cmp::Reverse;
@@ -10,18 +10,15 @@ const LAG_MS_MAX: u64 = 1_000;
 /// An applied entry in one history of a group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Position {
-    /// The entry's index.
     pub index: u64,
-    /// The entry's Raft term.
     pub term: u64,
-    /// The latest timestamp up to this entry.
+    /// The highest log time up to this entry.
     pub time_ms: u64,
 }
 
 /// A replica's applied position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Report {
-    /// The replica's node.
     pub node: NodeId,
     /// The number of recoveries that the replica has applied.
     pub epoch: u64,
@@ -48,19 +45,20 @@ impl Poll {
         Self { epoch, reports: Vec::new(), gaps: Vec::new() }
     }
 
-    /// Adds a report, unless it is of another epoch, whose indexes identify other entries.
+    /// Adds a report. A report from another epoch is ignored, because its indexes identify different entries.
     pub fn add(&mut self, report: Report) {
         if report.epoch == self.epoch {
             self.reports.push(report);
         }
     }
 
-    /// Adds a replica that cannot continue from the cursor.
+    /// Records that a node's replica cannot serve the entries after the cursor.
     pub fn add_gap(&mut self, node: NodeId) {
         self.gaps.push(node);
     }
 
-    /// An index that covers every command acknowledged before the poll. Only the leader can confirm that.
+    /// Returns an index that covers every command acknowledged before the poll, or `None` if no current
+    /// leader responded.
     #[must_use]
     pub fn confirmed_index(&self) -> Option<u64> {
         let has_leader = self.reports.iter().any(|report| report.is_leader && report.is_current);
@@ -72,13 +70,15 @@ impl Poll {
         self.reports.iter().any(|report| report.is_current)
     }
 
-    /// The replicas in order of preference: followers, the leader, and then lagging replicas, newest first.
+    /// Returns the nodes in order of preference: followers, the leader, and then lagging replicas, most up to
+    /// date first.
     #[must_use]
     pub fn sources(&self) -> Vec<NodeId> {
         self.ranked().map(|report| report.node).collect()
     }
 
-    /// The replicas, newest first. An export without a quorum loses the least in this order.
+    /// Returns the nodes by descending applied index. In this order, an export without a quorum loses the
+    /// least data.
     #[must_use]
     pub fn newest_sources(&self) -> Vec<NodeId> {
         let mut reports: Vec<_> = self.ranked().collect();
@@ -86,7 +86,8 @@ impl Poll {
         reports.iter().map(|report| report.node).collect()
     }
 
-    /// The replicas that have moved beyond `index`. Those that reported a gap come last.
+    /// Returns the nodes whose replicas have applied entries after `index`, followed by the nodes that
+    /// reported a gap.
     #[must_use]
     pub fn sources_after(&self, index: u64) -> Vec<NodeId> {
         let ahead = self.ranked().filter(|report| report.applied.index > index);

@@ -1,3 +1,5 @@
+//! Tests of the decisions of a backup service: source selection, exports, log fetches and the schedule.
+
 use super::*;
 use crate::Mark;
 use quorate_types::NodeId;
@@ -6,7 +8,7 @@ fn at(index: u64) -> Position {
     Position { index, term: 1, time_ms: index }
 }
 
-/// Node 1 is the leader.
+/// Builds a replica's report. Node 1 is the leader.
 fn report(node: u64, index: u64) -> Report {
     Report { node: NodeId(node), epoch: 0, applied: at(index), is_current: true, is_leader: node == 1 }
 }

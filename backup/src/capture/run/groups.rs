@@ -1,4 +1,5 @@
-//! Tracks the groups of a backup service, and executes their followers' actions.
+//! Tracks the groups of a backup service, and executes the actions that each group's `HistoryFollower`
+//! returns.
 
 use super::{Event, Runner};
 use crate::{
@@ -17,12 +18,13 @@ pub(super) struct Tracked {
     pub(super) follower: Follower,
     /// When the service first saw the group, or saw it deleted or undeleted.
     phase_seen_ms: u64,
-    /// Suppresses repeated warnings during an outage.
+    /// Whether the last log fetch failed. Suppresses repeated warnings during an outage.
     is_fetch_failing: bool,
 }
 
 impl Tracked {
-    /// The progress to publish. A deleted group has none, because its name may belong to a successor.
+    /// Returns the progress mark to publish, or `None` for a deleted group, whose name may belong to another
+    /// group by now.
     pub(super) fn live_mark(&self) -> Option<Mark> {
         self.follower.restorable().filter(|_| !self.source.is_deleted)
     }
@@ -34,13 +36,13 @@ impl Tracked {
     }
 
     pub(super) fn is_flushed(&self, time_ms: u64) -> bool {
-        // A group may have been deleted because it is permanently unavailable.
+        // Do not wait for a deleted group: it may have been deleted because it is permanently unavailable.
         self.follower.is_flushed(time_ms) || (self.source.is_deleted && !self.follower.is_busy())
     }
 }
 
 impl Runner {
-    /// Brings the tracked groups in line with the view.
+    /// Reconciles the tracked groups with the current catalog view.
     pub(super) fn track_groups(&mut self) {
         let (mut previous, now_ms) = (mem::take(&mut self.groups), self.view.clock.now_ms());
         for source in &self.view.groups {
@@ -63,7 +65,8 @@ impl Runner {
         }
     }
 
-    /// Reports a range that a merge removed before its first base. The other ranges do not show that loss.
+    /// Warns about a range that a merge removed before its first base. That loss cannot be detected from the
+    /// other ranges.
     fn warn_of_lost_range(&self, Tracked { source, follower, .. }: &Tracked) {
         let (id, current) = (&source.history, || self.groups.keys());
         if follower.restorable().is_none()
@@ -109,7 +112,7 @@ impl Runner {
             let Some(group) = self.groups.get_mut(history) else { continue };
             let due_ms = match (group.source.is_deleted, self.options.archives_log(history)) {
                 (false, _) if !self.is_stopping => self.schedule.due_ms(now_ms),
-                // Without the log, only a base preserves a deleted group's last changes.
+                // Without log archiving, only a new base preserves a deleted group's last changes.
                 (true, false) => group.phase_seen_ms.min(now_ms),
                 _ => 0,
             };

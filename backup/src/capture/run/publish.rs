@@ -1,4 +1,5 @@
-//! The work that concerns all groups of a backup service: its record, the catalog, retention and the lag.
+//! Performs the backup service's work that concerns all groups: writing its progress record and the catalog,
+//! pruning, and reporting the lag.
 
 use super::{Event, Runner, groups::Tracked};
 use crate::{
@@ -16,27 +17,29 @@ use std::time::{Duration, Instant};
 
 /// How often the record is written while no group changes.
 const IDLE_RECORD_INTERVAL: Duration = Duration::from_secs(60);
-/// The same with log archiving, where only the record makes recent times restorable. It is below the default interval
-/// of polls, so that each of them writes it.
+/// How often the record is written with log archiving, where only the record makes recent times restorable.
+/// This is below the default poll interval, so that every poll writes the record.
 const CONTINUOUS_RECORD_INTERVAL: Duration = Duration::from_secs(4);
 /// How often a full archive is pruned.
 const FULL_PRUNE_INTERVAL: Duration = Duration::from_secs(60);
 const LAG_WARNING_INTERVAL: Duration = Duration::from_secs(60);
-/// How often the cluster is told the progress, and how late that may be before the cluster warns.
+/// How often progress is reported to the cluster, and how overdue a report may be before the cluster warns.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 const REPORT_GRACE: Duration = Duration::from_secs(300);
 
 #[derive(Default)]
 pub(super) struct Published {
-    /// When the last record was written, and its indexes. `None` if it must be written again.
+    /// When the last record was written, and the indexes of its marks. `None` if the record must be written
+    /// again.
     record: Option<(Instant, Vec<u64>)>,
-    /// Marks that leave the record, and must be stored on their own before it is overwritten.
+    /// Marks that were removed from the record, and must be stored as separate objects before the record is
+    /// overwritten.
     retired: Vec<(HistoryId, Mark)>,
     /// The plugins of the last archived catalog.
     plugins: Vec<Plugin>,
     is_writing_record: bool,
     is_pruning: bool,
-    /// Whether a write has failed for lack of space since `pruned_when_full`.
+    /// Whether a write has failed for lack of space since `last_full_prune`.
     pub(super) is_archive_full: bool,
     pruned_when_full: Option<Instant>,
     lag_warning: Option<Instant>,
@@ -44,7 +47,8 @@ pub(super) struct Published {
 }
 
 impl Published {
-    /// Keeps the period restorable that only the group's current mark covers.
+    /// Queues the group's current mark to be stored as a separate object, so that the period that only this
+    /// mark covers stays restorable.
     pub(super) fn retire(&mut self, group: &Tracked) {
         self.retired.extend(group.live_mark().map(|mark| (group.source.history.clone(), mark)));
     }
@@ -99,7 +103,8 @@ impl Runner {
             .min_by_key(|group| group.archived_until_ms())
     }
 
-    /// Groups that were created after the view are unknown, so its time is an upper bound.
+    /// Returns the time up to which the whole scope is archived. It is at most the time of the catalog view,
+    /// because groups created after that are unknown.
     pub(super) fn archived_until_ms(&self) -> u64 {
         let catalog_ms =
             self.schedule.unarchived_since_ms().unwrap_or(u64::MAX).min(self.view.catalog.time_ms);
@@ -167,7 +172,7 @@ impl Runner {
         self.tasks.spawn(async { Event::RecordWritten(write.await) });
     }
 
-    /// Writes the retired marks and then the record. Returns the number of those marks.
+    /// Writes the retired marks and then the record. Returns the number of retired marks written.
     pub(super) fn write_record(&self, record: RunRecord) -> impl Future<Output = Result<usize>> + use<> {
         let (archive, retired) = (self.capture.archive.clone(), self.published.retired.clone());
         async move {
@@ -191,14 +196,16 @@ impl Runner {
     }
 
     fn publish_catalog(&mut self) {
-        // Otherwise a short interval could keep a write in flight, and delay the stop.
+        // Start no further writes while stopping. Otherwise a short interval could keep a write in flight,
+        // and delay the stop.
         if self.is_stopping && self.schedule.is_catalog_archived() {
             return;
         }
         let followers =
             self.groups.values().filter(|group| !group.source.is_deleted).map(|group| &group.follower);
         let Some(write) = self.schedule.next_catalog(followers, self.view.clock.now_ms()) else { return };
-        // A complete backup relies on nothing that was written earlier, because that may have been deleted.
+        // A complete backup must not rely on objects that were written earlier, because they may have been
+        // deleted.
         let is_complete = write.completes_ms.is_some();
         let archived = if is_complete { Vec::new() } else { self.published.plugins.clone() };
         let capture = self.capture.clone();
@@ -217,7 +224,7 @@ impl Runner {
         match result {
             Ok(plugins) => {
                 self.published.plugins = plugins;
-                // The recorded progress may have been waiting for this write.
+                // Rewrite the record, because this catalog write may have advanced the archived time.
                 self.published.record = None;
                 self.schedule.catalog_written(write);
                 if let Some(completed_ms) = write.completes_ms {
