@@ -109,7 +109,7 @@ impl Capture {
         if view.cluster != self.cluster {
             let message = format!("the nodes now belong to cluster {}, not {}", view.cluster, self.cluster);
             return Err(BackupError::new(errors::BACKUP_INCOMPLETE, message)
-                .with_cause("a new cluster was founded at the same addresses")
+                .with_cause("a new cluster was bootstrapped at the same addresses")
                 .with_remedy("run the command again to back up the new cluster"));
         }
         Ok(view)

@@ -97,7 +97,7 @@ async fn record(options: &ReplayOptions, flaw: Flaw) -> (Archive, History, Vec<u
 
 #[track_caller]
 fn assert_diverged<T>(result: Result<T, BackupError>, text: &str) {
-    let error = result.err().expect("the flaw is detected");
+    let error = result.err().expect("the corruption is detected");
     assert!(error.is(errors::REPLAY_DIVERGED) && error.message.contains(text), "{error}");
 }
 

@@ -84,7 +84,7 @@ impl Restorer {
         let holder = listed.max(plan.inventory.last_archived_holder(id.cluster, name, time_ms));
         Ok(holder.filter(|holder| *holder > id.whole()).map(|holder| {
             format!(
-                "the state is that of {}, whose name has passed to group {holder}",
+                "the state is that of {}, whose name now belongs to group {holder}",
                 name.detached(id.whole())
             )
         }))

@@ -38,7 +38,7 @@ pub(super) fn admitting(
         warnings
             .push(format!("{limit} was raised to {value}, because the source's events or keys exceeded it"));
     }
-    SettingsEdit::new(None, raised).expect("the names are those of limits").applied_to(settings)
+    SettingsEdit::new(None, raised).expect("the limit names are valid").applied_to(settings)
 }
 
 /// Encodes `tables` for an import, with a warning for everything that is omitted. Events or keys are omitted

@@ -112,7 +112,7 @@ impl EntryBody {
             }
             KIND_ORDER => {
                 let wire::Order { time_ms, order } = read(message)?;
-                let unknown = || EntryError::Damaged { cause: "unknown order type".into() };
+                let unknown = || EntryError::Damaged { cause: "unknown control entry type".into() };
                 Ok(Self::Order { time_ms, order: order.ok_or_else(unknown)?.try_into()? })
             }
             KIND_BACKGROUND_CHECKPOINT => {
@@ -130,7 +130,7 @@ impl EntryBody {
             KIND_VERDICT => {
                 let wire::Verdict { time_ms, index, digest, agreed } = read(message)?;
                 let digest = digest.as_ref().try_into().map_err(|_| EntryError::Damaged {
-                    cause: format!("a verdict's digest has {} bytes", digest.len()),
+                    cause: format!("the digest of a consistency check has {} bytes", digest.len()),
                 })?;
                 Ok(Self::VerifyDigest { time_ms, index, digest, agreed })
             }

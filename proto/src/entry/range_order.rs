@@ -132,7 +132,7 @@ impl TryFrom<wire::RangeOrder> for RangeOrder {
 
     fn try_from(message: wire::RangeOrder) -> Result<Self, EntryError> {
         use wire::range_order::Step;
-        Ok(match message.step.ok_or_else(|| damaged("unknown range order"))? {
+        Ok(match message.step.ok_or_else(|| damaged("unknown range operation"))? {
             Step::Shard(wire::Shard {}) => Self::Shard,
             Step::Release(wire::Release { slice, target, floor, bytes, may_empty, is_exempt }) => {
                 let slice = slice.unwrap_or_default().into();
@@ -147,7 +147,7 @@ impl TryFrom<wire::RangeOrder> for RangeOrder {
             Step::SetBounds(set) => Self::SetBounds(SetBounds {
                 expected_generation: set.expected_generation,
                 epoch: set.epoch,
-                bounds: set.bounds.ok_or_else(|| damaged("an order to set bounds has none"))?.into(),
+                bounds: set.bounds.ok_or_else(|| damaged("a SetBounds entry has no bounds"))?.into(),
                 generation: set.generation,
                 closed: set.closed,
                 neighbor: set.neighbor.map(GroupId),

@@ -96,8 +96,8 @@ fn every_body_reads_back_as_it_was_written() {
 #[test]
 fn of_what_a_witness_is_given_only_members_can_be_read() {
     for body in bodies() {
-        let given = EntryBody::withhold(&body.encode()).expect("it reads");
-        let decoded = EntryBody::decode(&given).expect("it reads");
+        let given = EntryBody::withhold(&body.encode()).expect("the header is valid");
+        let decoded = EntryBody::decode(&given).expect("the witness's entry decodes");
         match &body {
             EntryBody::Empty | EntryBody::Configuration(_) | EntryBody::Withheld { .. } => {
                 assert_eq!(decoded, body);
@@ -176,13 +176,13 @@ fn what_another_build_wrote_is_told_from_what_is_damaged() {
     assert_eq!(decode(&[2, 1, 8, 1]), Err(EntryError::Format { format: 2 }));
     assert_eq!(decode(&[1, 99, 8, 1]), Err(EntryError::Kind { kind: 99 }));
     assert!(matches!(decode(&[1]), Err(EntryError::Damaged { .. })));
-    assert!(matches!(decode(&[1, 1, 8, 1]), Err(EntryError::Damaged { .. })), "no command");
-    assert!(matches!(decode(&[1, 11, 8, 1]), Err(EntryError::Damaged { .. })), "no command of sessions");
-    assert!(matches!(decode(&[1, 11, 0x12, 0]), Err(EntryError::Damaged { .. })), "no kind");
-    assert!(matches!(decode(&[1, 11, 0x12, 2, 0x2a, 0]), Err(EntryError::Damaged { .. })), "no session");
-    assert!(matches!(decode(&[1, 10, 8, 1]), Err(EntryError::Damaged { .. })), "no order");
-    assert!(matches!(decode(&[1, 10, 0x12, 3, 0x12, 1, 9]), Err(EntryError::Damaged { .. })), "a digest");
-    assert!(matches!(decode(&[1, 3, 0x0a, 4, 8, 1, 0x18, 9]), Err(EntryError::Damaged { .. })), "a role");
+    assert!(matches!(decode(&[1, 1, 8, 1]), Err(EntryError::Damaged { .. })), "empty command list");
+    assert!(matches!(decode(&[1, 11, 8, 1]), Err(EntryError::Damaged { .. })), "empty session command list");
+    assert!(matches!(decode(&[1, 11, 0x12, 0]), Err(EntryError::Damaged { .. })), "missing command kind");
+    assert!(matches!(decode(&[1, 11, 0x12, 2, 0x2a, 0]), Err(EntryError::Damaged { .. })), "missing session ID");
+    assert!(matches!(decode(&[1, 10, 8, 1]), Err(EntryError::Damaged { .. })), "missing control operation");
+    assert!(matches!(decode(&[1, 10, 0x12, 3, 0x12, 1, 9]), Err(EntryError::Damaged { .. })), "wrong digest length");
+    assert!(matches!(decode(&[1, 3, 0x0a, 4, 8, 1, 0x18, 9]), Err(EntryError::Damaged { .. })), "unknown member role");
 }
 
 #[test]
@@ -209,14 +209,14 @@ fn an_entry_of_commands_is_never_larger_than_foretold() {
     for (count, size) in [(1, 0), (1, 1), (3, 127), (3, 128), (2, 1 << 20), (1_000, 5)] {
         let commands = vec![Command::new(vec![1; size]); count];
         let bytes = EntryBody::commands(u64::MAX, commands).encode().len();
-        assert!(bytes <= EntryBody::commands_bytes_max(count, count * size), "{count} of {size}: {bytes}");
+        assert!(bytes <= EntryBody::commands_bytes_max(count, count * size), "{count} commands of {size} bytes encode to {bytes} bytes");
         let session = SessionId { term: u64::MAX, number: u64::MAX };
         let ticket = Ticket { session, sequence: u64::MAX, answered_below: u64::MAX };
         let commands = vec![once(ticket, vec![1; size]); count];
         let bytes = EntryBody::commands(u64::MAX, commands).encode().len();
         assert!(
             bytes <= EntryBody::session_commands_bytes_max(count, count * size),
-            "{count} of {size} in sessions: {bytes}"
+            "{count} session commands of {size} bytes encode to {bytes} bytes"
         );
     }
     for command in session_commands() {

@@ -37,7 +37,7 @@ fn page(now: &str) -> String {
 #[test]
 fn the_page_says_what_the_table_says() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/errors.md");
-    let now = fs::read_to_string(&path).expect("the page is there");
+    let now = fs::read_to_string(&path).expect("the errors page exists");
     let expected = page(&now);
     if env::var_os("QUORATE_WRITE_DOCS").is_some() {
         fs::write(&path, &expected).expect("the page can be written");
@@ -59,7 +59,7 @@ fn errors_stand_in_the_order_of_the_alphabet() {
 fn what_was_written_by_hand_stays_on_the_page() {
     let new = page("# Errors\n");
     let next =
-        format!("\n## {}", ALL[ALL.iter().position(|kind| *kind == NOT_LEADER).expect("a row") + 1].reason);
+        format!("\n## {}", ALL[ALL.iter().position(|kind| *kind == NOT_LEADER).expect("NOT_LEADER is in the table") + 1].reason);
     let detailed = new.replace(&next, &format!("\nWhy it leads.\n\n- A list.\n{next}"));
     let outdated = detailed.replace(NOT_LEADER.meaning, "Something else.");
     assert_ne!(outdated, detailed);
