@@ -1,4 +1,5 @@
-//! Compiles all `.proto` files, those of nodes and disks too, into descriptors for the tests.
+//! Compiles all `.proto` files, including the peer protocol and the disk formats, into descriptors for the
+//! tests.
 
 use prost::Message;
 use std::{

@@ -1,7 +1,7 @@
-//! Which threads use the processor, and how often they give way to each other, for each command.
+//! Measures the CPU time and the context switches per command, for each thread.
 //!
-//! Both hardly depend on what else the machine does, unlike commands a second. Another `quorate` can be held
-//! against the one that was built, in alternating rounds.
+//! Unlike throughput, both figures barely depend on other load on the machine. Other `quorate` binaries can
+//! be compared with the current build, in alternating rounds.
 
 use crate::{
     figures::{line, milliseconds, percentile, say},
@@ -11,7 +11,7 @@ use clap::Args;
 use quorate_end_to_end::binary;
 use std::{path::PathBuf, time::Duration};
 
-/// What every cluster does before it counts.
+/// How long each cluster runs before measurement starts.
 const WARM_UP: Duration = Duration::from_secs(1);
 
 #[derive(Args)]
@@ -47,7 +47,7 @@ pub(crate) async fn run(arguments: &Arguments) {
     }
     for round in 0..arguments.rounds {
         say(&format!("round {} of {}", round + 1, arguments.rounds));
-        // Each is first as often as the others.
+        // Rotate the order, so that each binary runs first equally often.
         let first = round as usize % clusters.len();
         clusters.rotate_left(first);
         for (_, loaded, measured) in &mut clusters {

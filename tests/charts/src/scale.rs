@@ -1,3 +1,5 @@
+//! Implements the linear and logarithmic scales of chart axes.
+
 use crate::{Axis, Unit};
 use plotters::coord::{
     combinators::{IntoLogRange, LogCoord},
@@ -6,7 +8,7 @@ use plotters::coord::{
 };
 use std::ops::Range;
 
-/// Where the values of an axis stand on it.
+/// Maps the values of an axis to pixel positions, and formats its tick labels.
 pub(crate) struct Scale {
     places: Places,
     unit: Unit,
@@ -18,7 +20,8 @@ enum Places {
 }
 
 impl Scale {
-    /// One with room for these values, as far as they can stand on it.
+    /// Creates a scale that covers `values`. Ignores values that are not finite, or not positive on a
+    /// logarithmic axis.
     pub(crate) fn of(axis: &Axis, values: impl Iterator<Item = f64>) -> Self {
         let has_place = |value: &f64| value.is_finite() && (!axis.is_logarithmic || *value > 0.0);
         let (least, most) = values

@@ -46,17 +46,17 @@ impl Client {
         Self { driver: driver.clone(), name, group: group.to_owned(), route: json!({}) }
     }
 
-    /// The same client, addressing another group.
+    /// Returns a handle to the same client that addresses another group.
     pub fn group(&self, group: &str) -> Self {
         Self { group: group.to_owned(), ..self.clone() }
     }
 
-    /// The same client, with a routing key.
+    /// Returns a handle to the same client that uses a routing key.
     pub fn for_key(&self, key: impl AsRef<[u8]>) -> Self {
         Self { route: json!({"key": BASE64_STANDARD.encode(key)}), ..self.clone() }
     }
 
-    /// The same client, addressing the range directly below a key.
+    /// Returns a handle to the same client that addresses the range directly below a key.
     pub fn before_key(&self, key: impl AsRef<[u8]>) -> Self {
         Self { route: json!({"key": BASE64_STANDARD.encode(key), "before": true}), ..self.clone() }
     }

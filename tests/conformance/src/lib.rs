@@ -1,2 +1,2 @@
-//! One suite for the guest SDKs of every language. All of it is in `tests/`: the same scripts
-//! (`balance.toml`, `dictionary.toml`) through the examples in every language, on the real engine.
+//! The conformance suite for the guest SDKs of all languages. The code is in `tests/`, which runs the same
+//! scripts (`balance.toml`, `dictionary.toml`) against the examples in every language, on the real engine.

@@ -1,4 +1,5 @@
-//! Prints what the tests hold against the sandbox: `cargo run -p quorate-hostile --example list`.
+//! Prints the hostile cases that the tests run against the sandbox:
+//! `cargo run -p quorate-hostile --example list`.
 #![expect(clippy::print_stdout, reason = "it speaks to the person who started it")]
 
 use quorate_hostile::{case::Expectation, corpus};

@@ -1,3 +1,5 @@
+//! Wraps an in-memory replica for the hostile cases, and reports its host faults as errors.
+
 use bytes::Bytes;
 use quorate_replica::{
     Activation, CheckpointResult, EntryBody, EntryResult, Order, ReplicaStart,
@@ -7,14 +9,14 @@ use quorate_replica::{
 use quorate_types::{GroupId, PluginDigest};
 use std::{collections::BTreeMap, sync::Arc};
 
-/// One replica of a group, with its disk in memory. A fault of the host fails the test: no plugin may cause
+/// One replica of a group, with an in-memory disk. A host fault fails the test, because no plugin may cause
 /// one.
 pub(crate) struct Group {
     memory: InMemoryReplica,
     upgrades: u64,
 }
 
-/// What a fault of the host says, with the step that met it.
+/// A result whose error describes a host fault and the operation that hit it.
 pub(crate) type Faulty<T> = Result<T, String>;
 
 impl Group {
@@ -33,7 +35,7 @@ impl Group {
         Ok(Self { memory, upgrades: 0 })
     }
 
-    /// The time of the next entry, a second after the one before.
+    /// Returns the log time for the next entry, one second after the previous entry.
     fn time_ms(&self) -> u64 {
         1_000 * self.memory.index()
     }
@@ -54,7 +56,7 @@ impl Group {
         Ok(self.apply(EntryBody::Checkpoint { time_ms: self.time_ms() })?.checkpoint)
     }
 
-    /// Begins a checkpoint in the background and says where.
+    /// Starts a background checkpoint, and returns its log index.
     pub(crate) fn begin_checkpoint(&mut self) -> Faulty<u64> {
         match self.apply(EntryBody::BackgroundCheckpoint { time_ms: self.time_ms() })?.checkpoint {
             Some(CheckpointResult::UnderWay { checkpoint }) => Ok(checkpoint),
@@ -62,7 +64,7 @@ impl Group {
         }
     }
 
-    /// Does the work of a checkpoint in the background, beside apply.
+    /// Runs the background work of the checkpoint in progress, and passes the result to the replica.
     pub(crate) fn prepare_checkpoint(&mut self) -> Faulty<()> {
         let work = self.memory.replica.background_checkpoint().ok_or("no checkpoint is under way")?;
         let prepared = work.run().map_err(|fault| format!("in the background: {fault}"))?;
@@ -73,7 +75,7 @@ impl Group {
         Ok(self.apply(EntryBody::TakeOver { time_ms: self.time_ms(), checkpoint })?.checkpoint)
     }
 
-    /// Goes over to another plugin, if that can take on the state.
+    /// Applies an entry that upgrades the group to `plugin`, if that plugin can load the state.
     pub(crate) fn upgrade(&mut self, plugin: Arc<dyn Plugin>, digest: PluginDigest) -> Faulty<EntryResult> {
         self.memory.disk.plugins.add(digest, plugin);
         self.upgrades += 1;
@@ -89,7 +91,7 @@ impl Group {
         self.memory.tell(event).map_err(|fault| format!("telling: {fault}"))
     }
 
-    /// Opens the replica again from its disk and applies what the log holds behind that.
+    /// Reopens the replica from its disk, and replays the log entries that follow the stored state.
     pub(crate) fn restart(&mut self) -> Faulty<()> {
         self.memory.reopen().map_err(|fault| format!("opening again: {fault}"))?;
         self.memory.catch_up().map(drop).map_err(|fault| format!("applying again: {fault}"))

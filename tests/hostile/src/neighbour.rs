@@ -1,4 +1,4 @@
-//! The healthy groups that share the engine.
+//! Runs healthy groups on the same engine as a hostile plugin, to check that they are unaffected.
 
 use crate::group::Group;
 use bytes::Bytes;
@@ -7,12 +7,12 @@ use quorate_machine::{CompiledPlugin, Engine};
 use quorate_replica::ports::{GroupLimits, Outcome};
 use std::sync::{Arc, OnceLock};
 
-/// Entries each neighbour applies while the hostile plugin runs.
+/// The number of entries that each neighbor applies while the hostile plugin runs.
 const ENTRIES: u8 = 12;
-/// Commands in each of them.
+/// The number of commands in each entry.
 const COMMANDS: u8 = 3;
 
-/// Keeps every command under itself.
+/// Returns a store machine that stores each command with itself as the key.
 fn keeper() -> Guest {
     Guest::store()
         .apply(
@@ -25,7 +25,7 @@ fn keeper() -> Guest {
         )
 }
 
-/// Counts commands in its memory.
+/// Returns a memory machine that counts its commands.
 fn counter() -> Guest {
     let add = "(i64.store (i32.const 64) (i64.add (i64.load (i32.const 64)) (i64.const 1)))
         (call $ok (i32.const 64) (i32.const 8))";
@@ -54,8 +54,7 @@ fn reply(outcome: &Outcome) -> Result<&Bytes, String> {
     }
 }
 
-/// Runs two healthy plugins for a while: every command replies as it should and the state is right in the
-/// end.
+/// Runs two healthy plugins, and checks every reply and the final state.
 pub(crate) fn run(engine: &Engine) -> Result<(), String> {
     let limits = GroupLimits::default();
     let [keeper, counter] = compiled(engine);

@@ -1,5 +1,5 @@
-//! Commands that are submitted one after the other, and beside them probes of what they share: the disk and
-//! the cores.
+//! Submits commands sequentially, and concurrently probes the resources that they share: the disk and the CPU
+//! cores.
 
 use crate::{
     figures::{percentile, ratio},
@@ -18,14 +18,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// What is written and synced at a time, beside the commands.
+/// The size of each synced write of the disk probe.
 const SYNCED_BYTES: usize = 512;
-/// The pause between two such writes: few enough that they do not weigh themselves.
+/// The delay between two synced writes, long enough that the probe adds no significant load.
 const SYNC_PAUSE: Duration = Duration::from_millis(10);
-/// How long the thread sleeps whose wakings are watched.
+/// How long the scheduling probe sleeps before it measures its wake-up delay.
 const NAP: Duration = Duration::from_millis(2);
 
-/// One client that submits small commands, one after the other.
+/// A running load: one client that submits small commands sequentially, and the two probes.
 pub(crate) struct Load {
     stop: Arc<AtomicBool>,
     commands: tokio::task::JoinHandle<Vec<Duration>>,
@@ -36,15 +36,15 @@ pub(crate) struct Load {
     begun: Instant,
 }
 
-/// What came of it.
+/// The measurements of a finished `Load`.
 pub(crate) struct Measured {
-    /// How long commands took.
+    /// The latency of each command.
     pub(crate) commands: Vec<Duration>,
-    /// How long a small synced write took.
+    /// The latency of each small synced write.
     pub(super) syncs: Vec<Duration>,
-    /// How late a thread woke that slept.
+    /// How much longer than requested each sleep of the scheduling probe lasted.
     pub(super) late: Vec<Duration>,
-    /// The cores that each node used.
+    /// The average number of cores that each node used, formatted for output.
     pub(super) cores: Vec<String>,
 }
 
@@ -101,7 +101,7 @@ impl Load {
     }
 }
 
-/// Does this on a thread of its own until it is stopped.
+/// Calls `work` repeatedly on a new thread until `stop` is set. The thread returns all results.
 fn again_and_again(
     stop: &Arc<AtomicBool>,
     mut work: impl FnMut() -> Duration + Send + 'static,

@@ -110,7 +110,7 @@ pub enum Action {
     Ignore,
     /// Succeeds after a delay, unless the call's timeout expires first.
     Delay(Duration),
-    /// Succeeds once the token is cancelled, unless the call's timeout expires first.
+    /// Succeeds once the token is canceled, unless the call's timeout expires first.
     Hold(CancellationToken),
     /// Serves a watch, which stays open and silent after the last step.
     Stream(Vec<Step>),

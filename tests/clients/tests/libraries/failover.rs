@@ -197,7 +197,7 @@ async fn commands_count_once_and_watchers_miss_nothing() {
     make_leader(&cluster, 3).await;
     workload.round(|| cluster.node_mut(3).kill()).await;
 
-    // Node 1 got part of the events and keys from the snapshot. Each library repeats the keys of another one.
+    // Node 1 got some of the events and keys from the snapshot. Each library resends another library's keys.
     cluster.hand_to("retained", 1).await;
     let others = workload.participants.iter().cycle().skip(1);
     join_all(drivers.iter().zip(others).map(|(driver, other)| async {

@@ -7,7 +7,7 @@ use std::path::Path;
 const ARCHIVE: &str = "archive --key test-only.key";
 const LAST_FENCING_TOKEN: u64 = 1_798_431_868_373_000;
 
-/// Runs a command next to the archive, and returns its output.
+/// Runs a `quorate` command in the directory that holds the archive, and returns its output.
 #[track_caller]
 fn run(cluster: &Cluster, line: &str) -> String {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("backups/format-1");

@@ -1,21 +1,22 @@
-//! Commands and their arguments, from the tree that parses them.
+//! Checks that released commands and their arguments still exist, by walking the clap command tree.
 
 use clap::{Arg, ArgAction, Command};
 use quorate_compatibility::{is_released, still_offers};
 use std::{collections::BTreeSet, iter};
 
-/// The list of commands and arguments that were released.
+/// The name of the list of released commands and arguments.
 const LIST: &str = "commands";
 
-/// What was found of all commands.
+/// The facts collected from the command tree.
 #[derive(Default)]
 struct Found {
     facts: BTreeSet<String>,
-    /// Arguments that must be given, each with its command.
+    /// Each required argument, as the pair of its command and its full name.
     needed: Vec<(String, String)>,
 }
 
-/// What people and scripts call an argument: a flag by each of its names, another by its place.
+/// Returns the names that users and scripts rely on: every name and alias of a flag, or the position of a
+/// positional argument.
 fn names(argument: &Arg, place: usize) -> Vec<String> {
     if argument.is_positional() {
         return vec![format!("argument {place}")];
@@ -26,7 +27,7 @@ fn names(argument: &Arg, place: usize) -> Vec<String> {
 }
 
 impl Found {
-    /// Adds a command by the words that call it, with all commands below it.
+    /// Adds a command and, recursively, its subcommands. `words` is the command line that invokes it.
     fn add_command(&mut self, words: &str, command: &Command) {
         self.facts.insert(words.to_owned());
         let mut place = 0;

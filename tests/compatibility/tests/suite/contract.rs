@@ -1,4 +1,4 @@
-//! The contract with plugins: the WIT package of version 0.1.0. Components that were built against it import
+//! Checks the plugin contract, the WIT package of version 0.1.0. Components that were built against it import
 //! and export its functions by name and type.
 
 use quorate_compatibility::still_offers;
@@ -6,13 +6,14 @@ use std::collections::BTreeSet;
 
 const CONTRACT: &str = include_str!("../../../../wit/machine.wit");
 
-/// The text without comments, with one space between words.
+/// Removes comments, and collapses whitespace to single spaces.
 fn plain(text: &str) -> String {
     let lines = text.lines().map(|line| line.split("//").next().unwrap_or_default());
     lines.flat_map(str::split_whitespace).collect::<Vec<_>>().join(" ")
 }
 
-/// The interfaces and worlds with what stands in each, which ends at a semicolon or with its braces.
+/// Returns each item of the interfaces and worlds, prefixed with its scope. An item ends at a semicolon or at
+/// its closing brace.
 fn items(text: &str) -> Vec<String> {
     let (mut items, mut scope, mut item, mut depth) = (Vec::new(), String::new(), String::new(), 0);
     for character in text.chars() {

@@ -1,10 +1,10 @@
-//! Environment variables that people set.
+//! Tests that the released environment variables still take effect.
 
 use quorate_end_to_end::{Cluster, Settings, binary, wait};
 use std::{fs, net::TcpListener, os::unix::fs::PermissionsExt, path::Path, process::Command};
 use tempfile::TempDir;
 
-/// A command that is told nothing but these variables.
+/// Returns a `quorate` command whose environment contains only these variables.
 fn quorate(arguments: &[&str], variables: &[(&str, &Path)]) -> Command {
     let mut command = Command::new(binary());
     command.args(arguments).env_clear().envs(variables.iter().copied());
@@ -17,7 +17,7 @@ async fn quorate_server_names_the_nodes_that_commands_talk_to() {
     listener.set_nonblocking(true).expect("a socket of the test's own");
     let address = listener.local_addr().expect("it has an address").to_string();
     let variables = [("QUORATE_SERVER", Path::new(&address))];
-    // It ends by itself when nobody answers.
+    // The command exits on its own if no node answers.
     let mut command = quorate(&["node", "list"], &variables).spawn().expect("the binary can be started");
     wait::until("the command connects", || async {
         listener.accept().map(drop).map_err(|error| error.to_string())

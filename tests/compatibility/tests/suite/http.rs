@@ -109,7 +109,8 @@ fn add_response(name: &str, response: &Told, facts: &mut BTreeSet<String>) {
     }
 }
 
-/// Opens a stream of server-sent events, calls `cause` once it has begun, and adds its head and first event.
+/// Opens a stream of server-sent events, and calls `trigger` once it has started. Adds the facts of its
+/// response head and first event.
 async fn add_stream(
     name: &str,
     address: &str,

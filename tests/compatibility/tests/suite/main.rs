@@ -1,4 +1,4 @@
-//! What was released goes on working: each kind of it has a module.
+//! Tests that everything that was released keeps working. Each kind of interface or data has a module.
 
 mod backup_archive;
 mod client;

@@ -5,7 +5,7 @@ use quorate_end_to_end::{component, wait};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// Repeats a command until it succeeds with output that satisfies `holds`.
+/// Repeats a command until it succeeds with output that satisfies `condition`.
 async fn until(released: &Released, line: &str, holds: impl Fn(&Value) -> bool) -> Value {
     wait::until(line, async || {
         let output = released.quorate(&line.split(' ').chain(["--output", "json"]).collect::<Vec<_>>());

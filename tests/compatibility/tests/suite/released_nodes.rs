@@ -1,5 +1,5 @@
-//! Nodes of the first release beside those of this one, on real processes: a cluster is upgraded one node after
-//! the other under load, and can be taken back until the last of them is new.
+//! Tests a cluster of real processes that mixes the first release with this one. The cluster is upgraded node
+//! by node under load, and can be rolled back until the last node is upgraded.
 
 use crate::data::{Release, cluster_id};
 use quorate_client::{Client, ClientConfig};
@@ -15,13 +15,13 @@ use std::{
 };
 use tokio::task::JoinSet;
 
-/// How long a client tries one command.
+/// How long a client retries one command.
 const COMMAND_DEADLINE: Duration = Duration::from_secs(30);
-/// Commands that are acknowledged between one restart and the next.
+/// The number of commands that must be acknowledged between two restarts.
 const COMMANDS_BETWEEN: u64 = 20;
 const CLIENTS: usize = 2;
 
-/// What clients were told who count without end.
+/// The shared state of the clients that increment a counter until they are stopped.
 #[derive(Default)]
 struct Told {
     acknowledged: AtomicU64,
@@ -50,7 +50,7 @@ impl Told {
     }
 }
 
-/// Stops a node and starts it with this binary; waits until the next one may be stopped.
+/// Restarts a node with `binary`, and waits until it has caught up, so that the next node may be stopped.
 async fn change(cluster: &mut Cluster, node: u64, binary: &Path, told: &Told) {
     assert!(cluster.node_mut(node).terminate().success());
     cluster.node_mut(node).set_binary(binary);
@@ -70,7 +70,8 @@ fn ids(cluster: &Cluster) -> Vec<Option<String>> {
     (1..=3).map(|node| cluster_id(&cluster.node(node).data())).collect()
 }
 
-/// Waits until all replicas of the catalog have applied the same, and compares what they made of it.
+/// Waits until all replicas of the catalog have applied the same entries, and asserts that their digests are
+/// equal.
 async fn catalogs_are_equal(cluster: &Cluster) {
     let digests = wait::until("every replica of the catalog has caught up", || async {
         let mut replicas = Vec::new();
@@ -125,7 +126,7 @@ async fn a_released_cluster_is_upgraded_under_load_and_can_go_back_until_all_nod
     cluster.replicas_are_equal_on("count", &[1, 2, 3]).await;
     catalogs_are_equal(&cluster).await;
 
-    // Nothing goes back from here on, and each is told why.
+    // From here on a rollback is impossible, and the released binary reports why.
     assert!(cluster.node_mut(2).terminate().success());
     cluster.node_mut(2).set_binary(&released);
     cluster.node_mut(2).start();
@@ -135,7 +136,7 @@ async fn a_released_cluster_is_upgraded_under_load_and_can_go_back_until_all_nod
     cluster.node_mut(2).set_binary(&new);
     cluster.node_mut(2).start();
 
-    // Nor does a new node of the released version get in, until it is upgraded.
+    // A new node that runs the released version cannot join until it is upgraded.
     cluster.node_mut(4).start();
     cluster.has_logged(4, "run the same release on both").await;
     cluster.node_mut(4).kill();

@@ -1,4 +1,4 @@
-//! The examples, built by `cargo xtask test` and compiled once for all tests.
+//! Loads the example plugins that `cargo xtask test` builds, and compiles each once for all tests.
 
 use quorate_machine::{CodeCacheConfig, CompiledPlugin, Engine, EngineConfig};
 use quorate_replica::ports::GroupLimits;
@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::{env, fs};
 
 pub(crate) fn config() -> EngineConfig {
-    // An interpreter takes longer to compile than all of its tests to run.
+    // Compiling a plugin that embeds an interpreter takes longer than running all of its tests.
     let code_cache = env::var_os("QUORATE_COMPILED").map(CodeCacheConfig::shared);
     EngineConfig { instances_max: 128, code_cache, ..EngineConfig::default() }
 }
@@ -20,13 +20,13 @@ pub(crate) fn engine() -> &'static Engine {
     ENGINE.get_or_init(|| Engine::new(&config()).unwrap())
 }
 
-/// The component `NAME.wasm` on another engine than the shared one.
+/// Compiles the component `NAME.wasm` with `engine` instead of the shared engine.
 pub(crate) fn load(engine: &Engine, name: &str) -> Subject {
     let plugin = engine.compile(&fs::read(folder().join(format!("{name}.wasm"))).unwrap()).unwrap();
     Subject { digest: plugin.digest(), plugin, limits: GroupLimits::default() }
 }
 
-/// The folder with the components.
+/// Returns the directory that holds the built components.
 fn folder() -> PathBuf {
     let folder = env::var_os("QUORATE_PLUGINS").map(PathBuf::from);
     folder.unwrap_or_else(|| {
@@ -34,12 +34,13 @@ fn folder() -> PathBuf {
     })
 }
 
-/// The plugin in this language; none when the language is skipped, which is said where everybody sees it.
+/// Returns the plugin `name` in this language. If the language is skipped, reports that in the test output
+/// and returns `None`.
 pub(crate) fn subject(language: &str, name: &str) -> Option<Subject> {
     unless_skipped(language, &format!("{language}-{name}"))
 }
 
-/// The component `NAME.wasm`, unless its language is skipped.
+/// Returns the component `NAME.wasm`, or `None` if its language is skipped.
 pub(crate) fn unless_skipped(language: &str, name: &str) -> Option<Subject> {
     if let Ok(why) = fs::read_to_string(folder().join(format!("{language}.skipped"))) {
         say_skipped(name, &why);
@@ -48,18 +49,18 @@ pub(crate) fn unless_skipped(language: &str, name: &str) -> Option<Subject> {
     Some(component(&format!("{name}.wasm")))
 }
 
-/// The plugin in this file of the folder with the components.
+/// Returns the compiled plugin for a file in the components directory.
 pub(crate) fn component(file: &str) -> Subject {
     compiled(&folder().join(file))
 }
 
-/// The plugin in this file.
+/// Returns the compiled plugin for the file at `path`. Each file is compiled once per process.
 pub(crate) fn compiled(path: &Path) -> Subject {
     type Compiled = Arc<OnceLock<Arc<CompiledPlugin>>>;
     static ALL: Mutex<BTreeMap<PathBuf, Compiled>> = Mutex::new(BTreeMap::new());
     let compiled =
         ALL.lock().unwrap_or_else(PoisonError::into_inner).entry(path.to_owned()).or_default().clone();
-    // Others may be compiled meanwhile.
+    // The map is unlocked here, so other plugins can be compiled concurrently.
     let plugin = compiled
         .get_or_init(|| {
             // Concurrent tests wait for the first one's code in the cache, instead of all compiling it.
@@ -82,14 +83,14 @@ pub(crate) fn range_interfaces(language: &str, name: &str) -> (bool, bool) {
     (checked.imports_range, checked.has_resharding)
 }
 
-/// The script of a plugin.
+/// Reads the test script of the plugin `name`.
 pub(crate) fn script(name: &str) -> Script {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("{name}.toml"));
     let text = fs::read_to_string(&path).unwrap();
     Script::parse(&text).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// All commands of a script, in order.
+/// Returns all commands of a script, in order.
 pub(crate) fn commands(script: &Script) -> Vec<bytes::Bytes> {
     let steps = script.cases.iter().flat_map(|case| &case.steps);
     let entries =

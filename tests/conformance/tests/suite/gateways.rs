@@ -1,5 +1,5 @@
-//! The plugins that are part of gateways do what their scripts say, and so do those that are built from today's
-//! sources.
+//! Tests that the plugins embedded in gateways pass their scripts, and that those built from the current
+//! sources do too.
 
 use crate::components::{compiled, component};
 use quorate_script::Script;

@@ -1,8 +1,8 @@
-//! The same scripts through the same plugins in every language, on the real engine.
+//! Runs the same scripts against the same plugins in every language, on the real engine.
 //!
-//! `cargo xtask test` builds the plugins and names their folder in `QUORATE_PLUGINS`: `LANGUAGE-balance.wasm`
-//! and `LANGUAGE-dictionary.wasm`. Where the machine has no toolchain of a language it leaves
-//! `LANGUAGE.skipped` with the reason, and the tests of that language say so instead of failing.
+//! `cargo xtask test` builds the plugins, `LANGUAGE-balance.wasm` and `LANGUAGE-dictionary.wasm`, and sets
+//! `QUORATE_PLUGINS` to their directory. If the machine lacks a language's toolchain, it writes the reason to
+//! `LANGUAGE.skipped`, and that language's tests are reported as skipped instead of failing.
 
 #![allow(clippy::unwrap_used, reason = "tests, and what helps them")]
 
@@ -19,7 +19,7 @@ mod rewinding;
 mod scripts;
 mod typed;
 
-/// One module of tests for each language.
+/// Generates one module of tests for each language.
 macro_rules! languages {
     ($($language:ident)*) => {$(
         mod $language {

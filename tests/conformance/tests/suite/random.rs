@@ -1,3 +1,5 @@
+//! Tests that plugins in every language get their random numbers from the host.
+
 use crate::components::{engine, subject};
 use bytes::Bytes;
 use quorate_guests::Guest;
@@ -6,7 +8,8 @@ use quorate_script::ScriptReplica;
 use quorate_types::PluginDigest;
 use std::sync::Arc;
 
-/// A component written in text: replies with the first 512 numbers of each position.
+/// The `apply` body of a reference component, which replies with the first 512 random numbers of the
+/// command's position.
 const REFERENCE: &str = "(local.set $i (i32.const 0))
     (loop $l
         (i64.store (i32.add (i32.const 256) (i32.mul (local.get $i) (i32.const 8))) (call $random))
@@ -14,7 +17,7 @@ const REFERENCE: &str = "(local.set $i (i32.const 0))
         (br_if $l (i32.lt_u (local.get $i) (i32.const 512))))
     (call $ok (i32.const 256) (i32.const 4096))";
 
-/// The replies to this command, in two entries, with two of it in the first.
+/// Applies `command` three times, twice in one entry and once in the next, and returns the replies.
 fn replies(plugin: Arc<dyn Plugin>, digest: PluginDigest, command: &'static str) -> Vec<Bytes> {
     let mut replica = ScriptReplica::new(plugin, digest, GroupLimits::default()).unwrap();
     let entries = [vec![command.into(), command.into()], vec![command.into()]];
@@ -26,8 +29,9 @@ fn replies(plugin: Arc<dyn Plugin>, digest: PluginDigest, command: &'static str)
     calls.map(reply).collect()
 }
 
-/// All 64 bits of the host's numbers arrive, whether the host is asked or the system that a language believes
-/// to run on. Some run-times draw for themselves first: Python hundreds, to seed its own generator.
+/// Asserts that all 64 bits of the host's random numbers reach the plugin, whether it calls the host or the
+/// language's own entropy source. Some runtimes consume numbers first: Python draws hundreds to seed its own
+/// generator.
 pub(crate) fn is_that_of_the_host(language: &str) {
     let Some(subject) = subject(language, "balance") else { return };
     let reference = engine().compile(&Guest::memory().apply(REFERENCE).bytes()).unwrap();

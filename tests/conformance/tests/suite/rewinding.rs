@@ -10,10 +10,10 @@ use quorate_replica::ports::Outcome;
 use quorate_script::{ScriptReplica, Subject};
 use serde_json::json;
 
-/// With a query after each, enough for the saved pages to be trimmed once.
+/// Enough entries, with a query after each, for the saved pages to be trimmed once.
 const ENTRIES: u64 = 10;
 
-/// The replies and the fuel of entries of varying sizes, and of a query after each.
+/// Applies entries of varying sizes with a query after each, and returns the reply and fuel of every call.
 fn run(subject: &Subject, is_typed: bool) -> Vec<(Bytes, u64)> {
     let mut replica =
         ScriptReplica::new(subject.plugin.clone(), subject.digest, subject.limits.clone()).unwrap();

@@ -94,7 +94,7 @@ impl Subject {
         replica.replica.applied().digest.to_string()[..16].to_owned()
     }
 
-    /// The least depth at which the command that `command` makes for it traps.
+    /// Returns the smallest depth for which the command `command(depth)` traps.
     pub(crate) fn least_trapping_depth(&self, command: impl Fn(u64) -> Vec<u8>) -> u64 {
         let limits = GroupLimits { fuel_per_command: 10_000_000_000, ..GroupLimits::default() };
         least(DEPTH_BEYOND_ALL, |depth| is_trap(&self.apply(&command(depth), &limits)))
@@ -105,7 +105,7 @@ fn is_trap(call: &Call) -> bool {
     matches!(call.outcome, Outcome::Trapped(_))
 }
 
-/// Binary search for the least number from 1 to `max` that satisfies a condition.
+/// Finds the smallest number from 1 to `max` that satisfies `condition`, by binary search.
 fn least(max: u64, holds: impl Fn(u64) -> bool) -> u64 {
     on_plugin_stack(|| {
         assert!(holds(max), "the condition must hold at {max}");

@@ -1,4 +1,4 @@
-//! What breaks the rules between a component and its host.
+//! Cases that violate the ABI between a component and its host.
 
 use super::{FOR_EVER, OK};
 use crate::{
@@ -8,10 +8,10 @@ use crate::{
 use quorate_guests::{Guest, wat};
 use quorate_replica::ports::TrapKind::{self, Instruction, OutOfFuel};
 
-/// The end of the part of a guest's text in which it lifts a function.
+/// The text that ends each `canon lift` in a guest.
 const LIFT_END: &str = r#"(realloc (func $libc "realloc"))))"#;
 
-/// A guest whose allocator does this before it does what it should.
+/// Returns a guest whose allocator runs `body` before it allocates.
 fn allocator(body: &str) -> Vec<u8> {
     let text = Guest::store().text();
     let begin = "(result i32) (local $ptr i32)";
@@ -19,7 +19,8 @@ fn allocator(body: &str) -> Vec<u8> {
     wat(&text.replacen(begin, &format!("{begin} {body}"), 1))
 }
 
-/// A guest whose apply has a clean-up function with this body, which runs after its answer was taken.
+/// Returns a guest whose `apply` has a post-return function with this body, which runs after the host has
+/// read the answer.
 fn clean_up(body: &str) -> Vec<u8> {
     let guest = Guest::store().module(&format!(r#"(func (export "clean-up") (param i32) {body})"#));
     let text = guest.text();
@@ -95,12 +96,13 @@ pub(super) fn cases() -> Vec<Case> {
     ]
 }
 
-/// The allocator, which runs while the host hands over an answer, calls the host again.
+/// Returns a guest whose allocator calls back into the host while the host is using it to return a result.
 fn reentering() -> Vec<u8> {
     let text = Guest::store()
         .apply(&format!("(i32.store (i32.const 900) (i32.const 1)) (call $group (i32.const 64)) {OK}"))
         .text();
-    // The allocator's module comes first, so it reaches the host by a table that the main module fills.
+    // The allocator's module is instantiated first, so it reaches the host through a table that the main
+    // module fills.
     let begin = "(result i32) (local $ptr i32)";
     let called = format!(
         "{begin} (if (i32.load (i32.const 900)) (then (call_indirect $host (type $log)

@@ -1,4 +1,4 @@
-//! Bytes that are no component, and components with what plugins may not have.
+//! Cases with bytes that are not a valid component, and with components that use forbidden features.
 
 use crate::{
     Case,
@@ -7,12 +7,12 @@ use crate::{
 };
 use quorate_guests::{Guest, wat};
 
-/// A component around a core module with these fields.
+/// Returns a component that contains one core module with these fields.
 fn module(fields: &str) -> Vec<u8> {
     wat(&format!("(component (core module {fields}))"))
 }
 
-/// A component with a custom section at its end.
+/// Returns a valid guest with a custom section appended.
 fn with_custom_section(name: &[u8], content: &[u8]) -> Vec<u8> {
     let mut bytes = Guest::store().bytes();
     let mut section = Vec::new();
@@ -25,7 +25,7 @@ fn with_custom_section(name: &[u8], content: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// A length in LEB128.
+/// Appends a length in LEB128 encoding.
 fn push_length(bytes: &mut Vec<u8>, mut length: usize) {
     loop {
         let low = u8::try_from(length & 0x7f).unwrap_or_default();
@@ -37,7 +37,7 @@ fn push_length(bytes: &mut Vec<u8>, mut length: usize) {
     }
 }
 
-/// A component whose only import is named with these bytes in place of `badname`.
+/// Returns a component whose only import has these bytes as its name, even if they are not a valid name.
 fn import_named(name: &[u8; 7]) -> Vec<u8> {
     let mut bytes = wat(r#"(component (import "badname" (func)))"#);
     let at = bytes.windows(7).position(|window| window == b"badname").expect("it is there");

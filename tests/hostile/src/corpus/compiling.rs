@@ -1,15 +1,15 @@
-//! Small components that would keep a compiler busy for long, or unfold to something huge.
+//! Cases with small components that would take very long to compile, or expand to a huge size.
 
 use crate::{Case, refused};
 use quorate_guests::wat;
 use std::fmt::Write;
 
-/// A component around a core module with these fields.
+/// Returns a component that contains one core module with these fields.
 fn module(fields: &str) -> Vec<u8> {
     wat(&format!("(component (core module {fields}))"))
 }
 
-/// Levels of components, each of which makes ten of the one below.
+/// Returns a component with several levels, each of which instantiates the level below it ten times.
 fn unfolding() -> Vec<u8> {
     let mut text = String::from("(component $c0 (core module $m) (core instance (instantiate $m)))");
     for level in 1..8 {
@@ -20,15 +20,15 @@ fn unfolding() -> Vec<u8> {
     wat(&format!("(component {text})"))
 }
 
-/// A type that doubles fifteen times.
+/// Returns the definitions of a type that doubles in size fifteen times.
 fn doubling() -> String {
     (1..16).fold("(type $t0 (tuple u8 u8))".to_owned(), |text, level| {
         format!("{text} (type $t{level} (tuple $t{0} $t{0}))", level - 1)
     })
 }
 
-/// Functions of a huge type that one nested component calls in another: the compiler writes an adapter for
-/// each.
+/// Returns a component that calls functions of a huge type in a nested component. The compiler generates an
+/// adapter for each function.
 fn adapters(functions: usize) -> Vec<u8> {
     let types = doubling();
     let mut lifts = String::new();

@@ -1,5 +1,6 @@
-//! The doors by which replicas could come to differ. Each step runs on a replica that lives on and on one
-//! that is opened again each time; the exact answers show that none of it hangs on this machine.
+//! Cases for the sources of nondeterminism that could make replicas diverge. Each step runs on a long-lived
+//! replica and on one that restarts before every step. The exact expected answers show that no result depends
+//! on this machine.
 
 use super::again_and_again;
 use crate::{
@@ -9,7 +10,7 @@ use crate::{
 use quorate_guests::Guest;
 use quorate_replica::ports::TrapKind::{Instruction, OutOfMemory, StackOverflow};
 
-/// The only bits a NaN may have that arithmetic made.
+/// The canonical NaN: the only bit pattern that arithmetic may produce for a NaN.
 const NAN_64: u64 = 0x7ff8_0000_0000_0000;
 const NAN_32: u64 = 0x7fc0_0000;
 
@@ -107,13 +108,14 @@ pub(super) fn cases() -> Vec<Case> {
                         (call $deeper) (i64.store (i32.const 264) (i64.const 1)))",
                 )
                 .apply("(if (local.get $len) (then (call $deeper))) (call $ok (i32.const 256) (i32.const 8))"),
-            // The depth is lost with the instance: nothing of it reaches an answer.
+            // The recorded depth is discarded with the trapped instance, so it never reaches a reply.
             vec![entry([("x", traps(StackOverflow)), ("", replies_number(0))])],
         ),
         contained(
             "where a command lies in memory",
             &Guest::memory().apply("(call $ok_u64 (i64.extend_i32_u (local.get $ptr)))"),
-            // It hangs on the commands before, which are the same everywhere, and not on restarts or queries.
+            // The address depends on the earlier commands, which are the same on all replicas, and not on
+            // restarts or queries.
             vec![
                 entry([("one", replies_number(2_048)), ("two", replies_number(2_056))]),
                 query("a question in between", replies(b"a question in between")),

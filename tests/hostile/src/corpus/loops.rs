@@ -1,4 +1,4 @@
-//! What never comes to an end.
+//! Cases with endless loops and unbounded recursion.
 
 use super::{FOR_EVER, OK, SAVED, again_and_again};
 use crate::{

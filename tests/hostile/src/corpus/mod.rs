@@ -1,4 +1,4 @@
-//! The hostile plugins, by what they try.
+//! The corpus of hostile plugins, grouped by topic.
 
 mod abi;
 mod background;
@@ -18,18 +18,18 @@ mod upgrades;
 
 use crate::Case;
 
-/// A topic and its cases.
+/// A set of related hostile cases, which one test runs.
 pub struct Topic {
-    /// What it is called here.
+    /// The name of the topic's module and test.
     pub name: &'static str,
-    /// What it is called in the list.
+    /// The heading that the `list` example prints.
     pub title: &'static str,
     pub cases: fn() -> Vec<Case>,
 }
 
 macro_rules! topics {
     ($($name:ident: $title:expr;)*) => {
-        /// All topics.
+        /// All topics of the corpus.
         pub const TOPICS: &[Topic] =
             &[$(Topic { name: stringify!($name), title: $title, cases: $name::cases }),*];
     };
@@ -53,17 +53,18 @@ topics! {
     upgrades: "New versions that do not want the state of the one before, or too much of it";
 }
 
-/// An answer of no bytes.
+/// Instructions that return an empty reply.
 const OK: &str = "(call $ok (i32.const 0) (i32.const 0))";
-/// What save and load answer when all went well.
+/// Instructions that return success from a function without a reply, such as `save`, `load`, `migrate` or
+/// `fired`.
 const SAVED: &str = "(call $answer (i32.const 0) (i32.const 0) (i32.const 0))";
-/// Loops for ever.
+/// Instructions that loop forever.
 const FOR_EVER: &str = "(loop $for-ever (br $for-ever)) unreachable";
-/// Traps if the command or request begins with `x`.
+/// Instructions that trap if the command or query starts with `x`.
 const TRAP_ON_X: &str = "(if (local.get $len) (then
     (if (i32.eq (i32.load8_u (local.get $ptr)) (i32.const 120)) (then unreachable))))";
 
-/// Does something until it is ended.
+/// Returns instructions that repeat `body` until the call traps.
 fn again_and_again(body: &str) -> String {
     format!("(loop $for-ever {body} (br $for-ever)) unreachable")
 }

@@ -1,4 +1,4 @@
-//! What goes wrong before the first call.
+//! Cases that misbehave during instantiation, before the first call.
 
 use super::OK;
 use crate::{
@@ -20,7 +20,7 @@ fn starting(body: &str) -> String {
 }
 
 pub(super) fn cases() -> Vec<Case> {
-    // The number of the group tells a check from real life.
+    // The group ID lets a start function distinguish a real group from the check at upload.
     let only_in_group = |body: &str| {
         starting(&format!(
             "(call $group (i32.const 64)) (if (i64.eq (i64.load (i32.const 64)) (i64.const 7)) (then {body}))"

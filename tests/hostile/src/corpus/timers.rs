@@ -1,4 +1,4 @@
-//! Timers that mean harm.
+//! Cases with hostile timers.
 
 use super::{FOR_EVER, OK, SAVED, again_and_again};
 use crate::{
@@ -11,10 +11,10 @@ use quorate_replica::ports::{
     TrapKind::{Instruction, LimitExceeded, NotAllowed, OutOfFuel, OutOfMemory},
 };
 
-/// Sets timer 1 for a time that has come.
+/// Instructions that set timer 1 to a time that has already passed.
 const SET: &str = "(call $set-timer (i64.const 1) (i64.const 0))";
 
-/// Sets so many timers.
+/// Returns an `apply` body that sets `count` timers.
 fn many(count: u32) -> String {
     format!(
         "(local.set $i (i32.const {count}))
@@ -23,7 +23,7 @@ fn many(count: u32) -> String {
     )
 }
 
-/// Two plugins, of both kinds, whose timer does this.
+/// Returns two cases, for a store machine and a memory machine, whose timer runs `body`.
 fn both(name: [&'static str; 2], body: &str, steps: fn() -> Vec<Step>) -> [Case; 2] {
     let apply = format!("{SET} {OK}");
     [Guest::store(), Guest::memory()]

@@ -1,5 +1,5 @@
-//! A healthy plugin, cut or changed at many places: whatever the bytes say, a node answers with a refusal or
-//! runs them.
+//! Truncates or corrupts a valid plugin at many offsets. Whatever the bytes are, the engine either refuses
+//! them or compiles them.
 
 use quorate_guests::Guest;
 use quorate_machine::{Engine, EngineConfig};
@@ -14,7 +14,7 @@ fn engine() -> Engine {
 fn a_plugin_that_is_cut_anywhere_is_refused() {
     let engine = engine();
     let whole = Guest::memory().bytes();
-    // What stands behind the machine itself are names, which nobody needs.
+    // Stop before the trailing name section, because the plugin is valid without it.
     let names =
         whole.windows(14).rposition(|window| window == b"component-name").expect("the kit names things");
     for end in (0..names - 4).step_by(whole.len() / PIECES) {

@@ -1,4 +1,4 @@
-//! Nodes that run on a copy of what a released version wrote.
+//! Runs nodes on a copy of the data directories that a released version wrote.
 
 use super::archive::{self, Release};
 use quorate_end_to_end::{Output, ShiftedClock, binary, quorate_in, wait};
@@ -13,15 +13,16 @@ use std::{
 use tempfile::TempDir;
 use tokio::sync::{Mutex, MutexGuard};
 
-/// Where the nodes of the released folders listen, as their configurations say.
+/// The listen addresses in the configuration files of the released data directories.
 pub(crate) const ADDRESSES: [&str; 3] = ["127.0.0.1:27311", "127.0.0.1:27312", "127.0.0.1:27313"];
-/// Held by the test that uses the addresses under `cargo test`. With nextest, a test group does the same.
+/// Gives one test at a time the use of `ADDRESSES` under `cargo test`. With nextest, a test group does the
+/// same.
 static ADDRESSES_IN_USE: Mutex<()> = Mutex::const_new(());
 
-/// The index of the newest snapshot of each replica, by the numbers of its node and its group.
+/// The index of each replica's newest snapshot, by node ID and group ID.
 pub(crate) type Snapshots = BTreeMap<(u64, u64), u64>;
 
-/// An unpacked archive, and the nodes that run on it.
+/// An unpacked copy of a release's data directories, and the nodes that run on it.
 pub(crate) struct Released {
     folder: TempDir,
     clock: ShiftedClock,
@@ -35,24 +36,24 @@ fn number(text: &str) -> u64 {
     text.parse().expect("a number")
 }
 
-/// The names of what is in a folder; none when there is no such folder.
+/// Returns the names of a directory's entries, or an empty list if the directory does not exist.
 fn names(folder: &Path) -> Vec<String> {
     let entries = fs::read_dir(folder).into_iter().flatten();
     entries.map(|entry| entry.expect("an entry").file_name().to_string_lossy().into_owned()).collect()
 }
 
-/// The id of its cluster that a data folder has.
+/// Returns the cluster ID in a data directory's identity file, if it has one.
 pub(crate) fn cluster_id(data: &Path) -> Option<String> {
     let identity = fs::read_to_string(data.join("identity")).expect("each folder has one");
     identity.lines().find_map(|line| Some(line.strip_prefix("cluster-id = ")?.to_owned()))
 }
 
 impl Released {
-    /// Unpacks a copy, once no other test uses the addresses.
+    /// Waits until no other test uses the addresses, and then unpacks a copy of the release's archive.
     pub(crate) async fn unpack(release: Release) -> Self {
         let addresses = ADDRESSES_IN_USE.lock().await;
         for address in ADDRESSES {
-            // These tests may run in another checkout at the same time.
+            // The same tests may be using the addresses from another checkout.
             let what = format!("{address}, which the released configurations name, is free");
             let taken = |error| format!("another process has it: {error}");
             wait::until(&what, || async { TcpListener::bind(address).map(drop).map_err(taken) }).await;
@@ -62,7 +63,7 @@ impl Released {
         Self { folder, clock, binary: binary(), nodes: Vec::new(), _addresses: addresses }
     }
 
-    /// The folder with what the archive held.
+    /// The directory into which the archive was unpacked.
     pub(crate) fn folder(&self) -> &Path {
         self.folder.path()
     }
@@ -71,13 +72,13 @@ impl Released {
         self.folder.path().join(format!("{cluster}/n{number}"))
     }
 
-    /// The ids that the folders of `one` or `three` say their cluster has.
+    /// Returns the cluster ID in each data directory of `cluster`, which is `one` or `three`.
     pub(crate) fn cluster_ids(&self, cluster: &str) -> Vec<Option<String>> {
         let folders = (1..=ADDRESSES.len()).map(|node| self.node(cluster, node)).filter(|node| node.is_dir());
         folders.map(|node| cluster_id(&node.join("data"))).collect()
     }
 
-    /// The snapshots in the folders of `one` or `three`.
+    /// Returns the newest snapshots in the data directories of `cluster`, which is `one` or `three`.
     pub(crate) fn snapshots(&self, cluster: &str) -> Snapshots {
         let mut newest = Snapshots::new();
         for node in 1..=ADDRESSES.len() {
@@ -93,19 +94,20 @@ impl Released {
         newest
     }
 
-    /// Starts a node of `one` or `three` at this time.
+    /// Starts one node of `cluster`, with its clock starting at `time_ms`.
     fn spawn(&self, cluster: &str, number: usize, time_ms: u64) -> Child {
         let folder = self.node(cluster, number);
         let log = File::options().create(true).append(true).open(folder.join("log")).expect("a file");
         let mut node = Command::new(&self.binary);
-        // Its standard input ends with this process, however that ends.
+        // The node stops when its standard input closes, so it cannot outlive this process.
         node.args(["serve", "--stop-with-input", "--config"]).arg(folder.join("node.toml"));
         node.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
         node.envs(self.clock.beginning_at(time_ms));
         node.spawn().expect("the binary can be started")
     }
 
-    /// Starts all nodes of `one` or `three` at this time, and waits until each group has a leader.
+    /// Starts all nodes of `cluster` (`one` or `three`) with their clocks at `time_ms`, and waits until each
+    /// group has a leader.
     pub(crate) async fn start(&mut self, cluster: &str, time_ms: u64) {
         let there = (1..=ADDRESSES.len()).filter(|number| self.node(cluster, *number).is_dir());
         self.nodes = there.map(|number| self.spawn(cluster, number, time_ms)).collect();
@@ -121,17 +123,17 @@ impl Released {
         .await;
     }
 
-    /// The addresses of the nodes that run.
+    /// The addresses of the running nodes.
     pub(crate) fn addresses(&self) -> &'static [&'static str] {
         &ADDRESSES[..self.nodes.len()]
     }
 
-    /// Runs `quorate` against the nodes, in the folder of the archive.
+    /// Runs `quorate` against the running nodes, in the directory of the unpacked archive.
     pub(crate) fn quorate(&self, arguments: &[&str]) -> Output {
         self.quorate_with_input(arguments, "")
     }
 
-    /// Runs `quorate` as [`quorate`](Self::quorate) does, with this on its standard input.
+    /// Like [`quorate`](Self::quorate), with `input` on the command's standard input.
     pub(crate) fn quorate_with_input(&self, arguments: &[&str], input: &str) -> Output {
         quorate_in(self.folder.path(), &self.addresses().join(","), arguments, input)
     }
@@ -146,7 +148,7 @@ impl Released {
         quorate_in(self.folder.path(), address, arguments, "")
     }
 
-    /// Has all nodes but the first so many end, as an operator does.
+    /// Stops all nodes except the first `count` with SIGTERM, and asserts that they exit cleanly.
     pub(crate) fn stop_behind(&mut self, first: usize) {
         let mut stopped = self.nodes.split_off(first);
         for node in &stopped {
@@ -164,7 +166,7 @@ impl Released {
 impl Drop for Released {
     fn drop(&mut self) {
         for node in &mut self.nodes {
-            // The test is over, well or not: nothing may be left running.
+            // No process may outlive the test, whether it passed or failed.
             let _ = node.kill();
             let _ = node.wait();
         }
@@ -174,7 +176,7 @@ impl Drop for Released {
     }
 }
 
-/// Shows what nodes said that were started, for a test that failed.
+/// Prints the logs of the nodes that were started, to help diagnose a failed test.
 #[expect(clippy::print_stderr, reason = "what a failed test shows")]
 fn show_logs(folder: &Path) {
     for node in ["one/n1", "three/n1", "three/n2", "three/n3"] {

@@ -3,7 +3,8 @@
 use super::Released;
 use quorate_end_to_end::wait;
 
-/// Commands, and the reason for which each is refused, if it is. `TOKENS` stands for the directory with the tokens.
+/// Commands, each with the error reason that it must fail with, or `None` if it must succeed. `TOKENS` stands
+/// for the directory with the tokens.
 const COMMANDS: [(&str, Option<&str>); 7] = [
     ("query acme/kv --token-file TOKENS/read.token", None),
     ("submit acme/kv --token-file TOKENS/read.token", Some("PERMISSION_DENIED")),
@@ -24,7 +25,7 @@ pub(super) async fn assert_restrictions(released: &Released, cluster: &str) {
             "submit" => arguments.push("put written again"),
             _ => {}
         }
-        // Repeated while a replica is still compiling its plugin.
+        // The command is retried while a replica is still compiling its plugin.
         wait::until(&format!("`{line}` ends with {refusal:?}"), || async {
             let output = released.quorate(&arguments);
             assert!(refusal.is_none() || output.code != 0, "`{line}` was not refused");

@@ -1,11 +1,11 @@
-//! The SDK for plugins in C: a program that names every function and type of its header must compile.
+//! Checks the C guest SDK: a program that names every function and type of the released header must compile.
 
 use std::{path::Path, process::Command};
 
 fn compile(kind: &str) {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     let output = Command::new("cc")
-        // The attributes that export functions are known for WebAssembly only.
+        // The attributes that export functions exist only for the WebAssembly target.
         .args(["-std=gnu17", "-fsyntax-only", "-Wall", "-Werror", "-Wno-attributes", "-Wno-unused"])
         .args(["-D", kind, "-I"])
         .arg(here.join("../../guest-sdk/c/quorate"))

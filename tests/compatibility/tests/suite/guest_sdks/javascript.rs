@@ -1,11 +1,11 @@
-//! The SDK for plugins in JavaScript, by what its modules export, what the objects that a machine is handed
-//! can do, and what is taken from the definition of a machine.
+//! Checks the JavaScript guest SDK: the exports of its modules, the members of the objects that a machine
+//! receives, and the properties that it uses from a machine's definition.
 
 use super::declarations::{indentation, name, source};
 use quorate_compatibility::still_offers;
 use std::collections::BTreeSet;
 
-/// What each of them exports is for plugins; `core.js` is imported by these two alone.
+/// The modules whose exports plugins use. `core.js` is internal, and only these two import it.
 const MODULES: [&str; 2] = ["store.js", "memory.js"];
 
 fn exports(source: &str) -> Vec<String> {
@@ -20,14 +20,14 @@ fn exports(source: &str) -> Vec<String> {
     found
 }
 
-/// The parts that a machine's module may export.
+/// Returns the parts that the SDK builds from a machine's definition, which the plugin's module may export.
 fn parts(source: &str) -> Vec<String> {
     let (_, made) = source.split_once("\n  return {\n").expect("a module makes the parts of a machine");
     let parts = made.lines().filter(|line| indentation(line) == 4).map(|line| name(line.trim()));
     parts.filter(|part| !part.is_empty()).map(str::to_owned).collect()
 }
 
-/// The methods and fields of classes.
+/// Returns the classes, with their methods and fields.
 fn members(source: &str) -> Vec<String> {
     let (mut found, mut class) = (Vec::new(), "");
     for line in source.lines() {
@@ -47,7 +47,7 @@ fn members(source: &str) -> Vec<String> {
     found
 }
 
-/// What is called or read of a machine's definition.
+/// Returns the properties of a machine's definition that the SDK calls or reads.
 fn taken(source: &str) -> Vec<String> {
     let named = ["definition.", "call(\""].into_iter().flat_map(|before| source.split(before).skip(1));
     named.map(name).filter(|name| !name.is_empty()).map(str::to_owned).collect()

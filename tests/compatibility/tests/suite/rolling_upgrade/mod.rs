@@ -42,7 +42,8 @@ struct Progress {
 }
 
 impl Progress {
-    /// Panics on any error, and on any reply but the next number: a lost or repeated command would give another.
+    /// Submits `command` in a session until stopped. Panics on any error, and on any reply but the next
+    /// number, which would indicate a lost or repeated command.
     async fn count(self: Arc<Self>, client: Client, group: String, command: &'static str) {
         let session = client.open_session(&group, PATIENCE).await.unwrap();
         while !self.stop.load(Relaxed) {
@@ -133,7 +134,7 @@ impl Upgrade {
         }
     }
 
-    /// Runs a command that must succeed, and shows it.
+    /// Runs a command that must succeed, and prints it with its output.
     fn run(&self, command: &str) {
         let output = self.cluster.quorate(&command.split(' ').collect::<Vec<_>>());
         assert_eq!(output.code, 0, "{command}: {output:?}");
@@ -190,7 +191,7 @@ impl Upgrade {
         self.start_with(node, binary).await;
     }
 
-    /// Ends a phase, and shows the longest time that a command took in it.
+    /// Ends a phase, and prints the highest command latency during it.
     async fn end_phase(&mut self) {
         self.clients_continue().await;
         let longest = self.progress.iter().map(|progress| progress.longest_pause_ms.swap(0, Relaxed)).max();

@@ -1,4 +1,4 @@
-//! Requests, values and results.
+//! Tests how typed plugins handle requests, values and results.
 
 use super::probe::{Probe, assert_invalid, assert_same, events, rejection, request, result};
 use quorate_replica::ports::Outcome;

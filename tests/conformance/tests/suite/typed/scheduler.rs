@@ -58,7 +58,7 @@ pub(super) fn replaces_and_cancels_calls(probe: &mut Probe) {
 }
 
 pub(super) fn retries_failed_calls_without_blocking_others(probe: &mut Probe) {
-    // More than one batch of them.
+    // Schedules more failing calls than fit into one batch.
     (0..34).for_each(|id| plan(probe, "r", &id.to_string(), 2000, Some(["trap", "reject"][id % 2])));
     plan(probe, "r", "healthy", 2001, None);
     assert_eq!(run_until(probe, 2100), ["healthy/1"]);
