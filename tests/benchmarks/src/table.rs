@@ -1,10 +1,10 @@
-//! Figures with their goals, for people.
+//! Prints benchmark results and their goals as human-readable tables.
 
 use crate::figures::line;
 use comfy_table::{CellAlignment, ContentArrangement, presets::UTF8_FULL_CONDENSED};
 use std::time::Duration;
 
-/// A table of figures.
+/// A table of benchmark results, which counts the goals that were missed.
 pub(crate) struct Table {
     title: String,
     head: Vec<&'static str>,
@@ -12,16 +12,16 @@ pub(crate) struct Table {
     missed: usize,
 }
 
-/// What a figure should be.
+/// The target for a measured value.
 #[derive(Clone, Copy)]
 pub(crate) enum Goal {
-    /// There is none.
+    /// The value is only reported.
     None,
-    /// At most this many microseconds.
+    /// The value is a duration of at most this many microseconds.
     MicrosecondsAtMost(f64),
-    /// At least this ratio.
+    /// The value is a ratio with this lower bound.
     RatioAtLeast(f64),
-    /// At most this ratio.
+    /// The value is a ratio with this upper bound.
     RatioAtMost(f64),
 }
 
@@ -30,12 +30,12 @@ impl Table {
         Self { title: title.to_owned(), head: head.to_vec(), rows: Vec::new(), missed: 0 }
     }
 
-    /// A row that no goal is set for.
+    /// Adds a row that has no goal.
     pub(crate) fn row(&mut self, cells: impl IntoIterator<Item = String>) {
         self.rows.push(cells.into_iter().collect());
     }
 
-    /// A row whose last cells are a figure and its goal.
+    /// Adds a row whose last two cells are the formatted value and its goal, marked as met or missed.
     pub(crate) fn row_with(
         &mut self,
         cells: impl IntoIterator<Item = String>,
@@ -60,7 +60,7 @@ impl Table {
         self.row(cells.into_iter().chain([shown, verdict]));
     }
 
-    /// Prints it, and says how many goals are missed.
+    /// Prints the table, and returns the number of missed goals.
     pub(crate) fn print(self) -> usize {
         let mut table = comfy_table::Table::new();
         table.load_style(UTF8_FULL_CONDENSED).set_content_arrangement(ContentArrangement::Disabled);
@@ -73,12 +73,12 @@ impl Table {
     }
 }
 
-/// In microseconds.
+/// Converts a duration to microseconds.
 pub(crate) fn microseconds(duration: Duration) -> f64 {
     duration.as_secs_f64() * 1e6
 }
 
-/// Microseconds as a person reads them.
+/// Formats a number of microseconds with a suitable unit: µs, ms or s.
 pub(crate) fn shown(microseconds: f64) -> String {
     match microseconds.abs() {
         small if small < 10.0 => format!("{microseconds:.3} µs"),

@@ -1,4 +1,4 @@
-//! Curves as pictures for the manual: charts with titles, axes, units and legends, side by side in one SVG.
+//! Renders line charts for the manual, with titles, axes, units and legends. One SVG can hold several charts.
 
 mod scale;
 mod unit;
@@ -16,7 +16,7 @@ use plotters::{
 use scale::Scale;
 use std::io;
 
-/// Eight that also those tell apart who see fewer colours than others.
+/// Eight colors that color-blind readers can also distinguish.
 const COLOURS: [RGBColor; 8] = [
     RGBColor(0, 114, 178),
     RGBColor(213, 94, 0),
@@ -29,14 +29,14 @@ const COLOURS: [RGBColor; 8] = [
 ];
 
 const FONT: &str = "sans-serif";
-/// The sizes of texts, of which the library makes 1.24 times fewer pixels.
+/// Font sizes. `plotters` divides them by 1.24 to get pixels.
 const TITLE_SIZE: i32 = 17;
 const TEXT_SIZE: i32 = 14;
-/// What follows is in pixels.
+/// This and the following dimensions are in pixels.
 const LINE_WIDTH: u32 = 2;
 const MARK_RADIUS: u32 = 3;
 const MARGIN: i32 = 8;
-/// Half of the last number at an axis stands there.
+/// Leaves space for the right half of the last tick label on the x axis.
 const RIGHT_MARGIN: i32 = 16;
 const NUMBERS_WIDTH: i32 = 52;
 const NUMBERS_HEIGHT: i32 = 22;
@@ -45,66 +45,66 @@ const LETTER_WIDTH: i32 = 6;
 const LEGEND_LINE_HEIGHT: usize = 16;
 const SAMPLE_WIDTH: i32 = 12;
 
-/// The most numbers at an axis.
+/// The maximum number of tick labels on an axis.
 const NUMBERS_MAX: usize = 5;
 
-/// Curves over the same axes.
+/// A set of curves that share their axes.
 #[derive(Clone, Debug, Default)]
 pub struct Chart {
-    /// What stands above it.
+    /// The heading above the chart.
     pub title: String,
-    /// From left to right.
+    /// The horizontal axis.
     pub x: Axis,
-    /// From below.
+    /// The vertical axis.
     pub y: Axis,
-    /// What it shows. Those with names stand in the legend.
+    /// The data. Only curves that have a name appear in the legend.
     pub curves: Vec<Curve>,
 }
 
-/// An axis, which is as long as its values need.
+/// An axis, whose range adapts to the values.
 #[derive(Clone, Debug, Default)]
 pub struct Axis {
-    /// What its values are; empty: the title says so.
+    /// The axis label. Leave it empty if the chart's title makes it redundant.
     pub name: String,
-    /// How they are counted.
+    /// The unit of the tick labels.
     pub unit: Unit,
-    /// Whether as much space lies between 1 and 10 as between 10 and 100.
+    /// Whether the scale is logarithmic rather than linear.
     pub is_logarithmic: bool,
-    /// Values that belong to it though no curve has them, such as 0.
+    /// Values that the range must include even if no curve reaches them, such as 0.
     pub shows: Vec<f64>,
 }
 
-/// Points that a line connects.
+/// A series of points, connected by a line.
 #[derive(Clone, Debug, Default)]
 pub struct Curve {
-    /// What the legend says; empty: nothing.
+    /// The label in the legend. If it is empty, the curve has no legend entry.
     pub name: String,
-    /// Its points, each x and y. Where y is no number, the line is interrupted.
+    /// The points as `(x, y)`. A non-finite `y` leaves a gap in the line.
     pub points: Vec<(f64, f64)>,
-    /// Whether each point has a mark, for few of them.
+    /// Whether to draw a marker at each point, which suits curves with few points.
     pub is_marked: bool,
 }
 
-/// Where a chart stands in a picture, in pixels.
+/// The rectangle that a chart occupies in the image, in pixels.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Place {
-    /// From the left edge.
+    /// The distance from the image's left edge.
     pub left: i32,
-    /// From the upper edge.
+    /// The distance from the image's top edge.
     pub top: i32,
-    /// To the right.
+    /// The chart's width, including its legend.
     pub width: i32,
-    /// Downwards.
+    /// The chart's height, including its title.
     pub height: i32,
 }
 
 type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 type Drawn = Result<(), DrawingAreaErrorKind<io::Error>>;
 
-/// Draws charts into an SVG that is as large as they need.
+/// Draws the charts into one SVG that is just large enough for all of them.
 ///
 /// # Panics
-/// When a place is too small for its chart.
+/// If a chart does not fit into its bounds.
 #[must_use]
 pub fn draw(charts: &[(Place, Chart)]) -> String {
     let end = |of: fn(&Place) -> i32| charts.iter().map(|(place, _)| of(place)).max().unwrap_or_default();
@@ -132,7 +132,7 @@ impl Chart {
         self.draw_legend(&legend)
     }
 
-    /// What the longest name needs; 0: there is none.
+    /// Returns the width that the longest curve name needs, or 0 if no curve has a name.
     fn legend_width(&self) -> i32 {
         let letters = self.curves.iter().map(|curve| curve.name.chars().count()).max();
         match letters.and_then(|letters| i32::try_from(letters).ok()) {

@@ -1,27 +1,29 @@
-/// How the values of an axis are counted.
+//! Formats axis values with their unit and an SI prefix.
+
+/// The unit of an axis's values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Unit {
-    /// One by one.
+    /// A plain count, without a unit symbol.
     #[default]
     Pieces,
-    /// How many in a second.
+    /// A rate per second.
     PerSecond,
-    /// By time.
+    /// A duration in seconds.
     Seconds,
-    /// By memory.
+    /// A size in bytes.
     Bytes,
-    /// As a part of 1.
+    /// A fraction of 1, displayed as a percentage.
     Share,
 }
 
-/// How much larger a unit is with each of these before it.
+/// The SI prefixes above 1 and their factors, largest first.
 static LARGER: [(f64, &str); 4] = [(1e12, "T"), (1e9, "G"), (1e6, "M"), (1e3, "k")];
 static SMALLER: [(f64, &str); 2] = [(1e-3, "m"), (1e-6, "µ")];
-/// A number that was computed may be so much less than the one that is meant.
+/// Allows for rounding errors: a value this close below a prefix's factor still gets that prefix.
 const NEARLY: f64 = 0.999_999;
 
 impl Unit {
-    /// A number as it stands at an axis, such as `2.5 ms`.
+    /// Formats a number as a tick label, such as `2.5 ms`.
     #[must_use]
     pub fn write(self, number: f64) -> String {
         let (unit, smaller) = match self {
@@ -37,7 +39,7 @@ impl Unit {
     }
 }
 
-/// A number with three decimals at most.
+/// Formats a number with at most three decimals and no trailing zeros.
 fn short(number: f64) -> String {
     let long = format!("{number:.3}");
     long.trim_end_matches('0').trim_end_matches('.').to_owned()

@@ -1,27 +1,27 @@
-//! Lists of what released versions offer, which no later version may take away.
+//! Checks this version against lists of released interfaces, from which no later version may remove anything.
 //!
-//! Each file `released/NAME.txt` is such a list, with a fact a line. A test finds the facts of this version
-//! and gives them to [`still_offers`], which fails when one of the list is missing and names it. What is new
-//! needs no change here until it is released: then `QUORATE_RECORD=1 cargo xtask test`
-//! adds it to the lists, and removes nothing.
+//! Each file `released/NAME.txt` is such a list, with one fact per line. A test collects the facts of the
+//! current version and passes them to [`assert_still_offered`], which fails and names any listed fact that is
+//! missing. New features need no change here until they are released. Then
+//! `QUORATE_RECORD=1 cargo xtask test` adds them to the lists, and removes nothing.
 
 use std::{collections::BTreeSet, env, fs, path::PathBuf};
 
-/// The environment variable that has the lists take up what is new.
+/// The environment variable that makes the tests add new facts to the lists.
 const RECORD_VARIABLE: &str = "QUORATE_RECORD";
 
-/// Whether new facts are added to the lists, and nothing is compared.
+/// Whether the tests add new facts to the lists instead of comparing them.
 #[must_use]
 pub fn is_recording() -> bool {
     env::var_os(RECORD_VARIABLE).is_some()
 }
 
-/// Where a list is.
+/// Returns the path of a list's file.
 fn path(list: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("released/{list}.txt"))
 }
 
-/// The facts of a list; none of one that is recorded for the first time.
+/// Returns the facts of a list. While recording, a list that does not exist yet is empty.
 fn released(list: &str) -> BTreeSet<String> {
     let path = path(list);
     let text = match fs::read_to_string(&path) {
@@ -31,19 +31,20 @@ fn released(list: &str) -> BTreeSet<String> {
     text.lines().map(str::to_owned).collect()
 }
 
-/// Whether a list has this fact.
+/// Whether a list contains this fact.
 ///
 /// # Panics
-/// When there is no such list.
+/// If the list does not exist.
 #[must_use]
 pub fn is_released(list: &str, fact: &str) -> bool {
     released(list).contains(fact)
 }
 
-/// Compares the facts of this version with those of a list.
+/// Asserts that `facts`, the facts of this version, include every fact of a list. While recording, adds them
+/// to the list instead.
 ///
 /// # Panics
-/// When a fact of the list is not among them.
+/// If a fact of the list is missing from `facts`.
 pub fn still_offers(list: &str, facts: &BTreeSet<String>) {
     let (path, released) = (path(list), released(list));
     if is_recording() {

@@ -1,11 +1,11 @@
-//! A component from the bodies of its functions.
+//! Builds a plugin component from the bodies of its functions, in the WebAssembly text format.
 
 use crate::{
     parts::{CALLER, HOST, HOST_FUNCTIONS, LIBC, PRELUDE, RANGE, STORE, STREAM, WITH_CALLER},
     wat,
 };
 
-/// A component in the making.
+/// A builder for a test plugin component.
 #[derive(Clone)]
 pub struct Guest {
     store: bool,
@@ -48,12 +48,12 @@ impl Guest {
         }
     }
 
-    /// A store machine that answers a command or query with itself.
+    /// Creates a store machine that echoes each command and query.
     pub fn store() -> Self {
         Self::new(true)
     }
 
-    /// A memory machine that answers a command or query with itself, and saves nothing.
+    /// Creates a memory machine that echoes each command and query, and saves no state.
     pub fn memory() -> Self {
         Self::new(false)
     }
@@ -65,47 +65,49 @@ impl Guest {
         Self { caller: true, ..self }.apply(REPLY).query(REPLY)
     }
 
-    /// The body of apply: parameters `$index $ordinal $time $ptr $len`, result the address of the answer.
+    /// Sets the body of `apply`, which has the parameters `$index $ordinal $time $ptr $len` and returns the
+    /// address of its answer.
     pub fn apply(mut self, body: &str) -> Self {
         self.apply = body.into();
         self
     }
 
-    /// The body of query: parameters `$ptr $len`.
+    /// Sets the body of `query`, which has the parameters `$ptr $len`.
     pub fn query(mut self, body: &str) -> Self {
         self.query = body.into();
         self
     }
 
-    /// The body of save.
+    /// Sets the body of `save`.
     pub fn save(mut self, body: &str) -> Self {
         self.save = body.into();
         self
     }
 
-    /// The body of load.
+    /// Sets the body of `load`.
     pub fn load(mut self, body: &str) -> Self {
         self.load = body.into();
         self
     }
 
-    /// Exports `lifecycle`; the body runs in every callback, with its place in the interface as `$which`, up
-    /// to two numbers as `$a` and `$b`, and the length of a list or message as `$count`.
+    /// Exports `lifecycle`, with `body` running in every callback. `$which` is the callback's index in the
+    /// interface, `$a` and `$b` are up to two numeric arguments, and `$count` is the length of its list or
+    /// message.
     pub fn lifecycle(mut self, body: &str) -> Self {
         self.lifecycle = true;
         self.callback = body.into();
         self
     }
 
-    /// Exports `timers`; the body of `fired`: parameters `$index $ordinal $time $id`, result the address of
-    /// the answer.
+    /// Exports `timers`, with `body` as the body of `fired`. That function has the parameters
+    /// `$index $ordinal $time $id` and returns the address of its answer.
     pub fn timers(mut self, body: &str) -> Self {
         self.fired = Some(body.into());
         self
     }
 
-    /// Exports `upgrade`; the body of `state-version`, and that of `migrate`: parameter `$from`, result the
-    /// address of the answer.
+    /// Exports `upgrade`, with these bodies for `state-version` and `migrate`. `migrate` has the parameter
+    /// `$from` and returns the address of its answer.
     pub fn upgrade(mut self, state_version: &str, migrate: &str) -> Self {
         self.upgrade = Some((state_version.into(), migrate.into()));
         self
@@ -117,25 +119,25 @@ impl Guest {
         Self { resharding: Some((release.into(), adopt.into())), ..self }
     }
 
-    /// More functions, globals, data of the core module.
+    /// Sets additional functions, globals or data for the core module.
     pub fn module(mut self, text: &str) -> Self {
         self.module = text.into();
         self
     }
 
-    /// More of the component, at its end.
+    /// Sets additional definitions for the end of the component.
     pub fn top(mut self, text: &str) -> Self {
         self.top = text.into();
         self
     }
 
-    /// How many pages of memory it begins with.
+    /// Sets the initial memory size, in pages.
     pub fn pages(mut self, pages: u32) -> Self {
         self.pages = pages;
         self
     }
 
-    /// The component as text.
+    /// Returns the component in the text format.
     pub fn text(&self) -> String {
         let mut imports = HOST.to_owned();
         let mut lowered = lower("host", &HOST_FUNCTIONS);
@@ -306,7 +308,7 @@ impl Guest {
         exports
     }
 
-    /// The component.
+    /// Returns the component in the binary format.
     pub fn bytes(&self) -> Vec<u8> {
         wat(&self.text())
     }

@@ -1,8 +1,8 @@
-//! What every guest is made of, as text.
+//! The fragments of WebAssembly text from which every guest is assembled.
 
-/// What the bodies of a guest's functions begin with: the functions of the host and a few helpers. Addresses
-/// below 1024 are free for the bodies; the allocator hands out what is behind 65,536 after the first 2,048
-/// bytes.
+/// The start of a guest's core module: the host imports and a few helpers that build answers. Function bodies
+/// may use the addresses below 1,024, of which the helpers use 16 to 40. The allocator starts at address
+/// 2,048.
 pub(crate) const PRELUDE: &str = r#"
     (import "libc" "memory" (memory 1))
     (import "libc" "realloc" (func $realloc (param i32 i32 i32 i32) (result i32)))
@@ -94,7 +94,7 @@ pub(crate) const STREAM: &str = r#"
         (export "read" (func (param "limit" u32) (result (list u8))))))
 "#;
 
-/// An allocator that only goes forward, and grows the memory when it must.
+/// A bump allocator, which never frees and grows the memory as needed.
 pub(crate) const LIBC: &str = r#"
     (core module $Libc
         (memory (export "memory") PAGES)

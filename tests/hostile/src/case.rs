@@ -1,78 +1,77 @@
-//! What a case is made of, in words short enough that one fits on a few lines.
+//! Defines the parts of a hostile case, and short constructors so that a case fits on a few lines.
 
 use bytes::Bytes;
 use quorate_guests::Guest;
 use quorate_machine::PluginRefusal;
 use quorate_replica::ports::{GroupLimits, LifecycleEvent, TrapKind};
 
-/// A component and what must come of it.
+/// A hostile component and its expected behavior.
 pub struct Case {
-    /// What it tries, unique in the corpus.
+    /// Describes what the component attempts. Unique in the corpus.
     pub name: &'static str,
-    /// The component, or what pretends to be one.
+    /// The bytes to upload, which need not be a valid component.
     pub component: Vec<u8>,
-    /// What must come of it.
     pub expectation: Expectation,
 }
 
-/// What must come of a component.
+/// The expected result of uploading and running a component.
 pub enum Expectation {
-    /// It is refused at upload.
+    /// The component is refused at upload.
     Refused {
-        /// Whether it is this refusal.
+        /// Returns whether a refusal is the expected variant.
         is: fn(&PluginRefusal) -> bool,
-        /// What the message contains.
+        /// Text that the refusal's message must contain.
         says: &'static str,
     },
-    /// It is accepted, and these steps end as they say.
+    /// The component is accepted, and each step has its expected result.
     Contained {
-        /// The limits of its group.
+        /// The limits of the group that runs the component.
         limits: Box<GroupLimits>,
-        /// What is done with it, in order.
+        /// The steps to run, in order.
         steps: Vec<Step>,
     },
 }
 
-/// Something done with a group, and what must come of it.
+/// An action on a group, with its expected result.
 pub enum Step {
-    /// One entry of the log with these commands.
+    /// Applies one log entry with these commands.
     Entry(Vec<(Bytes, Expected)>),
-    /// An entry at which the timers that are due fire, and what must come of each.
+    /// Applies an entry that fires the due timers. Holds the expected result of each timer.
     Timers(Vec<Expected>),
-    /// A query.
+    /// Runs a query.
     Query(Bytes, Expected),
-    /// A lifecycle callback, and the trap or the number of proposals it ends with.
+    /// Calls a lifecycle callback, and expects this number of proposals or this trap.
     Tell(LifecycleEvent, Result<usize, TrapKind>),
-    /// A checkpoint, and what the reason of its failure contains, if it must fail.
+    /// Takes a checkpoint. If it must fail, `Err` holds text that the failure's reason must contain.
     Checkpoint(Result<(), &'static str>),
-    /// A checkpoint in the background, an entry of commands that comes before its successor takes over, and
-    /// what the reason of its failure contains, if it must fail.
+    /// Starts a background checkpoint, and applies an entry with these commands before the successor instance
+    /// takes over. If the checkpoint must fail, `Err` holds text that the failure's reason must contain.
     Background(Vec<(Bytes, Expected)>, Result<(), &'static str>),
-    /// The group goes over to this component, and what the reason contains why it stays with the one before,
-    /// if it must.
+    /// Upgrades the group to this component. If the upgrade must fail and leave the previous plugin in place,
+    /// `Err` holds text that the failure's reason must contain.
     Upgrade(Vec<u8>, Result<(), &'static str>),
-    /// The replica is opened again from its disk.
+    /// Reopens the replica from its disk.
     Restart,
 }
 
-/// How a command or query must end.
+/// The expected result of a command, query or timer.
 pub struct Expected {
     pub answer: Answer,
-    /// How many events it emits, if that matters.
+    /// The expected number of emitted events, or `None` to skip the check.
     pub events: Option<usize>,
-    /// How many lines it logs, if that matters.
+    /// The expected number of log lines, or `None` to skip the check.
     pub logs: Option<usize>,
 }
 
-/// The outcome of a command or query.
+/// The expected outcome of a command, query or timer.
 pub enum Answer {
-    /// It replies with these bytes.
+    /// A reply with these bytes.
     Replies(Bytes),
-    /// It replies with whatever, but the same everywhere.
+    /// Any reply, as long as it is the same on all replicas.
     RepliesAnything,
-    /// It rejects with these bytes.
+    /// A rejection with these bytes.
     Rejects(Bytes),
-    /// It traps.
+    /// A trap of this kind.
     Traps(TrapKind),
 }
 
@@ -82,63 +81,63 @@ impl From<Answer> for Expected {
     }
 }
 
-/// It replies with these bytes.
+/// Expects a reply with these bytes.
 #[must_use]
 pub fn replies(bytes: &[u8]) -> Expected {
     Answer::Replies(Bytes::copy_from_slice(bytes)).into()
 }
 
-/// It replies with this number in eight bytes, the least first.
+/// Expects a reply with this number, as eight little-endian bytes.
 #[must_use]
 pub fn replies_number(number: u64) -> Expected {
     replies(&number.to_le_bytes())
 }
 
-/// It replies.
+/// Expects a reply with any content.
 #[must_use]
 pub fn replies_anything() -> Expected {
     Answer::RepliesAnything.into()
 }
 
-/// It rejects with these bytes.
+/// Expects a rejection with these bytes.
 #[must_use]
 pub fn rejects(bytes: &[u8]) -> Expected {
     Answer::Rejects(Bytes::copy_from_slice(bytes)).into()
 }
 
-/// It traps.
+/// Expects a trap of this kind.
 #[must_use]
 pub fn traps(kind: TrapKind) -> Expected {
     Answer::Traps(kind).into()
 }
 
 impl Expected {
-    /// It emits so many events.
+    /// Also expects this number of emitted events.
     #[must_use]
     pub fn emitting(self, events: usize) -> Self {
         Self { events: Some(events), ..self }
     }
 
-    /// It logs so many lines.
+    /// Also expects this number of log lines.
     #[must_use]
     pub fn logging(self, logs: usize) -> Self {
         Self { logs: Some(logs), ..self }
     }
 }
 
-/// An entry of one command.
+/// Returns a step that applies an entry with one command.
 #[must_use]
 pub fn command(command: &'static str, expected: Expected) -> Step {
     entry([(command, expected)])
 }
 
-/// An entry of several commands.
+/// Returns a step that applies an entry with several commands.
 #[must_use]
 pub fn entry(commands: impl IntoIterator<Item = (&'static str, Expected)>) -> Step {
     Step::Entry(commands.into_iter().map(|(command, expected)| (Bytes::from(command), expected)).collect())
 }
 
-/// A checkpoint in the background, while these commands are applied.
+/// Returns a step that takes a background checkpoint while these commands are applied.
 #[must_use]
 pub fn background(
     commands: impl IntoIterator<Item = (&'static str, Expected)>,
@@ -148,37 +147,38 @@ pub fn background(
     Step::Background(commands.collect(), expected)
 }
 
-/// The group goes over to this guest, or stays with the one before.
+/// Returns a step that upgrades the group to this guest. With `Err`, the upgrade must fail.
 #[must_use]
 pub fn upgrade(to: &Guest, expected: Result<(), &'static str>) -> Step {
     Step::Upgrade(to.bytes(), expected)
 }
 
-/// The timers that are due fire, and end so.
+/// Returns a step that fires the due timers, and expects these results.
 #[must_use]
 pub fn fire(expected: impl IntoIterator<Item = Expected>) -> Step {
     Step::Timers(expected.into_iter().collect())
 }
 
-/// A query.
+/// Returns a step that runs a query.
 #[must_use]
 pub fn query(request: &'static str, expected: Expected) -> Step {
     Step::Query(Bytes::from(request), expected)
 }
 
-/// A callback that ends with so many proposals.
+/// Returns a step that calls a lifecycle callback, which must make this number of proposals.
 #[must_use]
 pub fn tell(event: LifecycleEvent, proposals: usize) -> Step {
     Step::Tell(event, Ok(proposals))
 }
 
-/// A callback that traps.
+/// Returns a step that calls a lifecycle callback, which must trap.
 #[must_use]
 pub fn tell_traps(event: LifecycleEvent, kind: TrapKind) -> Step {
     Step::Tell(event, Err(kind))
 }
 
-/// The limits of the hostile groups: small enough that running into any of them takes milliseconds.
+/// Returns the limits for hostile groups, which are small enough that a plugin reaches any of them within
+/// milliseconds.
 #[must_use]
 pub fn small_limits() -> GroupLimits {
     GroupLimits {
@@ -192,19 +192,19 @@ pub fn small_limits() -> GroupLimits {
     }
 }
 
-/// A guest that is accepted and contained within [`small_limits`].
+/// Returns a case for a guest that is accepted, and runs `steps` within [`small_limits`].
 #[must_use]
 pub fn contained(name: &'static str, guest: &Guest, steps: Vec<Step>) -> Case {
     contained_within(name, guest, small_limits(), steps)
 }
 
-/// A guest that is accepted and contained.
+/// Returns a case for a guest that is accepted, and runs `steps` within `limits`.
 #[must_use]
 pub fn contained_within(name: &'static str, guest: &Guest, limits: GroupLimits, steps: Vec<Step>) -> Case {
     contained_bytes(name, guest.bytes(), limits, steps)
 }
 
-/// A component that is accepted and contained.
+/// Like `contained_within`, for a component in the binary format.
 #[must_use]
 pub fn contained_bytes(
     name: &'static str,
@@ -215,8 +215,8 @@ pub fn contained_bytes(
     Case { name, component, expectation: Expectation::Contained { limits: Box::new(limits), steps } }
 }
 
-/// A component that is refused with a message that contains a text: name, component, pattern of the refusal,
-/// text.
+/// Builds a case for a component that is refused at upload. The arguments are the case's name, the component,
+/// a pattern that the refusal must match, and text that its message must contain.
 #[macro_export]
 macro_rules! refused {
     ($name:expr, $component:expr, $refusal:pat, $says:expr) => {

@@ -1,9 +1,9 @@
-//! Plugins that mean harm, or do it without meaning to.
+//! Tests the sandbox with plugins that are malicious or harmful by accident.
 //!
-//! Each [`Case`] is a component and what must come of it: it is refused at upload for a stated reason, or it
-//! runs on the real engine in a real replica and every step ends as stated. Meanwhile a healthy neighbour on
-//! the same engine must notice nothing. See [`corpus::TOPICS`] for the cases and [`runner::run`] for what is
-//! watched.
+//! Each [`Case`] is a component and its expected behavior. Either it is refused at upload for a stated
+//! reason, or it runs on the real engine in a real replica, and every step has the stated result. Meanwhile,
+//! healthy neighbor groups on the same engine must be unaffected. See [`corpus::TOPICS`] for the cases, and
+//! [`runner::run`] for the checks.
 
 pub mod case;
 pub mod corpus;

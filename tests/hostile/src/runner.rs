@@ -1,4 +1,4 @@
-//! Runs a case on the real engine, and watches it and its neighbours.
+//! Runs a case on the real engine, and checks its results and those of its healthy neighbors.
 
 use crate::{
     Case,
@@ -14,13 +14,14 @@ use quorate_replica::{
 };
 use std::{sync::OnceLock, thread};
 
-/// The number of the hostile group.
+/// The ID of the hostile group.
 pub const GROUP: u64 = 7;
 
-/// The longest a message may be: nobody reads more, and a plugin could fill a log with it.
+/// The maximum length of an error message. A longer one would be unreadable, and would let a plugin flood the
+/// log.
 const MESSAGE_BYTES_MAX: usize = 2_000;
 
-/// The engine of all cases.
+/// Returns the engine that all cases share.
 fn engine() -> &'static Engine {
     static ENGINE: OnceLock<Engine> = OnceLock::new();
     ENGINE.get_or_init(|| {
@@ -29,10 +30,10 @@ fn engine() -> &'static Engine {
     })
 }
 
-/// Runs a case while healthy neighbours run beside it, and the neighbours once more after it.
+/// Runs a case concurrently with healthy neighbors, and then runs the neighbors once more.
 ///
 /// # Errors
-/// What went another way than the case says.
+/// Describes how the case or a neighbor differed from its expected behavior.
 pub fn run(case: &Case) -> Result<(), String> {
     let engine = engine();
     thread::scope(|scope| {
@@ -61,7 +62,8 @@ fn refused(
     if message.contains(says) { Ok(()) } else { Err(format!("\"{message}\" does not contain \"{says}\"")) }
 }
 
-/// Runs the steps on two replicas, of which one is opened again before each. Both must come to the same.
+/// Runs the steps on two replicas, and checks that they agree. The second, the twin, restarts before each
+/// step.
 fn contained(engine: &Engine, component: &[u8], limits: &GroupLimits, steps: &[Step]) -> Result<(), String> {
     let plugin = engine.compile(component).map_err(|refusal| format!("it was refused: {refusal}"))?;
     let digest = plugin.digest();
@@ -123,7 +125,7 @@ fn run_step(step: &Step, first: &mut Group, twin: &mut Group) -> Result<(), Stri
             if checkpoint != again {
                 return Err(format!("one replica began a checkpoint at {checkpoint}, its twin at {again}"));
             }
-            // The first prepares it meanwhile, the twin not before it must.
+            // The first replica prepares the checkpoint in advance. The twin does so only at the takeover.
             run_entry(commands, first, twin)?;
             first.prepare_checkpoint()?;
             let (result, again) = (first.take_over(checkpoint)?, twin.take_over(checkpoint)?);
@@ -146,7 +148,7 @@ fn run_step(step: &Step, first: &mut Group, twin: &mut Group) -> Result<(), Stri
     }
 }
 
-/// Both apply one entry of commands.
+/// Applies one entry of commands on both replicas, and checks the results.
 fn run_entry(commands: &[(Bytes, Expected)], first: &mut Group, twin: &mut Group) -> Result<(), String> {
     let bytes: Vec<Bytes> = commands.iter().map(|(command, _)| command.clone()).collect();
     let result = first.commands(bytes.clone())?;
@@ -168,7 +170,8 @@ fn check_checkpoint(
     }
 }
 
-/// Why something failed, if it did, and what of that must be said, if it must fail.
+/// Compares an operation's failure message, if any, with `expected`. `Err` holds text that the message must
+/// contain.
 fn check_failure(failure: Option<&str>, expected: Result<(), &'static str>) -> Result<(), String> {
     match (failure, expected) {
         (None, Ok(())) => Ok(()),
@@ -212,7 +215,8 @@ fn check_logs(logs: &[LogLine]) -> Result<(), String> {
     }
 }
 
-/// A message is for people: not endless, and without anything that steers a terminal or forges a line.
+/// Checks that a message is safe to display: not empty, of bounded length, and free of characters that could
+/// control a terminal or forge a log line.
 fn check_message(message: &str) -> Result<(), String> {
     if message.chars().any(is_unsafe) {
         return Err(format!("a message holds control characters: {message:?}"));

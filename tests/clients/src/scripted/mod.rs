@@ -32,7 +32,7 @@ pub struct Nodes {
     _running: DropGuard,
 }
 
-/// What the nodes have observed besides calls.
+/// Counters of the traffic that the nodes have observed, apart from the recorded calls.
 #[derive(Clone, Default)]
 pub struct Statistics {
     pub batch_streams: usize,

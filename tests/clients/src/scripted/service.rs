@@ -275,7 +275,7 @@ impl Drop for OpenWatch {
     }
 }
 
-/// Like a real node, gives up shortly before the call's timeout.
+/// Runs `work`, but like a real node fails shortly before the call's timeout expires.
 async fn within_timeout(call: &Call, work: impl Future<Output = ()>) -> Result<(), Fault> {
     let limit = call.timeout.map_or(Duration::MAX, |timeout| timeout * 9 / 10);
     let reason =

@@ -1,5 +1,5 @@
-//! A program as people wrote it against the Rust client: it names every public item and method. That it
-//! compiles is the test.
+//! A program written against the released Rust client, which names every public item and method. The test is
+//! that it compiles.
 
 use bytes::Bytes;
 use futures::Stream;
@@ -25,7 +25,7 @@ fn is_default<T: Default>() {}
 fn is_error<T: Error + Send + Sync + 'static>() {}
 fn is_stream<T: Stream<Item = Result<Watched, ClientError>> + Send + Unpin>() {}
 
-/// Programs run calls as tasks of their own. Nothing is run here, so nothing is connected to.
+/// Checks that a call can be spawned as a task. The future is never polled, so nothing connects.
 fn runs_as_a_task<T>(_: impl Future<Output = Result<T, ClientError>> + Send + 'static) {}
 
 async fn connect() -> Result<Client, ClientError> {

@@ -1,4 +1,4 @@
-//! The keys of the configuration file, which `released/configuration.toml` lists with their defaults.
+//! Checks the released configuration keys, which `released/configuration.toml` lists with their defaults.
 
 use crate::data::archive;
 use quorate_compatibility::still_offers;
@@ -6,10 +6,11 @@ use quorate_server::config::Config;
 use std::path::Path;
 use toml::{Table, Value};
 
-/// Without this key its default follows another key, so saying the same number is not the same.
+/// This key's default is derived from another key, so setting it to the same number is not equivalent to
+/// omitting it.
 const FOLLOWS_ANOTHER: &str = "lease_margin_ms";
 
-/// Keys of sections that have no default.
+/// The keys, within sections, that have no default.
 const WITHOUT_DEFAULT: [&str; 6] =
     ["advertise", "certificate", "key", "authorities", "public_certificate", "public_certificate_key"];
 
@@ -17,13 +18,13 @@ fn released() -> Table {
     archive::text("configuration.toml").parse().expect("the list is TOML")
 }
 
-/// All that a node is told by this file.
+/// Parses a configuration file, and returns the `Debug` text of the result for comparison.
 fn told(file: &Table) -> Result<String, String> {
     let config = Config::parse(&file.to_string(), Path::new("/etc/quorate.toml"));
     config.map(|config| format!("{config:?}")).map_err(|error| error.to_string())
 }
 
-/// The keys of all sections, each with its section.
+/// Returns the keys of all sections as `(section, key)` pairs.
 fn keys(file: &Table) -> Vec<(String, String)> {
     let sections = file.iter().filter_map(|(name, section)| Some((name, section.as_table()?)));
     sections.flat_map(|(name, section)| section.keys().map(|key| (name.clone(), key.clone()))).collect()
@@ -33,7 +34,7 @@ fn section<'a>(file: &'a mut Table, name: &str) -> &'a mut Table {
     file.get_mut(name).and_then(Value::as_table_mut).expect("a section of the list")
 }
 
-/// A valid value of a key that differs from the one in the list.
+/// Returns a valid string value for a key that differs from the value in the list.
 fn other_text(key: &str) -> &'static str {
     match key {
         "advertise" => "other.example:7300",
@@ -88,7 +89,7 @@ fn every_released_key_keeps_its_default() {
 #[test]
 fn every_key_keeps_its_environment_variable() {
     let page = include_str!("../../../../docs/reference/configuration.md");
-    // Another test holds this page to the code.
+    // Another test checks that this page matches the code.
     let rows = page.lines().filter(|line| line.contains("| `QUORATE_CONFIG_"));
     let facts = rows.flat_map(|row| {
         let cells: Vec<_> = row.split('|').map(|cell| cell.trim_matches([' ', '`'])).collect();

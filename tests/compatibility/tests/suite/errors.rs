@@ -1,4 +1,4 @@
-//! The reasons of errors, and what stands beside them. Programs name them by constant or by text.
+//! Checks the released error reasons and metadata keys, which programs refer to by constant or by string.
 
 use quorate_client::reason;
 

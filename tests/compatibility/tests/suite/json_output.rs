@@ -1,5 +1,6 @@
-//! The fields of what commands print as JSON, which programs read. Each command is run as a program would run
-//! it, on the folders of a released cluster; each path to a field, with the kind of its value, is a fact.
+//! Checks the fields of the commands' JSON output, which programs depend on. Each command runs as a process,
+//! against a released cluster's data directories or a new cluster. Each field's path, and the type of its
+//! value, is a fact.
 
 use crate::data::{ADDRESSES, Expected, Release, Released};
 use quorate_compatibility::still_offers;
@@ -13,12 +14,12 @@ use std::{
     time::Duration,
 };
 
-/// What commands find on their standard input, which few read: commands of a plugin, one a line.
+/// The standard input of every command: plugin commands, one per line. Only `submit --lines -` reads it.
 const INPUT: &str = "time\nreject\ntrap\n";
 
-/// Commands with the exit code that each ends with, in the order in which they are run while all three nodes
-/// run. `SCRIPT` and `SDK` stand for paths in the checkout. Leaders go to node 1, so that there is something
-/// to rebalance.
+/// The commands to run in order while all three nodes are up, each with its expected exit code. `SCRIPT` and
+/// `SDK` stand for paths in the checkout. Leadership is transferred to node 1, so that `group rebalance` has
+/// work to do.
 const WITH_ALL_NODES: &[(i32, &str)] = &[
     (0, "plugin new my-words --sdk SDK"),
     (0, "plugin build my-words"),
@@ -60,7 +61,7 @@ const WITH_ALL_NODES: &[(i32, &str)] = &[
     (0, "group transfer demo/timers --to 1"),
     (0, "group transfer demo/upgraded --to 1"),
     (0, "group rebalance"),
-    // The machine of another plugin answers otherwise, or refuses the state.
+    // A different plugin gives different answers, or rejects the state.
     (0, "group upgrade demo/kv demo/lock@1 --verify-only --accept-differences"),
     (1, "group upgrade later/faulty later/faulty@2 --verify-only"),
     (1, "group upgrade later/faulty later/faulty@2"),
@@ -76,14 +77,14 @@ const WITH_ALL_NODES: &[(i32, &str)] = &[
     (0, "group delete demo/unused"),
 ];
 
-/// The same while node 3 does not run, so that a change of members stays under way.
+/// The commands to run while node 3 is down, so that a membership change stays in progress.
 const WITHOUT_ONE_NODE: &[(i32, &str)] = &[
     (0, "group members add later/faulty --node 3 --no-wait"),
     (0, "group members list later/faulty"),
     (0, "group describe later/faulty"),
 ];
 
-/// The same while only node 1 runs.
+/// The commands to run while only node 1 is up.
 const WITH_ONE_NODE: &[(i32, &str)] = &[
     (1, "node status"),
     (0, "group recover quorate/catalog --survivors 1 --i-know-that-data-may-be-lost"),
@@ -127,8 +128,8 @@ const SINCE_0_2: &[(i32, &str)] = &[
     (0, "token recover --folder node-1/data"),
 ];
 
-/// The commands that 0.3.0 added, and earlier ones on groups with its features, for a new cluster of three nodes. `CURSOR`
-/// stands for that of the last watched event.
+/// The commands that 0.3.0 added, and older commands on groups that use its features, for a new cluster of
+/// three nodes. `CURSOR` stands for the cursor of the last watched event.
 const SINCE_0_3: &[(i32, &str)] = &[
     (0, "tenant create shop-1"),
     (0, "plugin example kv --out kv.wasm"),
@@ -210,7 +211,8 @@ const MEASURED: [&str; 7] = [
     "watches",
 ];
 
-/// Adds the path to each field of a value, and of which kind that is. A field that is null may be of any.
+/// Adds the path and the type of each field in a JSON value. A null field may have any type, so only its path
+/// is added.
 pub(crate) fn add_fields(path: &str, value: &Value, facts: &mut BTreeSet<String>) {
     let kind = match value {
         Value::Null => return,
@@ -233,8 +235,8 @@ pub(crate) fn add_fields(path: &str, value: &Value, facts: &mut BTreeSet<String>
     facts.insert(format!("{path} is {kind}"));
 }
 
-/// Adds the fields of what a command printed, a value a line. The words before its first argument name the
-/// command.
+/// Adds the fields of a command's output, which has one JSON value per line. The facts are named after the
+/// words that precede the command's first argument.
 fn add_printed(command: &str, printed: &str, facts: &mut BTreeSet<String>) {
     let is_name = |word: &&str| word.bytes().all(|byte| byte.is_ascii_lowercase());
     let name = command.split(' ').take_while(is_name).collect::<Vec<_>>().join(" ");
@@ -245,8 +247,8 @@ fn add_printed(command: &str, printed: &str, facts: &mut BTreeSet<String>) {
     }
 }
 
-/// What a command printed as JSON: results, and an error on standard error, where people are told other
-/// things, too.
+/// Returns a command's JSON output: the results on standard output, and any error on standard error. Skips
+/// the human-readable lines on standard error.
 fn printed(output: &Output) -> String {
     let errors = output.stderr.lines().filter(|line| line.starts_with('{'));
     output.stdout.lines().chain(errors).collect::<Vec<_>>().join("\n")
@@ -264,8 +266,8 @@ async fn until_exit_code(code: i32, command: &str, run: impl Fn() -> Output) -> 
     .await
 }
 
-/// Runs commands one after the other. Each is run until it ends with its code, as nodes may not be ready for
-/// it yet.
+/// Runs the commands in order. Retries each until it exits with the expected code, because the nodes may not
+/// be ready for it yet.
 async fn run(released: &Released, commands: &[(i32, &str)], facts: &mut BTreeSet<String>) {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/released/tests.toml");
     let sdk = concat!(env!("CARGO_MANIFEST_DIR"), "/../../guest-sdk/rust");
@@ -277,7 +279,7 @@ async fn run(released: &Released, commands: &[(i32, &str)], facts: &mut BTreeSet
     }
 }
 
-/// Watches while commands emit something, until an event was seen.
+/// Runs `watch`, and submits commands that emit events until it has printed one.
 fn watch(released: &Released, facts: &mut BTreeSet<String>) {
     let command = "watch later/faulty --count 1";
     let watched = std::thread::scope(|scope| {
@@ -324,7 +326,7 @@ async fn commands_added_in_0_2_keep_their_fields() {
     still_offers("json-output-of-tenants", &facts);
 }
 
-/// Whether a fact holds only before or after the placement driver has its first measurements.
+/// Whether a fact depends on whether the placement driver has received its first measurements.
 fn depends_on_timing(fact: &str) -> bool {
     let is_of_driver = ["placement plan:", "placement explain:"].iter().any(|name| fact.starts_with(name));
     (is_of_driver && fact.contains(" is "))
@@ -352,7 +354,8 @@ async fn commands_added_in_0_3_keep_their_fields() {
     still_offers("json-output-of-0.3", &facts);
 }
 
-/// Starts a command that runs nodes of its own, which keeps its temporary files in the folder of the archive.
+/// Spawns a command that runs its own nodes. Its temporary files go into the directory of the unpacked
+/// archive.
 fn start(released: &Released, command: &str) -> Child {
     Command::new(binary())
         .args(arguments(command))

@@ -1,8 +1,8 @@
-//! What protobuf puts on the wire and on disk, from the descriptors of all `.proto` files.
+//! Checks the protobuf formats on the wire and on disk, using the descriptors of all `.proto` files.
 //!
-//! Clients know the messages of `quorate.v1` by name, so their names are facts. Nodes and disks know numbers
-//! only: their facts are the ways to each field from the message that is sent or stored, so a message within
-//! another may be named or placed otherwise.
+//! Clients know the messages of `quorate.v1` by name, so those names are facts. The peer protocol and the
+//! disk formats do not depend on message names. Their facts are the paths from the message that is sent or
+//! stored to each field, so a nested message may be renamed or moved.
 
 use prost::Message;
 use prost_types::{
@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const CLIENT_PACKAGE: &str = "quorate.v1.";
 
-/// All types by their full names.
+/// All protobuf types, by fully qualified name.
 #[derive(Default)]
 struct Types {
     messages: BTreeMap<String, DescriptorProto>,
@@ -48,7 +48,7 @@ impl Types {
         self.messages.insert(name, message);
     }
 
-    /// Messages of nodes and disks that stand in no other and in no call.
+    /// Returns the messages that are neither a field of another message nor a method's request or response.
     fn outermost(&self) -> BTreeSet<&str> {
         let mut outermost: BTreeSet<&str> = self.messages.keys().map(String::as_str).collect();
         for (name, message) in &self.messages {
@@ -63,7 +63,8 @@ impl Types {
         outermost
     }
 
-    /// Adds the way to each field of a message that is reached by `way`, and to those of the messages in it.
+    /// Adds the path of each field of the message `name`, which is reached by `path`, and recurses into
+    /// nested messages. `ancestors` holds the enclosing messages, to stop at recursive types.
     fn follow(&self, way: &str, name: &str, above: &[&str], facts: &mut BTreeSet<String>) {
         if above.contains(&name) {
             return;
@@ -88,12 +89,12 @@ impl Types {
     }
 }
 
-/// Names in descriptors begin with a dot.
+/// Removes the leading dot that type names have in descriptors.
 fn full_name(name: &str) -> &str {
     name.trim_start_matches('.')
 }
 
-/// How often a field may be there, and of which kind its values are.
+/// Describes a field's cardinality, its type, and the `oneof` that it belongs to.
 fn shape(message: &DescriptorProto, field: &FieldDescriptorProto) -> String {
     let often = match field.label() {
         Label::Repeated => "repeated ",
@@ -153,8 +154,8 @@ fn nodes_and_disks_know_every_field() {
     }
     let outermost = types.outermost();
     for name in types.messages.keys().filter(|name| !name.starts_with(CLIENT_PACKAGE)) {
-        // The others are written down by the ways to them. They are followed too, as a later version may put
-        // into another message what stood alone.
+        // Only root messages are recorded, because the paths from them cover the rest. The check starts from
+        // every message, because a later version may nest a message that was a root.
         if !is_recording() || outermost.contains(name.as_str()) {
             types.follow(name, name, &[], &mut facts);
         }

@@ -1,5 +1,6 @@
-//! The words of the files that stand beside a plugin's source: `quorate.toml`, which says how it is built,
-//! and the script of `quorate plugin test`. Where a word is not known, the error lists those that are.
+//! Checks the keys and values of a plugin's project files: `quorate.toml`, which configures the build, and
+//! the script for `quorate plugin test`. The test discovers them from the error for an unknown word, which
+//! lists the valid ones.
 
 use crate::data::{Release, archive};
 use quorate_compatibility::still_offers;
@@ -7,10 +8,10 @@ use quorate_end_to_end::quorate;
 use std::{collections::BTreeSet, fs, path::Path};
 use tempfile::TempDir;
 
-/// What is no word of any file.
+/// A word that is valid in neither file.
 const UNKNOWN: &str = "no-such-word";
 
-/// The words that an error says would have been right.
+/// Returns the valid words that an error message lists.
 fn expected(error: &str) -> Vec<&str> {
     let (_, list) = error.split_once("expected ").unwrap_or_else(|| panic!("no words are listed: {error}"));
     list.lines().next().unwrap_or_default().split('`').skip(1).step_by(2).collect()
@@ -29,7 +30,7 @@ fn the_files_of_a_plugin_know_the_words_that_they_knew() {
     let folder = TempDir::with_prefix("quorate-compatibility-").expect("a temporary folder");
     let (file, script) = (folder.path().join("quorate.toml"), folder.path().join("tests.toml"));
     let build = [Path::new("plugin"), Path::new("build"), folder.path()];
-    // The script is read first, so what is to be tested need be no plugin.
+    // The script is parsed first, so the plugin argument does not have to be a valid plugin.
     let test = [Path::new("plugin"), Path::new("test"), &script, &script];
     let mut facts = BTreeSet::new();
     let plugin = "[plugin]\nname = 'a'\nlanguage = 'python'\nkind = 'store'";

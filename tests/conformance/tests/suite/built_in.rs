@@ -1,4 +1,5 @@
-//! The components that are part of the binary `quorate` do what those do that are built from today's sources.
+//! Tests that the components embedded in the `quorate` binary behave like those built from the current
+//! sources.
 
 use crate::components::{compiled, component};
 use bytes::Bytes;
@@ -8,10 +9,11 @@ use quorate_script::{ScriptReplica, Subject};
 use std::path::Path;
 
 const ENTRIES: u64 = 300;
-/// The last numbers of two replicas that lead, one after the other.
+/// The terms in which the replica is notified that it has become the leader.
 const TERMS: [u64; 2] = [3, 8];
 
-/// What a plugin is told and asked. `K` stands for one of a few keys, `N` for a small number.
+/// Templates of a plugin's commands and queries. `K` stands for one of a few keys, and `N` for a small
+/// number.
 struct Requests {
     commands: &'static [&'static str],
     queries: &'static [&'static str],
@@ -60,7 +62,7 @@ fn say(lines: &[&str], random: &mut Random) -> Bytes {
     line.chars().map(fill).collect::<String>().into()
 }
 
-/// All that a plugin answers, emits and proposes to the same requests.
+/// Returns a trace of everything that a plugin answers, emits and proposes for a fixed sequence of requests.
 fn behaviour(subject: &Subject, requests: &Requests) -> Vec<String> {
     let mut replica =
         ScriptReplica::new(subject.plugin.clone(), subject.digest, subject.limits.clone()).unwrap();

@@ -1,13 +1,16 @@
+//! Runs the upload-time determinism check on the example plugins.
+
 use crate::components::{commands, script, subject};
 use quorate_replica::determinism::check_determinism;
 
 const COMMAND_BYTES_MAX: usize = 4 << 10;
 
-/// The determinism check that every upload goes through, with the commands of the script.
+/// Asserts that a plugin passes the determinism check that every upload goes through, using the commands of
+/// its script.
 pub(crate) fn passes(language: &str, name: &str) {
     let Some(subject) = subject(language, name) else { return };
     let mut commands = commands(&script(name));
-    // What large ones would show costs minutes of an interpreter.
+    // Large commands would take minutes in an interpreted plugin.
     commands.retain(|command| command.len() <= COMMAND_BYTES_MAX);
     let report = check_determinism(subject.plugin, subject.digest, &commands)
         .unwrap_or_else(|failure| panic!("{language}-{name}: {failure}"));

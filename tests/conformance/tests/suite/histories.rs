@@ -1,6 +1,6 @@
-//! Random histories of real components: three replicas that restart, lose commits, are evicted, install
-//! snapshots, take checkpoints at once and in the background, are asked and told things, must answer, burn
-//! and hold the same. One replica of a store machine runs without rewinding.
+//! Runs random histories on real components. Three replicas restart, lose commits, are evicted, install
+//! snapshots, take foreground and background checkpoints, and receive queries and lifecycle callbacks. They
+//! must agree on all outcomes, fuel and state. One replica of a store machine runs without rewinding.
 
 use crate::components::{component, config, engine, load, subject};
 use bytes::Bytes;
@@ -14,14 +14,15 @@ use quorate_replica_testing::{Random, fuzz::Fuzz};
 use quorate_script::Subject;
 use std::collections::BTreeMap;
 
-/// How much of it a language that is compiled goes through, and how much one that is interpreted.
+/// The number of seeds, and of entries per seed, for compiled languages. `INTERPRETED_RUNS` has those for the
+/// other languages.
 const COMPILED: (u64, u64) = (6, 120);
 const INTERPRETED: (u64, u64) = (1, 40);
 const SEEDS: u64 = 4;
 const ENTRIES: u64 = 120;
 
-/// Keeps a store with what commands say, traps at those with an exclamation mark in front, and rejects those
-/// with a minus after writing.
+/// An `apply` body that stores each command under its first two bytes. After the write, it traps if the
+/// command starts with `!`, and rejects it if it starts with `-`.
 const CELLS: &str = "
     (if (i32.and (i32.gt_u (local.get $len) (i32.const 0))
                  (i32.eq (i32.load8_u (local.get $ptr)) (i32.const 33)))
@@ -32,7 +33,8 @@ const CELLS: &str = "
     (call $ok_u64 (i64.extend_i32_u (call $realloc (i32.const 0) (i32.const 0) (i32.const 1)
         (i32.mul (i32.const 4) (local.get $len)))))";
 
-/// Answers with the address that the allocator would give next: it shows what else was on the instance.
+/// A `query` body that replies with the allocator's next address, which reveals what else has run on the
+/// instance.
 const ADDRESS: &str = "(call $ok_u64 (i64.extend_i32_u (call $realloc (i32.const 0) (i32.const 0) (i32.const 1) (local.get $len))))";
 
 fn count(random: &mut Random) -> Bytes {
@@ -124,7 +126,7 @@ fn peek(random: &mut Random) -> Bytes {
 
 fn write_cell(random: &mut Random) -> Bytes {
     let mark = ["!", "-", "+", "+", "+", "+"][random.length(6)];
-    // Some too long for a value, or for the memory.
+    // Some values exceed the value size limit or the memory limit.
     let most = [9_000, 60_000][random.length(2)];
     format!("{mark}{} {}", random.below(9), "v".repeat(random.length(most))).into()
 }
@@ -160,7 +162,8 @@ fn dictionary(subject: Subject, entries: u64) -> Fuzz {
     Fuzz { command: change, query: look_up, harmless: look_up, questions, ..balance(subject, entries) }
 }
 
-/// With little fuel and memory, so that whether a command has enough hangs on all that was done before.
+/// The `faulty` plugin with tight fuel and memory limits, so that whether a command succeeds depends on
+/// everything that ran before it.
 fn faulty() -> Fuzz {
     let limits = GroupLimits {
         fuel_per_command: 2_000_000,
@@ -177,7 +180,7 @@ fn faulty() -> Fuzz {
     Fuzz { command: misbehave, query: provoke, harmless: peek, questions, ..balance(subject, ENTRIES) }
 }
 
-/// A store machine with little memory.
+/// A store machine with a tight memory limit.
 fn cells() -> Fuzz {
     let component = Guest::store().lifecycle("").apply(CELLS).query(ADDRESS).bytes();
     let plugin = engine().compile(&component).unwrap();
@@ -194,7 +197,7 @@ fn cells() -> Fuzz {
     }
 }
 
-/// Runs histories, and counts what was met.
+/// Runs one history for each seed, and counts how often each action and kind of outcome occurred.
 #[track_caller]
 fn run(what: &str, fuzz: &Fuzz, seeds: u64) -> BTreeMap<String, u64> {
     let (mut met, reused_before) = (BTreeMap::new(), engine().instance_stats().reused);
@@ -235,7 +238,7 @@ fn assert_met(met: &BTreeMap<String, u64>, expected: &[&str]) {
     assert!(missing.is_empty(), "{missing:?} of {met:?}");
 }
 
-/// What is done to replicas of either kind.
+/// The actions that histories perform on both store machines and memory machines.
 const ACTIONS: [&str; 7] =
     ["apply", "call back", "evict", "install a snapshot", "lose commits", "query", "restart"];
 
@@ -270,7 +273,8 @@ fn a_store_machine_that_misbehaves_is_the_same_in_all_histories() {
     assert_met(&met, &["limit exceeded", "out of memory", "reply", "rejection", "take a snapshot", "trap"]);
 }
 
-/// The histories must be able to tell: let one query in a few onto an instance that applies commands.
+/// Checks that the histories can detect divergence, by deliberately running some queries on the apply
+/// instance.
 #[test]
 fn a_query_on_an_apply_instance_would_be_noticed() {
     let rust = |name| subject("rust", name).expect("Rust is never skipped");

@@ -20,7 +20,7 @@ impl Registry {
         registry
     }
 
-    /// Returns the number of plugin calls, all of which must succeed.
+    /// Appends an entry, and returns the number of plugin calls, all of which must succeed.
     fn append(&mut self, entry: EntryBody) -> usize {
         let calls = self.replica.append(entry).unwrap().commands;
         for call in &calls {

@@ -1,4 +1,5 @@
-//! Each SDK's resharding helper, and the test that finds wrong implementations.
+//! Tests each SDK's resharding helper, and that the script runner detects incorrect resharding
+//! implementations.
 
 use crate::components::{component, range_interfaces, script, subject};
 use bytes::Bytes;
@@ -12,7 +13,7 @@ pub(crate) fn assert_passes(subject: &Subject, script: &Script) {
     assert!(run_resharding(subject, script, &[Ordered, Hashed]).unwrap() > 0);
 }
 
-/// The Python SDK's own tests cover its example.
+/// Generates a test of the `notes` example for each language. The Python SDK's own tests cover its example.
 macro_rules! notes_survive_in {
     ($($language:ident)*) => {
         mod notes_survive {$(

@@ -1,3 +1,5 @@
+//! Runs a plugin's test script against its implementation in one language.
+
 use crate::components::{script, subject};
 
 pub(crate) fn follows(language: &str, name: &str) {

@@ -69,8 +69,8 @@ fn mnemonics() -> Vec<String> {
         .collect()
 }
 
-/// A function that applies an operator to the operands at `$at`, and stores the result at 512. The validator finds the
-/// signature. None for the operators that need an index or a label.
+/// Returns a function that applies an operator to the operands at `$at`, and stores the result at 512. The
+/// validator finds the signature. Returns `None` for operators that need an index or a label.
 fn function(mnemonic: &str) -> Option<String> {
     let (namespace, rest) = mnemonic.split_once('.')?;
     if !NAMESPACES[..12].contains(&namespace) || ["const", "init"].contains(&rest) {

@@ -1,5 +1,6 @@
-//! Saves and loads that mean harm in checkpoints that are prepared in the background. The twin never prepares
-//! in time, and opens again before each step: what is saved when, and by whom, must make no difference.
+//! Cases with a hostile `save` or `load` in background checkpoints. The twin replica never prepares a
+//! checkpoint in advance, and restarts before each step. Neither the timing of a save nor the instance that
+//! performs it may affect the results.
 
 use super::{FOR_EVER, SAVED, TRAP_ON_X, snapshots::counter};
 use crate::{
@@ -15,7 +16,8 @@ use quorate_replica::ports::{
     TrapKind::{Instruction, OutOfFuel, OutOfMemory},
 };
 
-/// A checkpoint of this guest fails, and commands go on as if there had been none.
+/// Returns a case in which this guest's checkpoints fail with `reason`, and commands continue as if none had
+/// been attempted.
 fn failing(name: &'static str, guest: &Guest, says: &'static str) -> Case {
     contained(
         name,
@@ -114,7 +116,8 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained(
             "memory that is taken before and behind a checkpoint in the background",
-            // The successor has not what was taken before, and takes what is taken meanwhile.
+            // The successor instance does not inherit the memory that was allocated before the checkpoint,
+            // but repeats the allocations of the commands since then.
             &counter().apply(&format!("{grow} {count}")),
             vec![
                 command("x", replies_number(1)),
@@ -138,7 +141,7 @@ pub(super) fn cases() -> Vec<Case> {
     ]
 }
 
-/// A counter whose load does this.
+/// Returns a counter whose `load` runs these instructions.
 fn counter_that_fails_later(load: &str) -> Guest {
     counter().load(&format!("{load} {SAVED}"))
 }

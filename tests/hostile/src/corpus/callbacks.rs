@@ -1,4 +1,4 @@
-//! Callbacks and queries that mean harm.
+//! Cases with hostile lifecycle callbacks and queries.
 
 use super::{OK, TRAP_ON_X};
 use crate::{
@@ -94,7 +94,7 @@ pub(super) fn cases() -> Vec<Case> {
             &Guest::memory()
                 .apply(&format!("{counting} {count}"))
                 .lifecycle("(i64.store (i32.const 64) (i64.const 1000))"),
-            // Neither the count of the commands nor the twin sees it.
+            // The callback's write affects neither the command count nor the twin replica.
             vec![
                 command("", replies_number(1)),
                 tell(LEAD, 0),

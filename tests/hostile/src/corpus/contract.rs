@@ -1,16 +1,16 @@
-//! Components that are not of this contract.
+//! Cases with components that do not conform to the plugin contract.
 
 use crate::{Case, refused};
 use quorate_guests::{Guest, wat};
 
-/// A store machine with a part of its text replaced.
+/// Returns a store machine with `from` replaced by `to` in its text.
 fn changed(from: &str, to: &str) -> Vec<u8> {
     let text = Guest::store().text();
     assert!(text.contains(from), "the kit does not write {from}");
     wat(&text.replace(from, to))
 }
 
-/// A component that begins with this.
+/// Returns a store machine with `text` inserted at the start of the component.
 fn beginning(text: &str) -> Vec<u8> {
     wat(&Guest::store().text().replacen("(component", &format!("(component {text}"), 1))
 }

@@ -1,4 +1,4 @@
-//! Too much of what leaves a plugin.
+//! Cases that flood the host with logs, events, replies and host calls.
 
 use super::{OK, again_and_again};
 use crate::{

@@ -1,4 +1,4 @@
-//! Memory and tables without end.
+//! Cases that exceed the limits on memories, tables and reply sizes.
 
 use super::{OK, again_and_again};
 use crate::{

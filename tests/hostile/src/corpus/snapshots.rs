@@ -1,4 +1,4 @@
-//! Snapshots that lie, flood or break.
+//! Cases whose snapshots are incorrect, oversized or fail.
 
 use super::{OK, SAVED};
 use crate::{
@@ -8,7 +8,7 @@ use crate::{
 use quorate_guests::Guest;
 use quorate_replica::ports::{GroupLimits, TrapKind::NotAllowed};
 
-/// Counts in its memory, at 64.
+/// Returns a memory machine that counts its commands at address 64.
 pub(super) fn counter() -> Guest {
     Guest::memory()
         .apply(
@@ -28,7 +28,7 @@ pub(super) fn cases() -> Vec<Case> {
         contained(
             "a load that makes another state than was saved",
             &counter().load(&format!("(i64.store (i32.const 64) (i64.const 41)) {SAVED}")),
-            // The same other state on every replica, from the checkpoint on.
+            // After the checkpoint, every replica has the same altered state.
             vec![
                 command("", replies_number(1)),
                 Step::Checkpoint(Ok(())),

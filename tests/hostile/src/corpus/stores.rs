@@ -1,4 +1,4 @@
-//! The store, filled and asked too much.
+//! Cases that flood the store with writes and reads, or use it where that is not allowed.
 
 use super::{OK, TRAP_ON_X, again_and_again};
 use crate::{
@@ -14,11 +14,13 @@ use quorate_replica::ports::{
     TrapKind::{Instruction, LimitExceeded, NotAllowed, OutOfFuel, OutOfMemory},
 };
 
-/// Another key each time: `$n` in eight bytes at 64.
+/// Instructions that produce a new key each time: they increment `$n`, and store it as eight bytes at address
+/// 64.
 const NEXT_KEY: &str =
     "(local.set $n (i64.add (local.get $n) (i64.const 1))) (i64.store (i32.const 64) (local.get $n))";
 
-/// How many pairs a scan over everything gives, as far as one call gives them.
+/// A `query` body that scans the whole store, and replies with the number of pairs that one scan call
+/// returns.
 const COUNT: &str =
     "(call $scan (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const -1)
     (i32.const 0) (i32.const 128)) (call $ok_u64 (i64.extend_i32_u (i32.load (i32.const 132))))";
@@ -144,7 +146,8 @@ pub(super) fn cases() -> Vec<Case> {
                 "(i64.store (i32.const 256) (i64.add (i64.load (i32.const 256)) (i64.const 1)))
                 (call $ok (i32.const 256) (i32.const 8))",
             ),
-            // Of one entry they share an instance; the next entry has a fresh one, and so has the twin.
+            // The commands of one entry share an instance. The next entry gets a fresh one, on the twin
+            // replica too.
             vec![
                 entry([("a", replies_number(1)), ("b", replies_number(2))]),
                 Step::Restart,

@@ -1,4 +1,5 @@
-//! New versions of a plugin that do not want the state of the one before, or want too much of it.
+//! Cases in which a plugin's new version rejects the previous state, or misbehaves while it migrates that
+//! state.
 
 use super::{FOR_EVER, SAVED, again_and_again, snapshots};
 use crate::{
@@ -17,7 +18,8 @@ const TAKE_ALL: &str = "(loop $l (br_if $l (i32.ne (memory.grow (i32.const 1)) (
 const REMOVE_ALL: &str =
     "(call $delete-range (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0))";
 
-/// A store machine that keeps every command under itself, and tells how the first pair begins.
+/// Returns a store machine that stores each command with itself as the key, and answers a query with the
+/// value of that key.
 fn keeper() -> Guest {
     Guest::store()
         .apply(
@@ -30,7 +32,8 @@ fn keeper() -> Guest {
         )
 }
 
-/// A store machine whose migration does this, and which keeps the group as it was because of what it says.
+/// Returns a case in which a store machine's migration runs `migrate` and fails with `reason`, which leaves
+/// the group unchanged.
 fn store(name: &'static str, migrate: &str, says: &'static str) -> Case {
     store_after(name, &keeper().upgrade(SECOND, migrate), Err(says))
 }
@@ -50,7 +53,8 @@ fn store_after(name: &'static str, to: &Guest, came_to: Result<(), &'static str>
     )
 }
 
-/// The same of a memory machine that counts.
+/// Returns a case in which upgrading a counting memory machine to `new_version` fails with `reason`, which
+/// leaves the group unchanged.
 fn memory(name: &'static str, to: &Guest, says: &'static str) -> Case {
     contained(
         name,
@@ -175,7 +179,7 @@ pub(super) fn cases() -> Vec<Case> {
         contained(
             "a migration by random numbers",
             &keeper(),
-            // The same on all replicas: their stores are compared behind each step.
+            // The result is the same on all replicas, whose stores are compared after each step.
             vec![
                 command("a", replies(b"a")),
                 upgrade(&keeper().upgrade(SECOND, &format!("{random} {put_random} {random} {put_random} {SAVED}")), Ok(())),
@@ -210,7 +214,7 @@ pub(super) fn cases() -> Vec<Case> {
     cases
 }
 
-/// What a plugin says of the version of its state.
+/// Returns the cases about the state version that a plugin reports.
 fn versions() -> Vec<Case> {
     vec![
         refused!(
@@ -236,7 +240,8 @@ fn versions() -> Vec<Case> {
         contained(
             "a version of the state by random numbers",
             &keeper(),
-            // Drawn for no group and no place of a log, so that they are the same wherever it is asked.
+            // These random numbers depend on neither a group nor a log position, so the version is the same
+            // on every replica.
             vec![
                 upgrade(&keeper().upgrade("(i32.wrap_i64 (call $random))", SAVED), Ok(())),
                 Step::Restart,
@@ -344,7 +349,7 @@ fn of_memory() -> Vec<Case> {
                 upgrade(&snapshots::counter().apply("unreachable"), Ok(())),
                 command("", traps(Instruction)),
                 query("", replies_number(1)),
-                // And back.
+                // Roll back to the working version.
                 upgrade(&snapshots::counter(), Ok(())),
                 command("", replies_number(2)),
             ],

@@ -5,10 +5,10 @@ mod damaged;
 use quorate_hostile::{Case, corpus, runner};
 use std::{collections::BTreeSet, sync::OnceLock};
 
-/// Fewer would not be a corpus.
+/// The minimum size of the corpus, which guards against losing cases by accident.
 const CASES_MIN: usize = 40;
 
-/// The cases of a topic, made once: some components are large.
+/// Returns the cases of a topic. They are built only once, because some components are large.
 fn cases(topic: &str) -> &'static [Case] {
     static CASES: [OnceLock<Vec<Case>>; corpus::TOPICS.len()] =
         [const { OnceLock::new() }; corpus::TOPICS.len()];

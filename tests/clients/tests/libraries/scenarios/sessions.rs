@@ -206,7 +206,7 @@ async fn a_refusal_does_not_prevent_moving_to_a_new_session(context: &Context) {
 
 async fn a_lost_session_is_opened_again(context: &Context) {
     context.nodes.script(Method::OpenSession, [Disconnect, Fail(OUTCOME_UNKNOWN), Succeed]);
-    // The lost responses say nothing about the command, so its error stays an error.
+    // The lost responses do not concern the command, so its error is not turned into an unknown outcome.
     context.nodes.script(Method::Submit, [Fail(PAUSED)]);
     context.client().await.submit("a").await.is("error PAUSED");
 }

@@ -11,7 +11,7 @@ use std::{
 };
 use tempfile::TempDir;
 
-/// How much memory unpacking may take.
+/// The memory limit for decompression.
 const UNPACKING_KIB_MAX: u32 = 128 * 1024;
 
 /// A released version.
@@ -34,8 +34,8 @@ impl Release {
         }
     }
 
-    /// A file that `cargo xtask test` has built from the release's commit, such as `quorate`. If there is none, the test
-    /// is reported as skipped.
+    /// Returns the path of a file that `cargo xtask test` has built from the release's commit, such as
+    /// `quorate`. If the file is missing, reports the test as skipped and returns `None`.
     pub(crate) fn built(self, file: &str) -> Option<PathBuf> {
         let path = env::var_os("QUORATE_RELEASES").map(|all| Path::new(&all).join(self.commit()).join(file));
         let path = path.filter(|path| path.exists());
@@ -51,12 +51,12 @@ fn released(file: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(file)
 }
 
-/// A text that stands beside the archive.
+/// Reads a text file from `released/`, the directory that also holds the archives.
 pub(crate) fn text(file: &str) -> String {
     fs::read_to_string(released(file)).expect("it is in the repository")
 }
 
-/// Unpacks the archive into a folder of the test's own.
+/// Unpacks a release's archive into a new temporary directory.
 pub(crate) fn unpack(release: Release) -> TempDir {
     let folder = TempDir::with_prefix("quorate-compatibility-").expect("a temporary folder");
     let archive = released(&format!("{}.tar.lzma", release.commit()));

@@ -1,5 +1,5 @@
-//! The data directories that each release wrote, opened by the binary under test. `released/COMMIT.json` has
-//! the expected answers.
+//! Tests that the current binary opens the data directories that each release wrote. `released/COMMIT.json`
+//! has the expected answers.
 
 pub(crate) mod archive;
 mod cluster;
@@ -24,28 +24,28 @@ use tonic_types::StatusExt;
 const HOUR: Duration = Duration::from_secs(3600);
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-/// What a cluster answered when it was stopped.
+/// The answers that a released cluster gave just before it was stopped.
 #[derive(Deserialize)]
 pub(crate) struct Expected {
-    /// When it was stopped, in milliseconds since the Unix epoch.
+    /// When the cluster was stopped, in milliseconds since the Unix epoch.
     stopped_ms: u64,
     session: Session,
     queries: Vec<Query>,
     /// Commands to run in the directory of the first node, in order.
     #[serde(default)]
     calls: Vec<Call>,
-    /// What `group list` must tell of each group.
+    /// The fields that `group list` must report for each group.
     groups: Value,
-    /// What `group history` must tell, by group.
+    /// The fields that `group history` must report, by group name.
     histories: BTreeMap<String, Value>,
 }
 
-/// A command of a session, which was applied.
+/// A command that the released cluster applied in a session.
 #[derive(Deserialize)]
 struct Session {
     group: String,
     command: String,
-    /// The bytes of the message `Ticket`.
+    /// The encoded `Ticket` message, in hexadecimal.
     ticket_hex: String,
     reply: String,
 }
@@ -70,13 +70,14 @@ impl Expected {
         all.remove(cluster).expect("a cluster that was written")
     }
 
-    /// The time so long after the cluster was stopped, in milliseconds since the Unix epoch.
+    /// Returns the time at which `elapsed` has passed since the cluster was stopped, in milliseconds since
+    /// the Unix epoch.
     pub(crate) fn after(&self, passed: Duration) -> u64 {
         self.stopped_ms + u64::try_from(passed.as_millis()).expect("a few days")
     }
 }
 
-/// Whether all that was told then is told now. More may be.
+/// Whether `actual` contains everything in `recorded`. Its objects may have additional fields.
 fn holds(now: &Value, then: &Value) -> bool {
     match (now, then) {
         (Value::Object(now), Value::Object(then)) => {
@@ -93,7 +94,7 @@ fn assert_holds(now: &Value, then: &Value) {
     assert!(holds(now, then), "then:\n{then:#}\nnow:\n{now:#}");
 }
 
-/// Asks a node for what its own replica says, until that has caught up.
+/// Repeats a local query on one node until its replica has caught up and gives the recorded reply.
 async fn assert_replies(released: &Released, address: &str, Query { group, query, reply }: &Query) {
     wait::until(&format!("{group} at {address} replies {reply:?} to {query:?}"), || async {
         let output = released.quorate_at(address, &["query", group, query, "--consistency", "local"]);
@@ -102,8 +103,8 @@ async fn assert_replies(released: &Released, address: &str, Query { group, query
     .await;
 }
 
-/// Waits until every replica runs, with the snapshot that its folder held. None may have been replaced by a
-/// new one, which would get its data from others.
+/// Waits until every replica is running with at least the snapshot from its data directory. Asserts that no
+/// replica was replaced, because a new one would get its data from its peers.
 async fn assert_replicas_run(released: &Released, snapshots: &Snapshots) {
     wait::until("every replica runs", || async {
         let status = released.quorate(&["--output", "json", "node", "status"]).json();
@@ -124,7 +125,8 @@ async fn assert_replicas_run(released: &Released, snapshots: &Snapshots) {
     .await;
 }
 
-/// Everything that clients were told comes back, from each node.
+/// Asserts that every node gives the recorded replies, that the group list and histories match, and that the
+/// frozen group is still frozen.
 async fn assert_answers(released: &Released, expected: &Expected) {
     for query in &expected.queries {
         for address in released.addresses() {
@@ -140,14 +142,14 @@ async fn assert_answers(released: &Released, expected: &Expected) {
     assert!(frozen.stderr.contains("GROUP_FROZEN"), "{frozen:?}");
 }
 
-/// How often the timer has fired that was set ten minutes ahead.
+/// Returns how many times the recorded timer has fired. It was set ten minutes ahead.
 fn fired(released: &Released) -> usize {
     let noted = released.quorate(&["query", "demo/timers", "noted"]);
     assert_eq!(noted.code, 0, "{noted:?}");
     noted.stdout.lines().filter(|line| *line == "timer 7").count()
 }
 
-/// Submits the command of the session once more, as a client does whose answer was lost.
+/// Resubmits the session's command with its ticket, like a client whose reply was lost.
 async fn submit_again(released: &Released, session: &Session) -> Result<SubmitResponse, Box<Status>> {
     let digits: Vec<char> = session.ticket_hex.chars().collect();
     let bytes = digits.chunks(2).map(|byte| u8::from_str_radix(&String::from_iter(byte), 16));
@@ -172,7 +174,7 @@ async fn submit_again(released: &Released, session: &Session) -> Result<SubmitRe
     .await
 }
 
-/// A plugin that was built then is taken, and runs.
+/// Asserts that a plugin built with the release's toolchain can be uploaded, and runs.
 fn assert_takes_plugin(released: &Released) {
     for arguments in [
         &["plugin", "upload", "later/faulty@1", "plugins/faulty.wasm"][..],
@@ -185,7 +187,8 @@ fn assert_takes_plugin(released: &Released) {
     assert_eq!(released.quorate(&["query", "later/faulty", "get"]).stdout, "works\n");
 }
 
-/// A cluster of that time has no id, and gets one when all its nodes can read that.
+/// Waits until all data directories have the same cluster ID. A 0.1.0 cluster has no ID, and gets one once
+/// all of its nodes can read it.
 async fn assert_gets_id(released: &Released, cluster: &str) {
     wait::until("all folders have the id of the cluster", || async {
         let ids = released.cluster_ids(cluster);
@@ -194,7 +197,7 @@ async fn assert_gets_id(released: &Released, cluster: &str) {
     .await;
 }
 
-/// Idempotency keys, ranges, consumers and the archive give the recorded results.
+/// Asserts that idempotency keys, ranges, consumers and the backup archive give the recorded results.
 fn assert_calls(released: &Released, cluster: &str, expected: &Expected) {
     for Call { arguments, output } in &expected.calls {
         let found =
@@ -204,7 +207,7 @@ fn assert_calls(released: &Released, cluster: &str, expected: &Expected) {
     }
 }
 
-/// One finalization takes a cluster from any earlier release to the newest level and format.
+/// Asserts that one finalization takes a cluster from any earlier release to the newest level and format.
 async fn assert_finalizes(released: &Released) {
     assert_eq!(released.quorate(&["--output=json", "cluster", "version"]).json()["finalized"], false);
     let version = wait::until("the upgrade is finalized", async || {
@@ -243,7 +246,7 @@ async fn opens(release: Release, cluster: &str) {
     assert_eq!(answer, Some(Answer::Reply(expected.session.reply.clone().into())));
     released.stop_behind(0);
 
-    // What this version wrote behind it is there as well.
+    // The data that this version appended to the released data also survives a restart.
     released.start(cluster, expected.after(HOUR)).await;
     assert_answers(&released, &expected).await;
     wait::until("the timer has fired", || async {

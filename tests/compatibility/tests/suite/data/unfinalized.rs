@@ -1,4 +1,4 @@
-//! A cluster that came from 0.2.0, and runs 0.3.0 without having finalized that upgrade.
+//! Tests a cluster that was upgraded from 0.2.0 to 0.3.0, but has not finalized that upgrade.
 
 use super::{Expected, Release, Released, assert_answers, assert_finalizes};
 use quorate_end_to_end::binary;

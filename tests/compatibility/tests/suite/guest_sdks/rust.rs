@@ -1,4 +1,5 @@
-//! Plugins as people wrote them in Rust: they use every public item of the SDK and of its test harness.
+//! Plugins written against the released Rust SDK, which use every public item of the SDK and of its test
+//! harness.
 
 use quorate_guest::{
     Callback, Context, Group, Host, Level, Lifecycle, MemoryMachine, MemoryTimers, MemoryUpgrade, Pair,
@@ -8,7 +9,7 @@ use quorate_guest::{
 };
 use std::io::{self, BufRead, Read, Write};
 
-/// Keeps its last command in the store.
+/// A store machine that saves its last command in the store.
 #[derive(Default)]
 struct Stored;
 
@@ -78,7 +79,7 @@ impl Lifecycle for Stored {
 
 quorate_guest::export_store_machine!(Stored, lifecycle, timers, upgrade);
 
-/// Keeps its last command in a field.
+/// A memory machine that holds its last command in a field.
 struct Remembered(Vec<u8>);
 
 impl MemoryMachine for Remembered {

@@ -5,7 +5,7 @@
 use super::Upgrade;
 use std::path::Path;
 
-/// `T` stands for the tenant. Quotes group words.
+/// Commands that use each feature. `T` stands for the tenant, and quotes group words into one argument.
 const WRITES: &[&str] = &[
     "tenant create T",
     "tenant quota T --groups 20",
@@ -37,7 +37,7 @@ const WRITES: &[&str] = &[
     "backup create T.archive --tenant T --no-encryption",
 ];
 
-/// Commands that can be repeated, each with a part of its output.
+/// Repeatable commands that check the results, each with a substring of its expected output.
 const READS: &[(&str, &str)] = &[
     ("submit T/users --key ada --idempotency-key first 'merge ada 1' --output json", "\"repeated\":true"),
     ("query T/users --key ada 'get ada' --output json", "\"reply\":\"1\""),

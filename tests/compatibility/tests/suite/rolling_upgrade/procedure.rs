@@ -1,4 +1,4 @@
-//! The procedure of docs/operate/upgrade.md: forward, back, forward again, and finalize.
+//! Runs the procedure of `docs/operate/upgrade.md`: upgrade, roll back, upgrade again, and finalize.
 
 use super::{MACHINES, NODES, Upgrade, features};
 use crate::data::Release;

@@ -1,4 +1,4 @@
-//! A probe on a replica with the default limits.
+//! Runs the probe, a typed plugin for testing an SDK, on a replica with the default limits.
 
 use crate::components::unless_skipped;
 use bytes::Bytes;
