@@ -112,7 +112,7 @@ pub fn draw(charts: &[(Place, Chart)]) -> String {
     let size = (right.unsigned_abs(), bottom.unsigned_abs());
     let mut svg = String::new();
     draw_all(&SVGBackend::with_string(&mut svg, size).into_drawing_area(), charts)
-        .expect("a string takes everything");
+        .expect("drawing into a string does not fail");
     svg
 }
 
@@ -210,10 +210,10 @@ mod tests {
                 assert!(svg.contains(text), "{text:?} is missing: {svg}");
             }
             let drawn = |colour: &str| svg.matches(&format!("stroke=\"{colour}\"")).count();
-            assert_eq!((drawn("#0072B2"), drawn("#D55E00")), (3, 2), "one stands in the legend, too: {svg}");
+            assert_eq!((drawn("#0072B2"), drawn("#D55E00")), (3, 2), "the named curve also appears in the legend: {svg}");
             let marks =
                 ["#0072B2", "#D55E00"].map(|colour| svg.matches(&format!("fill=\"{colour}\"")).count());
-            assert_eq!(marks, [0, 4], "those of the second alone are marked: {svg}");
+            assert_eq!(marks, [0, 4], "only the second curve has markers: {svg}");
             assert!(svg.trim_end().ends_with("</svg>"), "{svg}");
         }
     }

@@ -55,7 +55,7 @@ pub fn still_offers(list: &str, facts: &BTreeSet<String>) {
     let missing: Vec<&str> = released.difference(facts).map(String::as_str).collect();
     assert!(
         missing.is_empty(),
-        "these were released and are gone or changed, which breaks those who use them ({}):\n  {}",
+        "these released facts were removed or changed, which breaks their users ({}):\n  {}",
         path.display(),
         missing.join("\n  ")
     );

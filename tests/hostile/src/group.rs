@@ -28,7 +28,7 @@ impl Group {
     ) -> Faulty<Self> {
         let disk = MemoryDisk::default();
         let start = ReplicaStart {
-            group: GroupInfo { id: GroupId(id), name: format!("acme/group-{id}").parse().expect("a name") },
+            group: GroupInfo { id: GroupId(id), name: format!("acme/group-{id}").parse().expect("the group name is valid") },
             ..disk.start(plugin, digest, limits.clone())
         };
         let memory = InMemoryReplica::open_on(start, disk).map_err(|fault| format!("opening: {fault}"))?;
@@ -66,9 +66,9 @@ impl Group {
 
     /// Runs the background work of the checkpoint in progress, and passes the result to the replica.
     pub(crate) fn prepare_checkpoint(&mut self) -> Faulty<()> {
-        let work = self.memory.replica.background_checkpoint().ok_or("no checkpoint is under way")?;
+        let work = self.memory.replica.background_checkpoint().ok_or("no checkpoint is in progress")?;
         let prepared = work.run().map_err(|fault| format!("in the background: {fault}"))?;
-        self.memory.replica.checkpoint_prepared(prepared).map_err(|fault| format!("handing back: {fault}"))
+        self.memory.replica.checkpoint_prepared(prepared).map_err(|fault| format!("delivering a prepared checkpoint: {fault}"))
     }
 
     pub(crate) fn take_over(&mut self, checkpoint: u64) -> Faulty<Option<CheckpointResult>> {
@@ -88,13 +88,13 @@ impl Group {
     }
 
     pub(crate) fn tell(&mut self, event: &LifecycleEvent) -> Faulty<Callback> {
-        self.memory.tell(event).map_err(|fault| format!("telling: {fault}"))
+        self.memory.tell(event).map_err(|fault| format!("running a callback: {fault}"))
     }
 
     /// Reopens the replica from its disk, and replays the log entries that follow the stored state.
     pub(crate) fn restart(&mut self) -> Faulty<()> {
-        self.memory.reopen().map_err(|fault| format!("opening again: {fault}"))?;
-        self.memory.catch_up().map(drop).map_err(|fault| format!("applying again: {fault}"))
+        self.memory.reopen().map_err(|fault| format!("reopening: {fault}"))?;
+        self.memory.catch_up().map(drop).map_err(|fault| format!("replaying the log: {fault}"))
     }
 
     pub(crate) fn applied(&self) -> &AppliedPoint {

@@ -43,7 +43,7 @@ fn counter() -> Guest {
 fn compiled(engine: &Engine) -> &'static [Arc<CompiledPlugin>; 2] {
     static PLUGINS: OnceLock<[Arc<CompiledPlugin>; 2]> = OnceLock::new();
     PLUGINS.get_or_init(|| {
-        [keeper(), counter()].map(|guest| engine.compile(&guest.bytes()).expect("a healthy plugin"))
+        [keeper(), counter()].map(|guest| engine.compile(&guest.bytes()).expect("a healthy plugin compiles"))
     })
 }
 

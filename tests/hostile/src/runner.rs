@@ -42,7 +42,7 @@ pub fn run(case: &Case) -> Result<(), String> {
             Expectation::Refused { is, says } => refused(engine, &case.component, *is, says),
             Expectation::Contained { limits, steps } => contained(engine, &case.component, limits, steps),
         };
-        let undisturbed = neighbour.join().map_err(|_| "the neighbour's thread ended".to_owned())?;
+        let undisturbed = neighbour.join().map_err(|_| "the neighbor's thread panicked".to_owned())?;
         ran.and(undisturbed).and_then(|()| neighbour::run(engine))
     })
 }
@@ -53,7 +53,7 @@ fn refused(
     is: fn(&quorate_machine::PluginRefusal) -> bool,
     says: &str,
 ) -> Result<(), String> {
-    let Err(refusal) = engine.compile(component) else { return Err("it was accepted".into()) };
+    let Err(refusal) = engine.compile(component) else { return Err("the component was accepted".into()) };
     let message = refusal.to_string();
     check_message(&message)?;
     if !is(&refusal) {
@@ -179,7 +179,7 @@ fn check_failure(failure: Option<&str>, expected: Result<(), &'static str>) -> R
             check_message(message)?;
             if message.contains(says) { Ok(()) } else { Err(format!("it failed so: {}", short(message))) }
         }
-        (Some(message), Ok(())) => Err(format!("it failed: {}", short(message))),
+        (Some(message), Ok(())) => Err(format!("the step failed: {}", short(message))),
         (None, Err(says)) => Err(format!("it did not fail with \"{says}\"")),
     }
 }
@@ -202,7 +202,7 @@ fn check_call(call: &Call, expected: &Expected) -> Result<(), String> {
     let counts = [("events", call.events.len(), expected.events), ("lines", call.logs.len(), expected.logs)];
     for (what, found, expected) in counts {
         if expected.is_some_and(|expected| expected != found) {
-            return Err(format!("it made {found} {what}"));
+            return Err(format!("the call produced {found} {what}"));
         }
     }
     Ok(())

@@ -67,10 +67,10 @@ impl Load {
             }
             times
         });
-        let mut file = File::create(folder.join("synced")).expect("a file of the bench's own");
+        let mut file = File::create(folder.join("synced")).expect("the probe file is created");
         let sync = move || {
             let begun = Instant::now();
-            file.write_all(&[7; SYNCED_BYTES]).and_then(|()| file.sync_data()).expect("room");
+            file.write_all(&[7; SYNCED_BYTES]).and_then(|()| file.sync_data()).expect("the probe write succeeds");
             let took = begun.elapsed();
             thread::sleep(SYNC_PAUSE);
             took
@@ -93,9 +93,9 @@ impl Load {
         let cores = self.processes.iter().zip(&self.cpu).map(used);
         let cores = cores.map(|used| format!("{:.2}", ratio(used, took))).collect();
         Measured {
-            commands: self.commands.await.expect("it does not panic"),
-            syncs: self.syncs.join().expect("it does not panic"),
-            late: self.late.join().expect("it does not panic"),
+            commands: self.commands.await.expect("the command task does not panic"),
+            syncs: self.syncs.join().expect("the disk probe does not panic"),
+            late: self.late.join().expect("the scheduling probe does not panic"),
             cores,
         }
     }

@@ -208,7 +208,7 @@ fn a_program_of_the_released_client_compiles() {
     is_error::<ClientError>();
     is_stream::<Watch>();
     runs_as_a_task(connect());
-    let client = Client::lazy(["10.0.0.1:7300"], ClientConfig::default()).expect("an address");
+    let client = Client::lazy(["10.0.0.1:7300"], ClientConfig::default()).expect("the address is valid");
     runs_as_a_task(use_groups(client.clone()));
     runs_as_a_task(use_sessions(client.clone()));
     runs_as_a_task(use_plugins(client.clone()));
@@ -220,6 +220,6 @@ fn a_program_of_the_released_client_compiles() {
     runs_as_a_task(read_audit_log(client));
     is_value::<(Audited, LimitMax, Quotas, UnnamedClient)>();
     let _: fn(&tonic::Status) -> bool = never_processed;
-    let error = Client::lazy(["no address"], ClientConfig::default()).expect_err("it is none");
+    let error = Client::lazy(["no address"], ClientConfig::default()).expect_err("the address is invalid");
     assert!(!tell(error), "nothing was sent");
 }

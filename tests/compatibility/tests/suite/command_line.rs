@@ -84,6 +84,6 @@ fn every_command_takes_the_arguments_that_it_took() {
     still_offers(LIST, &found.facts);
     for (command, argument) in found.needed {
         let breaks = is_released(LIST, &command) && !is_released(LIST, &argument);
-        assert!(!breaks, "{argument} must be given, and those who call the command today do not");
+        assert!(!breaks, "{argument} is a new required argument, which breaks existing uses of the command");
     }
 }

@@ -31,7 +31,7 @@ fn keys(file: &Table) -> Vec<(String, String)> {
 }
 
 fn section<'a>(file: &'a mut Table, name: &str) -> &'a mut Table {
-    file.get_mut(name).and_then(Value::as_table_mut).expect("a section of the list")
+    file.get_mut(name).and_then(Value::as_table_mut).expect("the section is in the list")
 }
 
 /// Returns a valid string value for a key that differs from the value in the list.
@@ -50,7 +50,7 @@ fn other_text(key: &str) -> &'static str {
 #[test]
 fn every_released_key_is_read() {
     let whole = released();
-    let unchanged = told(&whole).expect("a key of the list is not known any more");
+    let unchanged = told(&whole).expect("every released key is still known");
     for text in ["released", "/etc/data", "0.0.0.0:7300", "one.example:7300"] {
         assert!(unchanged.contains(text), "{text} is not read: {unchanged}");
     }
@@ -71,7 +71,7 @@ fn every_released_key_is_read() {
             other => panic!("{name}.{key} is {other:?}"),
         }
         let changed = told(&changed).unwrap_or_else(|error| panic!("{name}.{key}: {error}"));
-        assert_ne!(changed, unchanged, "{name}.{key} changes nothing");
+        assert_ne!(changed, unchanged, "{name}.{key} has no effect");
     }
 }
 
@@ -82,7 +82,7 @@ fn every_released_key_keeps_its_default() {
     for (name, key) in keys(&whole).into_iter().filter(|(_, key)| has_default(key)) {
         let mut without = whole.clone();
         let default = section(&mut without, &name).remove(&key);
-        assert_eq!(told(&without), told(&whole), "{name}.{key} was {default:?} when it was left out");
+        assert_eq!(told(&without), told(&whole), "the released default of {name}.{key} is {default:?}");
     }
 }
 

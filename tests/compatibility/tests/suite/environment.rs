@@ -13,9 +13,9 @@ fn quorate(arguments: &[&str], variables: &[(&str, &Path)]) -> Command {
 
 #[tokio::test]
 async fn quorate_server_names_the_nodes_that_commands_talk_to() {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port of the test's own");
-    listener.set_nonblocking(true).expect("a socket of the test's own");
-    let address = listener.local_addr().expect("it has an address").to_string();
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    listener.set_nonblocking(true).expect("the listener becomes non-blocking");
+    let address = listener.local_addr().expect("the listener has an address").to_string();
     let variables = [("QUORATE_SERVER", Path::new(&address))];
     // The command exits on its own if no node answers.
     let mut command = quorate(&["node", "list"], &variables).spawn().expect("the binary can be started");
@@ -23,22 +23,22 @@ async fn quorate_server_names_the_nodes_that_commands_talk_to() {
         listener.accept().map(drop).map_err(|error| error.to_string())
     })
     .await;
-    command.kill().and_then(|()| command.wait()).expect("a process of the test's own");
+    command.kill().and_then(|()| command.wait()).expect("the command can be killed");
 }
 
 #[test]
 fn building_a_plugin_heeds_where_its_compiler_and_the_cache_are() {
-    let folder = TempDir::with_prefix("quorate-compatibility-").expect("a temporary folder");
+    let folder = TempDir::with_prefix("quorate-compatibility-").expect("a temporary directory");
     let path = |name: &str| folder.path().join(name);
-    fs::create_dir_all(path("sdk/bin")).expect("a folder of the test's own");
+    fs::create_dir_all(path("sdk/bin")).expect("the directory is created");
     let compiler = path("sdk/bin/clang");
-    fs::write(&compiler, "#!/bin/sh\n: > \"$0.called\"\nexit 1\n").expect("a file of the test's own");
-    fs::set_permissions(&compiler, fs::Permissions::from_mode(0o755)).expect("a file of the test's own");
+    fs::write(&compiler, "#!/bin/sh\n: > \"$0.called\"\nexit 1\n").expect("the compiler stub is written");
+    fs::set_permissions(&compiler, fs::Permissions::from_mode(0o755)).expect("the compiler stub becomes executable");
     fs::write(path("quorate.toml"), "[plugin]\nname = 'a'\nlanguage = 'c'\n")
-        .expect("a file of the test's own");
+        .expect("the manifest is written");
 
     let (home, cache, sdk) = (path("home"), path("cache"), path("sdk"));
-    let build = ["plugin", "build", folder.path().to_str().expect("a text")];
+    let build = ["plugin", "build", folder.path().to_str().expect("the path is UTF-8")];
     for (variables, kept) in [
         (&[("HOME", &*home), ("WASI_SDK_PATH", &*sdk)][..], home.join(".cache/quorate")),
         (&[("HOME", &*home), ("XDG_CACHE_HOME", &*cache)][..], cache.join("quorate")),
@@ -61,7 +61,7 @@ fn both_programs_read_the_token_and_the_ca_file_from_the_environment() {
         gateway.args(["import", &address]).env_clear();
         for mut command in [quorate(&["node", "list"], &[]), gateway] {
             let output =
-                command.args(["--server", &address]).env(variable, value).output().expect("it starts");
+                command.args(["--server", &address]).env(variable, value).output().expect("the program starts");
             let errors = String::from_utf8_lossy(&output.stderr);
             assert!(!output.status.success() && errors.contains(named), "{command:?}: {errors}");
         }
@@ -71,7 +71,7 @@ fn both_programs_read_the_token_and_the_ca_file_from_the_environment() {
 #[test]
 fn backups_read_the_name_of_the_key_file_from_the_environment() {
     let variables = [("QUORATE_BACKUP_KEY_FILE", Path::new("/no/backup.key"))];
-    let output = quorate(&["backup", "list", "/no/archive"], &variables).output().expect("it starts");
+    let output = quorate(&["backup", "list", "/no/archive"], &variables).output().expect("the program starts");
     assert!(String::from_utf8_lossy(&output.stderr).contains("/no/backup.key"), "{output:?}");
 }
 

@@ -36,7 +36,7 @@ fn every_released_reason_is_still_one() {
     };
     for (name, text) in released {
         assert_eq!(name, text, "the text of a reason was changed");
-        assert!(reason::ALL.contains(&name), "{name} was released, and is no reason any more");
+        assert!(reason::ALL.contains(&name), "the released reason {name} is missing from `reason::ALL`");
     }
 }
 

@@ -259,7 +259,7 @@ fn arguments(command: &str) -> Vec<&str> {
 }
 
 async fn until_exit_code(code: i32, command: &str, run: impl Fn() -> Output) -> Output {
-    wait::until(&format!("{command} ends with {code}"), || async {
+    wait::until(&format!("{command} exits with {code}"), || async {
         let output = run();
         if output.code == code { Ok(output) } else { Err(format!("{output:?}")) }
     })
@@ -287,7 +287,7 @@ fn watch(released: &Released, facts: &mut BTreeSet<String>) {
         while !watch.is_finished() {
             released.quorate(&["submit", "later/faulty", "emit topic payload"]);
         }
-        watch.join().expect("it does not panic")
+        watch.join().expect("the watch thread does not panic")
     });
     add_printed(command, &printed(&watched), facts);
 }
@@ -376,15 +376,15 @@ async fn commands_that_run_nodes_print_the_fields_that_they_printed() {
     let command = format!("dev --listen {}", ADDRESSES[0]);
     let mut dev = start(&released, &command);
     let mut line = String::new();
-    let read = BufReader::new(dev.stdout.take().expect("it is piped")).read_line(&mut line);
-    dev.kill().and_then(|()| dev.wait()).expect("a process of the test's own");
-    read.expect("it prints a line when it runs");
+    let read = BufReader::new(dev.stdout.take().expect("stdout is piped")).read_line(&mut line);
+    dev.kill().and_then(|()| dev.wait()).expect("`quorate dev` can be killed");
+    read.expect("`quorate dev` prints a line once it is running");
     add_printed(&command, &line, &mut facts);
 
     let input = concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.lock");
     let command = format!("demo --plugins plugins --input {input} --increments 2000 --keep");
-    let output = start(&released, &command).wait_with_output().expect("it ends");
-    assert!(output.status.success(), "it ended with {}", output.status);
+    let output = start(&released, &command).wait_with_output().expect("the demo exits");
+    assert!(output.status.success(), "the demo exited with {}", output.status);
     add_printed(&command, &String::from_utf8_lossy(&output.stdout), &mut facts);
     still_offers("json-output-of-nodes", &facts);
 }

@@ -26,7 +26,7 @@ impl Types {
     fn read() -> Self {
         let descriptors = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
         let mut types = Self::default();
-        for file in FileDescriptorSet::decode(&descriptors[..]).expect("they were just written").file {
+        for file in FileDescriptorSet::decode(&descriptors[..]).expect("the build script wrote valid descriptors").file {
             let package = file.package().to_owned();
             for message in file.message_type {
                 types.add(&package, message);

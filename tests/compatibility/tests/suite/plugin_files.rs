@@ -13,13 +13,13 @@ const UNKNOWN: &str = "no-such-word";
 
 /// Returns the valid words that an error message lists.
 fn expected(error: &str) -> Vec<&str> {
-    let (_, list) = error.split_once("expected ").unwrap_or_else(|| panic!("no words are listed: {error}"));
+    let (_, list) = error.split_once("expected ").unwrap_or_else(|| panic!("the error lists no valid words: {error}"));
     list.lines().next().unwrap_or_default().split('`').skip(1).step_by(2).collect()
 }
 
 fn ask(place: &str, arguments: &[&Path], file: &Path, text: &str, facts: &mut BTreeSet<String>) {
-    fs::write(file, text).expect("a file of the test's own");
-    let arguments: Vec<&str> = arguments.iter().map(|path| path.to_str().expect("text")).collect();
+    fs::write(file, text).expect("the file is written");
+    let arguments: Vec<&str> = arguments.iter().map(|path| path.to_str().expect("the path is UTF-8")).collect();
     let output = quorate("", &arguments, "");
     assert!(output.stderr.contains(UNKNOWN), "{text}: {output:?}");
     facts.extend(expected(&output.stderr).into_iter().map(|word| format!("{place} {word}")));
@@ -27,7 +27,7 @@ fn ask(place: &str, arguments: &[&Path], file: &Path, text: &str, facts: &mut BT
 
 #[test]
 fn the_files_of_a_plugin_know_the_words_that_they_knew() {
-    let folder = TempDir::with_prefix("quorate-compatibility-").expect("a temporary folder");
+    let folder = TempDir::with_prefix("quorate-compatibility-").expect("a temporary directory");
     let (file, script) = (folder.path().join("quorate.toml"), folder.path().join("tests.toml"));
     let build = [Path::new("plugin"), Path::new("build"), folder.path()];
     // The script is parsed first, so the plugin argument does not have to be a valid plugin.

@@ -78,7 +78,7 @@ async fn catalogs_are_equal(cluster: &Cluster) {
         for node in 1..=3 {
             let status = cluster.status(node).await?;
             let own = status.replicas.into_iter().find(|replica| replica.group == 0);
-            replicas.push(own.ok_or("it has none")?);
+            replicas.push(own.ok_or("the node has no catalog replica")?);
         }
         let (first, last) = (replicas[0].applied, replicas[0].log_last);
         let is_even = first == last && replicas.iter().all(|replica| replica.applied == first);
@@ -108,7 +108,7 @@ async fn a_released_cluster_is_upgraded_under_load_and_can_go_back_until_all_nod
 
     for (node, binary) in [(3, &new), (1, &new), (3, &released), (1, &released), (2, &new), (3, &new)] {
         change(&mut cluster, node, binary, &told).await;
-        assert_eq!(ids(&cluster), [None, None, None], "a node could not go back");
+        assert_eq!(ids(&cluster), [None, None, None], "a cluster ID would prevent a rollback");
     }
     catalogs_are_equal(&cluster).await;
     change(&mut cluster, 1, &new, &told).await;

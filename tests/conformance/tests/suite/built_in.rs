@@ -94,7 +94,7 @@ fn does_as_its_source(name: &str, requests: &Requests) {
     let built_in = compiled(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(&file));
     let now = behaviour(&component(&format!("{name}.wasm")), requests);
     for (built_in, now) in behaviour(&built_in, requests).iter().zip(&now) {
-        assert_eq!(built_in, now, "{file} is not what its source says: run `cargo xtask components`");
+        assert_eq!(built_in, now, "{file} behaves differently from its source: run `cargo xtask components`");
     }
 }
 

@@ -14,6 +14,6 @@ pub(crate) fn passes(language: &str, name: &str) {
     commands.retain(|command| command.len() <= COMMAND_BYTES_MAX);
     let report = check_determinism(subject.plugin, subject.digest, &commands)
         .unwrap_or_else(|failure| panic!("{language}-{name}: {failure}"));
-    assert_eq!(report.commands, commands.len(), "no fuel was left for some");
+    assert_eq!(report.commands, commands.len(), "the check ran out of fuel before the last command");
     assert!(report.replied > 20 && report.rejected > 5, "{report:?}");
 }

@@ -16,7 +16,7 @@ fn follows(name: &str) {
     for (subject, what) in [(now, format!("plugins/{name}")), (built_in_now, built_in)] {
         if let Err(failures) = quorate_script::run(&subject, &script) {
             let failures: Vec<String> = failures.iter().map(ToString::to_string).collect();
-            panic!("{what} departs from its script:\n{}", failures.join("\n"));
+            panic!("{what} fails its script:\n{}", failures.join("\n"));
         }
     }
 }

@@ -235,7 +235,7 @@ fn run(what: &str, fuzz: &Fuzz, seeds: u64) -> BTreeMap<String, u64> {
 #[track_caller]
 fn assert_met(met: &BTreeMap<String, u64>, expected: &[&str]) {
     let missing: Vec<_> = expected.iter().filter(|what| !met.contains_key(**what)).collect();
-    assert!(missing.is_empty(), "{missing:?} of {met:?}");
+    assert!(missing.is_empty(), "{missing:?} did not occur in {met:?}");
 }
 
 /// The actions that histories perform on both store machines and memory machines.
@@ -287,7 +287,7 @@ fn a_query_on_an_apply_instance_would_be_noticed() {
     for (what, fuzz) in all {
         for seed in 0..SEEDS {
             let noticed = fuzz.run_with_queries_on_the_apply_instance(seed).err();
-            let noticed = noticed.unwrap_or_else(|| panic!("{what}, seed {seed}: nothing was noticed"));
+            let noticed = noticed.unwrap_or_else(|| panic!("{what}, seed {seed}: no divergence was detected"));
             assert!(
                 noticed.contains("made of entry") || noticed.contains("gave different outcomes"),
                 "{what}: {noticed}"

@@ -45,9 +45,9 @@ pub(crate) fn is_that_of_the_host(language: &str) {
             let numbers: Vec<String> = drawn.chunks(8).map(number).collect();
             assert!(
                 numbers.iter().any(|number| number == found),
-                "{command}: {found} is none of those of its position"
+                "{command}: {found} is not among the host's random numbers for its position"
             );
-            assert!(numbers.iter().any(|number| number.len() > 17), "numbers that a double cannot hold");
+            assert!(numbers.iter().any(|number| number.len() > 17), "some numbers must be too large for a double");
         }
     }
 }

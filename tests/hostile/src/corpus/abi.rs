@@ -15,7 +15,7 @@ const LIFT_END: &str = r#"(realloc (func $libc "realloc"))))"#;
 fn allocator(body: &str) -> Vec<u8> {
     let text = Guest::store().text();
     let begin = "(result i32) (local $ptr i32)";
-    assert!(text.contains(begin), "the kit has another allocator");
+    assert!(text.contains(begin), "the allocator of `Guest` has changed");
     wat(&text.replacen(begin, &format!("{begin} {body}"), 1))
 }
 
@@ -24,7 +24,7 @@ fn allocator(body: &str) -> Vec<u8> {
 fn clean_up(body: &str) -> Vec<u8> {
     let guest = Guest::store().module(&format!(r#"(func (export "clean-up") (param i32) {body})"#));
     let text = guest.text();
-    let lifted = text.find(r#"(canon lift (core func $main "apply")"#).expect("the kit lifts apply");
+    let lifted = text.find(r#"(canon lift (core func $main "apply")"#).expect("`Guest` lifts `apply`");
     let (before, after) = text.split_at(lifted);
     let cleaned = r#"(realloc (func $libc "realloc")) (post-return (func $main "clean-up"))))"#;
     wat(&format!("{before}{}", after.replacen(LIFT_END, cleaned, 1)))

@@ -40,7 +40,7 @@ fn push_length(bytes: &mut Vec<u8>, mut length: usize) {
 /// Returns a component whose only import has these bytes as its name, even if they are not a valid name.
 fn import_named(name: &[u8; 7]) -> Vec<u8> {
     let mut bytes = wat(r#"(component (import "badname" (func)))"#);
-    let at = bytes.windows(7).position(|window| window == b"badname").expect("it is there");
+    let at = bytes.windows(7).position(|window| window == b"badname").expect("the placeholder name is in the binary");
     bytes[at..at + 7].copy_from_slice(name);
     bytes
 }

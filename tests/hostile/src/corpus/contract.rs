@@ -6,7 +6,7 @@ use quorate_guests::{Guest, wat};
 /// Returns a store machine with `from` replaced by `to` in its text.
 fn changed(from: &str, to: &str) -> Vec<u8> {
     let text = Guest::store().text();
-    assert!(text.contains(from), "the kit does not write {from}");
+    assert!(text.contains(from), "the text of `Guest` does not contain {from}");
     wat(&text.replace(from, to))
 }
 

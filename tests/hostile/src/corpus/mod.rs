@@ -36,21 +36,21 @@ macro_rules! topics {
 }
 
 topics! {
-    abi: "The rules between a component and its host, broken";
-    background: "Saves and loads in checkpoints that are prepared in the background";
-    binaries: "Bytes that are no component, and what plugins may not have";
+    abi: "Violations of the component ABI";
+    background: "Saves and loads in background checkpoints";
+    binaries: "Invalid binaries and forbidden features";
     callbacks: "Callbacks and queries";
-    compiling: "Small components that would keep a compiler busy, or unfold to something huge";
-    contract: "Components that are not of this contract";
-    determinism: "The doors by which replicas could come to differ";
-    floods: "Too much of what leaves a plugin";
-    loops: "What never comes to an end";
-    memory: "Memory and tables without end";
-    snapshots: "Snapshots that lie, flood or break";
-    start: "What goes wrong before the first call";
-    stores: "The store, filled and asked too much";
+    compiling: "Small components that compile slowly or expand to a huge size";
+    contract: "Components that do not conform to the plugin contract";
+    determinism: "Sources of nondeterminism";
+    floods: "Floods of logs, events, replies and host calls";
+    loops: "Endless loops and recursion";
+    memory: "Unbounded memories and tables";
+    snapshots: "Incorrect, oversized and failing snapshots";
+    start: "Failures during instantiation";
+    stores: "Abuse of the store";
     timers: "Timers";
-    upgrades: "New versions that do not want the state of the one before, or too much of it";
+    upgrades: "Upgrades with failing or unbounded migrations";
 }
 
 /// Instructions that return an empty reply.

@@ -33,7 +33,7 @@ fn both(name: [&'static str; 2], body: &str, steps: fn() -> Vec<Step>) -> [Case;
         .map(|(guest, name)| contained(name, &guest, steps()))
         .collect::<Vec<_>>()
         .try_into()
-        .unwrap_or_else(|_| unreachable!("there are two kinds"))
+        .unwrap_or_else(|_| unreachable!("there are two kinds of machine"))
 }
 
 pub(super) fn cases() -> Vec<Case> {

@@ -16,10 +16,10 @@ fn a_plugin_that_is_cut_anywhere_is_refused() {
     let whole = Guest::memory().bytes();
     // Stop before the trailing name section, because the plugin is valid without it.
     let names =
-        whole.windows(14).rposition(|window| window == b"component-name").expect("the kit names things");
+        whole.windows(14).rposition(|window| window == b"component-name").expect("the guest has a name section");
     for end in (0..names - 4).step_by(whole.len() / PIECES) {
-        let refusal = engine.compile(&whole[..end]).expect_err("a part is no plugin").to_string();
-        assert!(!refusal.chars().any(char::is_control), "cut at {end}: {refusal:?}");
+        let refusal = engine.compile(&whole[..end]).expect_err("a truncated plugin is invalid").to_string();
+        assert!(!refusal.chars().any(char::is_control), "truncated at {end}: {refusal:?}");
     }
 }
 

@@ -12,7 +12,7 @@ const CASES_MIN: usize = 40;
 fn cases(topic: &str) -> &'static [Case] {
     static CASES: [OnceLock<Vec<Case>>; corpus::TOPICS.len()] =
         [const { OnceLock::new() }; corpus::TOPICS.len()];
-    let place = corpus::TOPICS.iter().position(|one| one.name == topic).expect("a topic of the corpus");
+    let place = corpus::TOPICS.iter().position(|one| one.name == topic).expect("the topic is in the corpus");
     CASES[place].get_or_init(corpus::TOPICS[place].cases)
 }
 
@@ -21,7 +21,7 @@ fn run(topic: &str) {
         .iter()
         .filter_map(|case| runner::run(case).err().map(|why| format!("{}: {why}", case.name)))
         .collect();
-    assert!(failures.is_empty(), "{} of {topic} went wrong:\n{}", failures.len(), failures.join("\n"));
+    assert!(failures.is_empty(), "{} cases of {topic} failed:\n{}", failures.len(), failures.join("\n"));
 }
 
 macro_rules! topics {

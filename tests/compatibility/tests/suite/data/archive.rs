@@ -53,22 +53,22 @@ fn released(file: &str) -> PathBuf {
 
 /// Reads a text file from `released/`, the directory that also holds the archives.
 pub(crate) fn text(file: &str) -> String {
-    fs::read_to_string(released(file)).expect("it is in the repository")
+    fs::read_to_string(released(file)).expect("the file is in the repository")
 }
 
 /// Unpacks a release's archive into a new temporary directory.
 pub(crate) fn unpack(release: Release) -> TempDir {
-    let folder = TempDir::with_prefix("quorate-compatibility-").expect("a temporary folder");
+    let folder = TempDir::with_prefix("quorate-compatibility-").expect("a temporary directory");
     let archive = released(&format!("{}.tar.lzma", release.commit()));
-    let packed = BufReader::new(File::open(archive).expect("it is in the repository"));
-    let mut unpacked = LzmaReader::new_mem_limit(packed, UNPACKING_KIB_MAX, None).expect("it is LZMA");
+    let packed = BufReader::new(File::open(archive).expect("the archive is in the repository"));
+    let mut unpacked = LzmaReader::new_mem_limit(packed, UNPACKING_KIB_MAX, None).expect("the archive is valid LZMA");
     let mut tar = Command::new("tar")
         .args(["-x", "-C"])
         .arg(folder.path())
         .stdin(Stdio::piped())
         .spawn()
-        .expect("there is tar, as on every Debian");
-    io::copy(&mut unpacked, &mut tar.stdin.take().expect("it is piped")).expect("tar reads all");
-    assert!(tar.wait().expect("tar ends").success());
+        .expect("tar is installed");
+    io::copy(&mut unpacked, &mut tar.stdin.take().expect("stdin is piped")).expect("tar reads its whole input");
+    assert!(tar.wait().expect("tar exits").success());
     folder
 }

@@ -44,7 +44,7 @@ fn names(folder: &Path) -> Vec<String> {
 
 /// Returns the cluster ID in a data directory's identity file, if it has one.
 pub(crate) fn cluster_id(data: &Path) -> Option<String> {
-    let identity = fs::read_to_string(data.join("identity")).expect("each folder has one");
+    let identity = fs::read_to_string(data.join("identity")).expect("every data directory has an identity file");
     identity.lines().find_map(|line| Some(line.strip_prefix("cluster-id = ")?.to_owned()))
 }
 
@@ -85,7 +85,7 @@ impl Released {
             let folder = self.node(cluster, node).join("data/snapshots");
             for group in names(&folder) {
                 for snapshot in names(&folder.join(&group)) {
-                    let (index, _) = snapshot.split_once('-').expect("an index and a term");
+                    let (index, _) = snapshot.split_once('-').expect("a snapshot's name has an index and a term");
                     let known = newest.entry((node as u64, number(&group))).or_default();
                     *known = number(index).max(*known);
                 }
@@ -97,7 +97,7 @@ impl Released {
     /// Starts one node of `cluster`, with its clock starting at `time_ms`.
     fn spawn(&self, cluster: &str, number: usize, time_ms: u64) -> Child {
         let folder = self.node(cluster, number);
-        let log = File::options().create(true).append(true).open(folder.join("log")).expect("a file");
+        let log = File::options().create(true).append(true).open(folder.join("log")).expect("the log file opens");
         let mut node = Command::new(&self.binary);
         // The node stops when its standard input closes, so it cannot outlive this process.
         node.args(["serve", "--stop-with-input", "--config"]).arg(folder.join("node.toml"));
@@ -157,8 +157,8 @@ impl Released {
             assert!(sent.success(), "SIGTERM could not be sent");
         }
         for node in &mut stopped {
-            let status = node.wait().expect("a process of the test's own");
-            assert!(status.success(), "a node ended with {status}");
+            let status = node.wait().expect("the node exits");
+            assert!(status.success(), "a node exited with {status}");
         }
     }
 }

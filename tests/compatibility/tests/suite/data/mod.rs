@@ -66,14 +66,14 @@ struct Call {
 impl Expected {
     pub(crate) fn of(release: Release, cluster: &str) -> Self {
         let text = archive::text(&format!("{}.json", release.commit()));
-        let mut all: BTreeMap<String, Self> = serde_json::from_str(&text).expect("it is in this form");
-        all.remove(cluster).expect("a cluster that was written")
+        let mut all: BTreeMap<String, Self> = serde_json::from_str(&text).expect("the expected answers are valid JSON");
+        all.remove(cluster).expect("the release has recorded this cluster")
     }
 
     /// Returns the time at which `elapsed` has passed since the cluster was stopped, in milliseconds since
     /// the Unix epoch.
     pub(crate) fn after(&self, passed: Duration) -> u64 {
-        self.stopped_ms + u64::try_from(passed.as_millis()).expect("a few days")
+        self.stopped_ms + u64::try_from(passed.as_millis()).expect("the duration fits in u64")
     }
 }
 
@@ -110,7 +110,7 @@ async fn assert_replicas_run(released: &Released, snapshots: &Snapshots) {
         let status = released.quorate(&["--output", "json", "node", "status"]).json();
         let nodes = status["nodes"].as_array().into_iter().flatten();
         let replicas: Vec<&Value> = nodes.filter_map(|node| node["replicas"].as_array()).flatten().collect();
-        assert!(replicas.iter().all(|replica| replica["evidence"].is_null()), "one was replaced: {status:#}");
+        assert!(replicas.iter().all(|replica| replica["evidence"].is_null()), "a replica was replaced: {status:#}");
         let has = |replica: &Value, node: u64, group: u64, index: u64| {
             replica["node"] == node
                 && replica["group"] == group
@@ -160,7 +160,7 @@ async fn submit_again(released: &Released, session: &Session) -> Result<SubmitRe
         ticket: Some(ticket.expect("a ticket")),
         ..Default::default()
     };
-    wait::until("the leader takes the command", || async {
+    wait::until("the leader accepts the command", || async {
         let described = released.quorate(&["--output", "json", "group", "describe", &session.group]).json();
         let leader = described["leader_node"].as_u64().and_then(|node| usize::try_from(node).ok());
         let address = ADDRESSES[leader.ok_or("there is no leader")? - 1];
@@ -226,7 +226,7 @@ async fn opens(release: Release, cluster: &str) {
     let expected = Expected::of(release, cluster);
     let mut released = Released::unpack(release).await;
     let snapshots = released.snapshots(cluster);
-    assert!(!snapshots.is_empty(), "the folders have snapshots");
+    assert!(!snapshots.is_empty(), "the data directories have snapshots");
     let ids = released.cluster_ids(cluster);
     assert!(ids.iter().all(|id| id.is_none() == (release == Release::V0_1)), "{ids:?}");
 
@@ -239,9 +239,9 @@ async fn opens(release: Release, cluster: &str) {
         tenants::assert_restrictions(&released, cluster).await;
     }
     assert_answers(&released, &expected).await;
-    assert_eq!(fired(&released), 0, "the timer fired before its time");
+    assert_eq!(fired(&released), 0, "the timer fired early");
     let again = submit_again(&released, &expected.session).await.expect("the session is open");
-    assert!(again.repeated, "it was applied twice: {again:?}");
+    assert!(again.repeated, "the command was applied twice: {again:?}");
     let answer = again.outcome.and_then(|outcome| outcome.result);
     assert_eq!(answer, Some(Answer::Reply(expected.session.reply.clone().into())));
     released.stop_behind(0);
@@ -250,7 +250,7 @@ async fn opens(release: Release, cluster: &str) {
     released.start(cluster, expected.after(HOUR)).await;
     assert_answers(&released, &expected).await;
     wait::until("the timer has fired", || async {
-        if fired(&released) == 1 { Ok(()) } else { Err("it has not".to_owned()) }
+        if fired(&released) == 1 { Ok(()) } else { Err("the timer has not fired".to_owned()) }
     })
     .await;
     assert_calls(&released, cluster, &expected);
@@ -259,13 +259,13 @@ async fn opens(release: Release, cluster: &str) {
 
     released.start(cluster, expected.after(31 * DAY)).await;
     assert_eq!(fired(&released), 1, "a timer fires once");
-    wait::until("a lease of a day is over", || async {
+    wait::until("the one-day lease has expired", || async {
         let holder = released.quorate(&["query", "demo/locks", "holder backup"]);
         if holder.stdout == "rejected: backup is free\n" { Ok(()) } else { Err(format!("{holder:?}")) }
     })
     .await;
     assert_takes_plugin(&released);
-    let expired = submit_again(&released, &expected.session).await.expect_err("it ends after 30 days");
+    let expired = submit_again(&released, &expected.session).await.expect_err("the session expires after 30 days");
     let reason = expired.get_details_error_info().map(|info| info.reason);
     assert_eq!(reason.as_deref(), Some("SESSION_EXPIRED"), "{expired:?}");
 }

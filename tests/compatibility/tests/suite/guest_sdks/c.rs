@@ -11,7 +11,7 @@ fn compile(kind: &str) {
         .arg(here.join("../../guest-sdk/c/quorate"))
         .arg(here.join("tests/suite/guest_sdks/plugin.c"))
         .output()
-        .expect("there is a C compiler, which building Quorate needs too");
+        .expect("a C compiler is installed, as the build of Quorate also requires");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 

@@ -22,7 +22,7 @@ fn exports(source: &str) -> Vec<String> {
 
 /// Returns the parts that the SDK builds from a machine's definition, which the plugin's module may export.
 fn parts(source: &str) -> Vec<String> {
-    let (_, made) = source.split_once("\n  return {\n").expect("a module makes the parts of a machine");
+    let (_, made) = source.split_once("\n  return {\n").expect("the module returns the parts of a machine");
     let parts = made.lines().filter(|line| indentation(line) == 4).map(|line| name(line.trim()));
     parts.filter(|part| !part.is_empty()).map(str::to_owned).collect()
 }

@@ -148,7 +148,7 @@ fn a_store_machine_of_the_released_sdk_works() {
     group.tell(&LifecycleEvent::LeaderStart { term: 3 });
     assert_eq!(group.proposals(), [b"leads in 3"]);
     assert_eq!(group.apply_proposals().len(), 1);
-    let pairs: Vec<Pair> = group.upgraded::<Stored>(1).expect("it migrates").pairs();
+    let pairs: Vec<Pair> = group.upgraded::<Stored>(1).expect("the migration succeeds").pairs();
     assert!(pairs.iter().any(|pair| pair.key == b"from" && pair.value == 1_u32.to_be_bytes()));
 }
 
@@ -170,8 +170,8 @@ fn a_memory_machine_of_the_released_sdk_works() {
     }
     group.advance_ms(1000);
     assert_eq!(group.fire_timers().len(), 1);
-    let mut later = group.upgraded::<Remembered>(0).expect("it migrates");
-    let mut loaded = MemoryHarness::<Remembered>::loaded(later.save()).expect("it loads");
+    let mut later = group.upgraded::<Remembered>(0).expect("the migration succeeds");
+    let mut loaded = MemoryHarness::<Remembered>::loaded(later.save()).expect("the snapshot loads");
     assert_eq!(loaded.query("").reply_text(), "1");
 }
 
