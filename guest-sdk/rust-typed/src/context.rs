@@ -1,3 +1,6 @@
+//! The contexts that typed methods receive: `View` for queries, and `Context` for commands and scheduled
+//! methods.
+
 use crate::{
     Plugin, Scheduled, Time,
     decode::Invalid,
@@ -55,7 +58,8 @@ impl<'a> View<'a> {
         Some(self.route).filter(|route| !route.is_empty())
     }
 
-    /// Rejects a request that was routed by another key than its argument `field`, or sent to another range.
+    /// Rejects a request whose routing key differs from its argument `field`, or that was sent to another
+    /// range.
     pub(crate) fn check_route<P: Plugin>(&self, field: Option<&str>) -> Result<(), Invalid> {
         if P::METHODS.iter().all(|method| method.routing_key.is_none()) {
             return Ok(());
@@ -109,7 +113,7 @@ pub struct Context<'a, P> {
     raw: &'a raw::Context,
     attempt: u32,
     plugin: PhantomData<fn() -> P>,
-    /// The routing key, until the first event passes it to the host.
+    /// The routing key, until the call's first event passes it to the host as the event key.
     unsent_event_key: Option<&'a str>,
 }
 

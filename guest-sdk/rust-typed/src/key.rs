@@ -1,4 +1,4 @@
-//! The keys of rows, whose encoding keeps their order.
+//! Encodes row keys as bytes that sort in the same order as the keys.
 
 use crate::{Data, Int64, layout};
 use quorate_values::SAFE_INTEGER_MAX;

@@ -36,7 +36,7 @@ pub use quorate_values::{Bytes, Decimal, Int64, InvalidValue, Time, Uint64};
 pub use table::{Scan, Table};
 pub use wire::{Call, Scheduled};
 
-/// What the macros expand to. Not a stable interface.
+/// The items that the macros' expansions use. Not a stable interface.
 #[doc(hidden)]
 pub mod private {
     pub use crate::{

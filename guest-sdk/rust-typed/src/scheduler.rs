@@ -5,7 +5,7 @@ use crate::{
     raw::{Context, Pair, Store},
 };
 
-/// The dispatcher's timer. Each timer below it runs one call.
+/// The ID of the dispatcher's timer. Each timer with a lower ID runs one call.
 const DISPATCHER: u8 = 32;
 const REQUEST_BYTES_MAX: usize = 64 * 1024;
 const RETRY_DELAY_SECONDS_MAX: u64 = 3600;
@@ -84,7 +84,7 @@ pub(crate) fn fired(context: &Context, store: &mut Store, timer: u64) -> Option<
     let slot = [SLOTS, &[timer.try_into().ok()?]].concat();
     let id = CallId::from_key(&store.get(&slot)?)?;
     store.delete(slot);
-    // A call without attempts has replaced the one that was dispatched.
+    // If the stored call has no attempts, it replaced the dispatched call and must not run yet.
     get(store, &id).filter(|call| call.attempts > 0)?;
     remove(store, &id).map(|call| (id, call))
 }

@@ -1,4 +1,4 @@
-//! Unit tests without a node or WebAssembly.
+//! A harness for unit testing typed plugins without a node or WebAssembly.
 
 use crate::{
     Call, Caller, Machine, Plugin, Time,

@@ -1,12 +1,12 @@
-//! An allocator for instances that live for one entry of the log.
+//! A bump allocator for instances that live for one log entry.
 //!
-//! Growing a linear memory costs the host several times what making the instance does, and the allocator of
-//! the standard library grows it at the first allocation. So the first bytes come from an arena that is part
-//! of the module's memory from the beginning, by moving a pointer; what does not fit any more comes from the
-//! allocator of the standard library. Whatever is freed last is free at once, and all of the arena when
-//! nothing in it is in use, so that a machine that lives on gets its scratch space from it as well.
+//! Growing a linear memory costs the host several times as much as creating the instance, and the standard
+//! allocator grows it at the first allocation. So allocations come first from an arena in the module's
+//! initial memory, and from the standard allocator only if they do not fit. Freeing the most recent
+//! allocation reclaims its space immediately, and the arena resets when none of it is in use, so a long-lived
+//! machine also gets its scratch space from the arena.
 
-#![allow(unsafe_code)] // An allocator cannot be written without.
+#![allow(unsafe_code)] // `GlobalAlloc` requires unsafe code.
 
 use std::{
     alloc::{GlobalAlloc, Layout},
@@ -14,12 +14,13 @@ use std::{
     ptr,
 };
 
-/// How much most commands need. The host overwrites all of it behind each entry of a store machine, touched or not; with
-/// a plugin's constants it is about one page of its memory.
+/// The size of the arena, which is enough for most commands. The host overwrites the whole arena after each
+/// entry of a store machine, whether it was used or not. Together with a plugin's constants, it fills about
+/// one memory page.
 #[cfg(target_arch = "wasm32")]
 const ARENA_BYTES: usize = 48 * 1024;
 
-/// What the arena is aligned to; what needs more does not come from it.
+/// The arena's alignment. Allocations that need more use the fallback allocator.
 const ALIGN_MAX: usize = 16;
 
 #[cfg(target_arch = "wasm32")]
@@ -29,18 +30,19 @@ static ALLOCATOR: ArenaFirst<std::alloc::System, ARENA_BYTES> = ArenaFirst::new(
 #[repr(C, align(16))]
 struct Memory<const BYTES: usize>(UnsafeCell<[u8; BYTES]>);
 
-/// An arena, and an allocator for what does not fit into it.
+/// A bump arena, with a fallback allocator for allocations that do not fit.
 struct ArenaFirst<Rest, const BYTES: usize> {
     memory: Memory<BYTES>,
-    /// Where what is free begins.
+    /// The offset at which the free space begins.
     next: Cell<usize>,
-    /// How many allocations are in use.
+    /// The number of live allocations in the arena.
     used: Cell<usize>,
     rest: Rest,
 }
 
-// SAFETY: `Cell` and `UnsafeCell` are not for several threads, and there is but one: a plugin has no threads
-// (the host refuses shared memories), and the tests keep each arena to the thread that made it.
+// SAFETY: `Cell` and `UnsafeCell` are not thread-safe, but only one thread accesses them: a plugin has no
+// threads (the host refuses shared memories), and the tests use each arena only on the thread that created
+// it.
 unsafe impl<Rest: Sync, const BYTES: usize> Sync for ArenaFirst<Rest, BYTES> {}
 
 impl<Rest, const BYTES: usize> ArenaFirst<Rest, BYTES> {
@@ -53,12 +55,12 @@ impl<Rest, const BYTES: usize> ArenaFirst<Rest, BYTES> {
         self.memory.0.get().cast()
     }
 
-    /// Where in the arena this is, if it is.
+    /// Returns the offset of `pointer` in the arena, or `None` if it points elsewhere.
     fn offset(&self, pointer: *mut u8) -> Option<usize> {
         (pointer as usize).checked_sub(self.begin() as usize).filter(|offset| *offset < BYTES)
     }
 
-    /// Room for a layout at the end of what is in use.
+    /// Allocates from the arena's free space. Returns `None` if the arena cannot satisfy `layout`.
     fn take(&self, layout: Layout) -> Option<*mut u8> {
         if layout.align() > ALIGN_MAX || layout.size() == 0 {
             return None;
@@ -81,7 +83,8 @@ impl<Rest, const BYTES: usize> ArenaFirst<Rest, BYTES> {
         }
     }
 
-    /// Whether what stands there, if it is the last, was made as long as that where it is.
+    /// Resizes an allocation in place if it is the last in the arena and the new size fits. Returns whether
+    /// it did.
     fn resize_last(&self, offset: usize, size: usize, new_size: usize) -> bool {
         let fits = offset + size == self.next.get() && new_size <= BYTES - offset;
         if fits {
@@ -91,14 +94,14 @@ impl<Rest, const BYTES: usize> ArenaFirst<Rest, BYTES> {
     }
 }
 
-// SAFETY: what `take` gives lies in the arena, is aligned, and overlaps nothing in use: `next` stands behind
-// all of it, and goes back only over what was freed. All else is the other allocator's, which is told of
-// nothing but its own.
+// SAFETY: a block from `bump` lies in the arena, is aligned, and overlaps no live allocation: `next` is past
+// all of them, and moves back only over freed space. All other blocks belong to the fallback allocator, which
+// receives only its own pointers.
 unsafe impl<Rest: GlobalAlloc, const BYTES: usize> GlobalAlloc for ArenaFirst<Rest, BYTES> {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         match self.take(layout) {
             Some(pointer) => pointer,
-            // SAFETY: as this function's caller promises.
+            // SAFETY: the caller upholds the contract of `alloc`.
             None => unsafe { self.rest.alloc(layout) },
         }
     }
@@ -106,23 +109,24 @@ unsafe impl<Rest: GlobalAlloc, const BYTES: usize> GlobalAlloc for ArenaFirst<Re
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
         match self.offset(pointer) {
             Some(offset) => self.give_back(offset, layout.size()),
-            // SAFETY: it is not of the arena, so it is of the other allocator.
+            // SAFETY: the pointer is outside the arena, so the fallback allocator returned it.
             None => unsafe { self.rest.dealloc(pointer, layout) },
         }
     }
 
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
         let Some(offset) = self.offset(pointer) else {
-            // SAFETY: it is not of the arena, so it is of the other allocator.
+            // SAFETY: the pointer is outside the arena, so the fallback allocator returned it.
             return unsafe { self.rest.realloc(pointer, layout, new_size) };
         };
         if self.resize_last(offset, layout.size(), new_size) {
             return pointer;
         }
-        // SAFETY: the caller promises that the new size is not zero and fits with this alignment.
+        // SAFETY: the caller guarantees that the new size is nonzero and valid with this alignment.
         let new = unsafe { self.alloc(Layout::from_size_align_unchecked(new_size, layout.align())) };
         if !new.is_null() {
-            // SAFETY: both are as long as that, and do not overlap: the old one is still in use.
+            // SAFETY: both blocks are at least as long as the copy, and they do not overlap because the old
+            // block is still allocated.
             unsafe {
                 ptr::copy_nonoverlapping(pointer, new, layout.size().min(new_size));
                 self.dealloc(pointer, layout);
@@ -139,7 +143,7 @@ mod tests {
 
     type Small = ArenaFirst<System, 1024>;
 
-    /// Something that was allocated and filled with a byte.
+    /// An allocation that is filled with one byte value, so that overwrites can be detected.
     struct Piece {
         pointer: *mut u8,
         layout: Layout,
@@ -196,7 +200,7 @@ mod tests {
                     let size = 1 + draw(200);
                     pieces[place].resize(&arena, size);
                 }
-                // Mostly what came last, as programs do.
+                // Free the most recent allocation, as programs usually do.
                 3 if !pieces.is_empty() => pieces.pop().unwrap().free(&arena),
                 4 if !pieces.is_empty() => {
                     let place = draw(pieces.len());

@@ -1,4 +1,4 @@
-//! The export macros, and what they expand to.
+//! The macros that export a machine as a plugin, and the support code for their expansions.
 
 #[cfg(target_arch = "wasm32")]
 mod answers;
@@ -74,7 +74,7 @@ macro_rules! __export_part {
     };
 }
 
-/// The place of the one machine of an instance.
+/// Declares the storage for an instance's single memory machine.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __memory_slot {
@@ -83,7 +83,7 @@ macro_rules! __memory_slot {
         impl $crate::export::MemorySlot for Slot {
             type Machine = $machine;
             fn with<Answer>(act: impl FnOnce(&mut Option<$machine>) -> Answer) -> Answer {
-                // There is one thread, so this is a static.
+                // A plugin has only one thread, so this is effectively a static.
                 ::std::thread_local! {
                     static MACHINE: ::std::cell::RefCell<Option<$machine>> =
                         const { ::std::cell::RefCell::new(None) };
@@ -95,8 +95,8 @@ macro_rules! __memory_slot {
     };
 }
 
-// So that a machine that lacks a trait is told so by `cargo test` and the editor, not only by the plugin's
-// build.
+// Asserts that a machine implements a trait, so that `cargo test` and the editor report a missing
+// implementation, and not only the WebAssembly build.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __implements {
@@ -125,8 +125,9 @@ macro_rules! __implements_part {
     };
 }
 
-// A part that is implemented and not exported would never be called, without a word. Of a machine that
-// implements the trait the constant is the type's own, which goes before that of a trait.
+// Asserts that an implemented interface is exported, because it would otherwise silently never be called. If
+// the machine implements the trait, the inherent `IMPLEMENTS` constant takes precedence over the fallback
+// trait's.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __listed {
@@ -154,7 +155,7 @@ macro_rules! __listed {
     };
 }
 
-/// Whether a part is among those that a machine is exported with.
+/// Returns whether `part` is one of the interfaces that the export macro lists.
 #[doc(hidden)]
 #[must_use]
 pub const fn is_among(part: &str, listed: &[&str]) -> bool {

@@ -142,7 +142,7 @@
 //! A panic fails the command with TRAPPED, leaves the state unchanged, and is written to the node's log. For
 //! debugging, [`mod@print`] provides `println!` and `dbg!` macros that also write to that log.
 
-#![deny(missing_docs)] // Strangers build on this crate.
+#![deny(missing_docs)] // This crate is the public API for plugin authors.
 
 #[cfg(any(test, target_arch = "wasm32"))]
 mod allocator;

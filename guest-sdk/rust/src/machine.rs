@@ -1,3 +1,5 @@
+//! The traits for the two kinds of state machine: store machines and memory machines.
+
 use crate::{Context, Host, Rejection, Reply, SnapshotReader, SnapshotWriter, Store, StoreView};
 use std::io;
 

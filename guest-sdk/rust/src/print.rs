@@ -15,14 +15,14 @@ use crate::Level;
 
 pub use crate::{__dbg as dbg, __eprintln as eprintln, __println as println};
 
-/// What the macros call.
+/// Writes one line to the node's log, on behalf of the print macros.
 #[doc(hidden)]
 #[cfg(target_arch = "wasm32")]
 pub fn line(level: Level, text: &str) {
     crate::backend::log(level, text);
 }
 
-/// What the macros call.
+/// Prints one line in a native build, on behalf of the print macros.
 #[doc(hidden)]
 #[cfg(not(target_arch = "wasm32"))]
 #[allow(clippy::print_stdout, clippy::print_stderr, reason = "that is what it is for")]

@@ -1,7 +1,9 @@
+//! Buffered streams for writing and reading snapshots and resharding slices.
+
 use crate::backend;
 use std::io::{self, BufRead, Read, Write};
 
-/// How many bytes go to the host, or come from it, in one call.
+/// The number of bytes that one host call writes or reads.
 const CHUNK_BYTES: usize = 256 * 1024;
 
 /// The writer to which a memory machine saves its state, or a range writes a slice. It accepts writes of any size.
@@ -47,7 +49,7 @@ pub struct SnapshotReader {
 }
 
 impl SnapshotReader {
-    /// Says whether the machine has left anything of what was read ahead.
+    /// Notifies the host, with a zero-length read, if the machine left buffered bytes unconsumed.
     #[cfg(target_arch = "wasm32")]
     pub(crate) fn finish(self) {
         if self.read < self.buffer.len() {

@@ -1,4 +1,4 @@
-//! What commands do.
+//! Applies commands to the store.
 
 use crate::command::{Change, Command};
 use crate::layout::{self, Interval};
@@ -6,14 +6,14 @@ use crate::{expiry, keys, leaders};
 use quorate_guest::{Context, Reply, Store};
 use std::slice;
 
-/// The expired keys that a command deletes for each deadline that it sets.
+/// The number of expired keys that a command may delete for each deadline that it sets.
 const SWEPT_PER_DEADLINE: usize = 2;
 
 /// The reason why a change was not applied.
 enum Refusal {
     /// Another range owns the key.
     Outside,
-    /// The text starts with a code, which stays first in the rejection of a batch.
+    /// A message that starts with an error code. In a batch it gets no prefix, so that the code stays first.
     Coded(String),
     Other(String),
 }
@@ -38,7 +38,7 @@ impl Command<'_> {
             Self::Batch { changes, is_local } => {
                 let mut replies = Vec::with_capacity(changes.len());
                 for (place, change) in changes.iter().enumerate() {
-                    // A rejection drops what the commands before it wrote and emitted.
+                    // A rejection discards the writes and events of the batch's earlier changes.
                     replies.push(match change.apply(context, store) {
                         Ok(reply) => reply,
                         Err(Refusal::Outside) if is_local => layout::SKIPPED.to_owned(),
@@ -156,7 +156,8 @@ fn sweep_after(context: &Context, store: &mut Store, changes: &[Change<'_>]) {
     }
 }
 
-/// Deletes this range's part of an interval, and returns the border at which the interval continues.
+/// Deletes this range's part of an interval. Returns the border at which the interval continues in another
+/// range, if it does.
 fn delete_range(
     context: &Context,
     store: &mut Store,
@@ -177,13 +178,13 @@ fn put(context: &Context, store: &mut Store, key: &[u8], slot: &[u8], value: &[u
     write(context, store, key, slot, value);
 }
 
-/// Sets a value, and keeps its deadline.
+/// Sets a value without clearing the key's deadline.
 fn write(context: &Context, store: &mut Store, key: &[u8], slot: &[u8], value: &[u8]) {
     store.put(keys::entry(slot), value);
     context.emit("put", key);
 }
 
-/// Gives the next numbers of a sequence: the first and the last of them.
+/// Reserves the next `count` numbers of a sequence. Returns the first and the last, separated by a space.
 fn allocate(store: &mut Store, name: &[u8], slot: &[u8], count: u64) -> Result<String, String> {
     let key = keys::sequence(slot);
     let before = store.get(&key).map_or(0, |last| keys::number(&last));

@@ -9,17 +9,19 @@ use std::cell::Cell;
 
 const TIMER: u64 = 0;
 
-/// Ten years.
+/// The maximum time to live: ten years.
 const TTL_MS_MAX: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
 
 /// The default of `events_per_command_max`. Each expired key emits an event.
 pub(crate) const EVENTS_MAX: usize = 256;
 
-/// The index entries that a range deletion removes at once. Sweeps discard the others when they are due.
+/// The maximum number of index entries that a range deletion removes immediately. Sweeps discard the rest
+/// when they are due.
 const UNINDEXED_MAX: usize = 4096;
 
 thread_local! {
-    /// Spares groups without deadlines a read per command. A rejected command may leave it set, which is harmless.
+    /// Caches whether any key has a deadline, which saves a read per command in groups without deadlines. A
+    /// rejected command may leave it set, which is harmless.
     static MAY_HAVE_DEADLINES: Cell<Option<bool>> = const { Cell::new(None) };
 }
 

@@ -20,7 +20,8 @@ pub(crate) fn cached(flag: &'static LocalKey<Cell<Option<bool>>>, read: impl FnO
 /// Returns whether the slots of this hashed range are positions, and makes them so if it is empty.
 pub(crate) fn claim_positions(store: &mut Store) -> bool {
     thread_local! { static IS_MARKED: Cell<Option<bool>> = const { Cell::new(None) }; }
-    // The flag is read before this entry can write the mark, so a rejected command cannot leave it set.
+    // The flag is cached before this log entry can write the `HASHED` marker, so a rejected command cannot
+    // leave it set.
     if cached(&IS_MARKED, || store.contains(keys::HASHED)) || store.contains(keys::HASHED) {
         return true;
     }
@@ -36,12 +37,12 @@ pub(crate) fn is_empty(store: &StoreView) -> bool {
     [keys::ENTRY, keys::SEQUENCE].iter().all(|mark| store.prefix([*mark]).page(1).next().is_none())
 }
 
-/// The number of bytes that precede the key in a slot.
+/// Returns the number of bytes that precede the key in a slot.
 pub(crate) fn key_offset(host: &Host, store: &StoreView) -> usize {
     if host.is_hashed() && store.contains(keys::HASHED) { HASH_BYTES } else { 0 }
 }
 
-/// The slot from which a query reads `key`.
+/// Returns the slot from which a query reads `key`.
 pub(crate) fn slot<'key>(store: &StoreView, key: &'key [u8]) -> Cow<'key, [u8]> {
     let position = store.position_of(key);
     if position.len() == key.len() || store.contains(keys::HASHED) { position } else { key.into() }
@@ -79,7 +80,8 @@ pub(crate) struct Interval {
 }
 
 impl Interval {
-    /// An empty `end` is unbounded. The range must own the interval's first keys, or in reverse, its last keys.
+    /// Clips an interval to this range. An empty `end` is unbounded. The range must own the interval's first
+    /// keys, or in reverse, its last keys.
     pub(crate) fn clip(host: &Host, start: &[u8], end: &[u8], reverse: bool) -> Result<Self, String> {
         require_order(host)?;
         let (start, end, bounds) = (start.to_vec(), (!end.is_empty()).then(|| end.to_vec()), host.bounds());
@@ -100,7 +102,7 @@ impl Interval {
         Ok(Self { start: below.clone().unwrap_or(start), end, border: below })
     }
 
-    /// The bounds of the interval's store keys that begin with `mark`.
+    /// Returns the interval's bounds as store keys that begin with `prefix`.
     pub(crate) fn stored(&self, mark: u8) -> (Vec<u8>, Vec<u8>) {
         // A border can exceed the store's limit on keys. Its excess cannot affect a comparison with a valid key.
         let bound = |key: &Vec<u8>| [&[mark], &key[..key.len().min(keys::KEY_BYTES_MAX + 1)]].concat();
@@ -108,10 +110,10 @@ impl Interval {
     }
 }
 
-/// The last line of a reply that continues at `key`.
+/// Formats the last line of a reply, which tells the client to continue at `key`.
 pub(crate) fn more(key: &[u8]) -> String {
     format!("# more: {}", words::written(key))
 }
 
-/// The reply line of a key that must be sent again.
+/// The reply line for a skipped key, which the client must send again.
 pub(crate) const SKIPPED: &str = "#";

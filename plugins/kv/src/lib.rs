@@ -1,6 +1,6 @@
-//! Keys and values in order: a store machine that a person can type at.
+//! An ordered key-value store, implemented as a store machine.
 //!
-//! Commands and queries are text; the README lists them.
+//! Commands and queries are human-readable text; the README lists them.
 
 mod apply;
 mod command;
@@ -22,7 +22,7 @@ use quorate_guest::{
 };
 use std::io;
 
-/// The machine. Its state is in the store: see `keys`.
+/// The key-value state machine. All its state is in the store, laid out as `keys` describes.
 #[derive(Debug, Default)]
 pub struct Kv;
 
@@ -54,7 +54,8 @@ impl StoreResharding for Kv {
 }
 
 impl Lifecycle for Kv {
-    /// What this replica is told is put in the log, so that every replica can show it.
+    /// Proposes the leader change to the log, so that every replica can report it. Only the new leader gets
+    /// this callback.
     fn leader_start(&self, callback: &Callback<Self>, term: u64) {
         callback.info(format_args!("leads in term {term}"));
         callback.propose(format!("note-leader {term}"));

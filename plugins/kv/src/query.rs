@@ -1,20 +1,20 @@
-//! What only reads.
+//! Parses and answers read-only queries.
 
 use crate::pages::{self, Page};
 use crate::{keys, layout, leaders};
 use quorate_guest::{Host, Reply, StoreView};
 use words::Word;
 
-/// How many pairs a scan gives when it is not told.
+/// The default number of pairs that a scan returns.
 pub(crate) const SCAN_PAIRS: u32 = 100;
 
-/// The most pairs a scan gives.
+/// The maximum number of pairs that a scan returns.
 pub(crate) const SCAN_PAIRS_MAX: u32 = 1000;
 
-/// A scan ends behind the pair that makes its answer longer than this.
+/// A scan stops after the pair that takes its reply to this size.
 pub(crate) const SCAN_BYTES_MAX: usize = 256 * 1024;
 
-/// What may be typed, for those who typed something else.
+/// The query syntax, listed in the rejection of a malformed query.
 const KNOWN: &str = "`get KEY`, `multi-get KEY ...`, `scan PREFIX [LIMIT [AFTER]]`, \
     `reverse-scan PREFIX [LIMIT [BEFORE]]`, `sequence NAME`, `leaders`, `contains KEY`, `deadline KEY`, \
     `local-get KEY ...`, `range START END [LIMIT [keys]]`, `reverse-range START END [LIMIT [keys]]`";
@@ -32,12 +32,12 @@ pub(crate) enum Query<'text> {
     Leaders,
 }
 
-/// Which pairs to give.
+/// The parameters of a prefix scan.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Scan<'text> {
     prefix: Word<'text>,
     limit: u32,
-    /// The key that was given last, to go on from.
+    /// The last key of the previous page. The scan resumes after it.
     last: Option<Word<'text>>,
     reverse: bool,
 }
@@ -139,7 +139,7 @@ fn scan_limit(word: &[u8]) -> Result<u32, String> {
         .ok_or_else(|| format!("the limit of a scan is from 1 to {SCAN_PAIRS_MAX}, not {limit}"))
 }
 
-/// One line a key; it stands alone when there is no value.
+/// Returns one line per key: the key and its value, or only the key if it is missing.
 fn multi_get(host: &Host, store: &StoreView, keys: &[Word<'_>]) -> Result<String, String> {
     let mut text = String::new();
     for key in keys {
@@ -156,10 +156,10 @@ fn multi_get(host: &Host, store: &StoreView, keys: &[Word<'_>]) -> Result<String
 }
 
 impl Scan<'_> {
-    /// One line a pair; when there are more, a last line with the query that goes on.
+    /// Returns one line per pair. If more pairs remain, a last line holds the query for the next page.
     fn run(&self, store: &StoreView, key_offset: usize) -> String {
         let (start, end) = self.range(store);
-        // One more than asked for shows whether there is more.
+        // Reading one pair beyond the limit shows whether more remain.
         let range = store.range(&start, Some(&end)).page(self.limit.saturating_add(1));
         let range = if self.reverse { range.reversed() } else { range };
         let mut text = String::new();
@@ -185,22 +185,22 @@ impl Scan<'_> {
         text
     }
 
-    /// The stored keys to look at, the last one not included.
+    /// Returns the half-open interval of store keys to scan.
     fn range(&self, store: &StoreView) -> (Vec<u8>, Vec<u8>) {
         let (start, end) = (keys::entry(&self.prefix), end_of_entries(&self.prefix));
         match self.last.as_deref().map(|last| keys::entry(&layout::slot(store, last))) {
             Some(last) if self.reverse => (start, last.min(end)),
-            // The first key that is behind another is that key and a zero byte.
+            // The successor of a key is that key followed by a zero byte.
             Some(last) => (start.max([&last[..], &[0]].concat()), end),
             None => (start, end),
         }
     }
 }
 
-/// The first stored key that is behind every entry with this prefix.
+/// Returns the smallest store key that sorts after every entry with this prefix.
 fn end_of_entries(prefix: &[u8]) -> Vec<u8> {
     let mut end = keys::entry(prefix);
-    // The mark of entries is less than the highest byte, so this ends.
+    // The `ENTRY` prefix is less than `u8::MAX`, so the loop never empties the key.
     while end.last() == Some(&u8::MAX) {
         end.pop();
     }

@@ -1,19 +1,20 @@
-//! What counts for all locks of a group.
+//! Tracks the state that all locks of a group share: the fencing token counter and the expiry timer.
 
 use crate::keys;
 
 /// Tokens reserved for each millisecond. They stay below 2^53, and so exact in JavaScript, until the year 2255.
 const TOKENS_PER_MS: u64 = 1_000;
 
-/// Kept as the key, the time and the token, numbers in 8 bytes, the highest first. A former version has the token
-/// alone, and reads what stands last.
+/// The state that all locks share. It is encoded as `expiry_cursor`, then `timer_ms` and `token` as
+/// big-endian `u64`s. The token comes last because an earlier version of the plugin stores only the token,
+/// and reads it from the last 8 bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Clock {
-    /// The key of what ended last, by its time: nothing is left before it.
+    /// The last processed key of the expiry index. The index has no entries before it.
     pub(crate) ended: Vec<u8>,
-    /// When the timer fires, if it is set. Nothing ends before.
+    /// When the timer fires, if it is set. Nothing expires before that time.
     pub(crate) timer_ms: Option<u64>,
-    /// The last token that was given.
+    /// The last fencing token issued.
     pub(crate) token: u64,
 }
 
@@ -42,7 +43,7 @@ impl Clock {
         self.token
     }
 
-    /// Where what ends begins.
+    /// Returns the store key at which a scan of the expiry index starts.
     pub(crate) fn first_end(&self) -> &[u8] {
         if self.ended.is_empty() { keys::END } else { &self.ended }
     }

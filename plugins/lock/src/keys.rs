@@ -1,57 +1,57 @@
-//! Where in the store things are. Numbers are 8 bytes, the highest first.
+//! Defines the store's key layout. Numbers are big-endian, and 8 bytes long unless noted.
 //!
 //! | key | value |
 //! | --- | --- |
-//! | `t` | what counts for all locks: see `clock` |
-//! | `h`, the name | who holds the lock: see `record` |
-//! | `w`, the length of the name in 2 bytes, the name, a number that rises | who waits for it |
-//! | `e`, a time, a key of the two kinds above | nothing: what ends at that time |
+//! | `t` | the state that all locks share: see `clock` |
+//! | `h`, the name | the lock's holder: see `record` |
+//! | `w`, the length of the name in 2 bytes, the name, an increasing sequence number | a waiter for the lock |
+//! | `e`, a deadline, the key of a holder or waiter | empty; these keys form the expiry index |
 
-/// Where the clock is.
+/// The store key of the `Clock`.
 pub(crate) const CLOCK: &[u8] = b"t";
 
-/// Before the name of every lock that is held.
+/// The store key prefix of holders.
 pub(crate) const HOLDER: &[u8] = b"h";
 
-/// Before everything that ends, in the order of time.
+/// The store key prefix of the expiry index, which is ordered by deadline.
 pub(crate) const END: &[u8] = b"e";
 
 const WAITER: &[u8] = b"w";
 
-/// The longest name, of a lock or an owner.
+/// The maximum length of a lock's or an owner's name.
 pub(crate) const NAME_BYTES_MAX: usize = 256;
 
-/// Who holds a lock.
+/// Returns the store key of a lock's holder.
 pub(crate) fn holder(name: &[u8]) -> Vec<u8> {
     [HOLDER, name].concat()
 }
 
-/// Before all who wait for a lock.
+/// Returns the store key prefix of a lock's waiters.
 pub(crate) fn waiters(name: &[u8]) -> Vec<u8> {
-    // Names are short enough.
+    // A valid name has at most `NAME_BYTES_MAX` bytes, so its length fits.
     let length = u16::try_from(name.len()).unwrap_or(u16::MAX).to_be_bytes();
     [WAITER, &length, name].concat()
 }
 
-/// One who waits. Whoever comes later has a higher number.
+/// Returns the store key of a waiter. Later waiters have higher sequence numbers.
 pub(crate) fn waiter(name: &[u8], number: u64) -> Vec<u8> {
     [&waiters(name)[..], &number.to_be_bytes()].concat()
 }
 
-/// That something ends at a time.
+/// Returns the expiry index key for the holder or waiter at `record_key`, which expires at `at_ms`.
 pub(crate) fn end(at_ms: u64, of: &[u8]) -> Vec<u8> {
     [END, &at_ms.to_be_bytes(), of].concat()
 }
 
-/// Behind everything that ends.
+/// The exclusive upper bound of the expiry index.
 pub(crate) const BEHIND_ENDS: &[u8] = b"f";
 
-/// Whether what ends is somebody's patience.
+/// Returns whether `key` is the store key of a waiter.
 pub(crate) fn is_waiter(key: &[u8]) -> bool {
     key.starts_with(WAITER)
 }
 
-/// When something ends, its key, and the name of its lock.
+/// Parses an expiry index key into the deadline, the store key of the holder or waiter, and the lock's name.
 pub(crate) fn read_end(key: &[u8]) -> Option<(u64, &[u8], &[u8])> {
     let (at_ms, of) = key.strip_prefix(END)?.split_first_chunk()?;
     let name = match of.strip_prefix(HOLDER) {
@@ -64,7 +64,7 @@ pub(crate) fn read_end(key: &[u8]) -> Option<(u64, &[u8], &[u8])> {
     Some((u64::from_be_bytes(*at_ms), of, name))
 }
 
-/// The number of one who waits.
+/// Returns the sequence number in a waiter's store key.
 pub(crate) fn number(key: &[u8]) -> u64 {
     key.last_chunk().map_or(0, |number| u64::from_be_bytes(*number))
 }

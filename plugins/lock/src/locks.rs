@@ -1,4 +1,4 @@
-//! The locks themselves: who holds them, who is next, and what ends when.
+//! Manages the holders and wait queues of locks, and expires them.
 
 use crate::clock::Clock;
 use crate::keys;
@@ -6,20 +6,20 @@ use crate::record::{Holder, Waiter};
 use quorate_guest::{Context, Store};
 use words::written;
 
-/// The one timer: for whatever ends first.
+/// The ID of the only timer, which is set for the earliest deadline.
 const TIMER: u64 = 0;
 
-/// So much that ends is seen to in one call, and the rest right behind it: however many locks end at once,
-/// they stay within the fuel and the events of a command.
+/// The maximum number of expirations that one call processes. The timer fires again right afterwards for the
+/// rest, so that a call stays within its fuel and event limits however many locks expire together.
 pub(crate) const ENDS_PER_CALL_MAX: usize = 100;
 
 /// A call expires no further leases once it has scanned past this many timed-out waiters, which bounds its fuel.
 const SKIPPED_WAITERS_PER_CALL_MAX: usize = 1000;
 
-/// So many may wait for one lock.
+/// The maximum number of waiters for one lock.
 pub(crate) const WAITERS_MAX: usize = 1000;
 
-/// The locks at the time of a command.
+/// Provides access to the locks during one command or timer call.
 pub(crate) struct Locks<'call> {
     context: &'call Context,
     store: &'call mut Store,
@@ -34,7 +34,7 @@ impl<'call> Locks<'call> {
         Self { context, store, clock_before: clock.clone(), clock, skipped_waiters: 0 }
     }
 
-    /// Writes what counts for all locks.
+    /// Writes the `Clock` back to the store if it has changed.
     pub(crate) fn finish(self) {
         if self.clock != self.clock_before {
             self.store.put(keys::CLOCK, self.clock.write());
@@ -45,7 +45,7 @@ impl<'call> Locks<'call> {
         self.context.time_ms()
     }
 
-    /// Who holds a lock, once all that has ended by now is over.
+    /// Returns the lock's holder. An expired lease is ended first, which may grant the lock to a waiter.
     pub(crate) fn holder(&mut self, name: &[u8]) -> Option<Holder> {
         let holder = self.store.get(keys::holder(name)).and_then(|bytes| Holder::read(&bytes));
         match holder {
@@ -57,19 +57,20 @@ impl<'call> Locks<'call> {
         }
     }
 
-    /// Those who wait for a lock and have not given up, the first one first.
+    /// Returns the lock's waiters that have not timed out, with their sequence numbers, in queue order.
     pub(crate) fn waiters(&self, name: &[u8]) -> Vec<(u64, Waiter)> {
         self.queued(name).filter(|(_, waiter)| waiter.until_ms > self.now_ms()).collect()
     }
 
-    /// The stored waiters of a lock, including those that have timed out.
+    /// Returns the stored waiters of a lock, including those that have timed out.
     fn queued(&self, name: &[u8]) -> impl Iterator<Item = (u64, Waiter)> + '_ {
         let pairs = self.store.prefix(keys::waiters(name));
         pairs.filter_map(|pair| Some((keys::number(&pair.key), Waiter::read(&pair.value)?)))
     }
 
-    /// Keeps that something ends, and has the timer fire then or earlier. A timer that is set is left alone, since one
-    /// that is set anew for a time that has passed fires a moment later: a busy group would put it off for ever.
+    /// Adds an entry to the expiry index, and makes the timer fire no later than `at_ms`. A timer that is
+    /// already early enough is not set again: a timer set to a past time fires after a short delay, so a busy
+    /// group would postpone it forever.
     fn put_end(&mut self, at_ms: u64, of: &[u8]) {
         self.store.put(keys::end(at_ms, of), []);
         self.wake_at(at_ms);
@@ -82,7 +83,7 @@ impl<'call> Locks<'call> {
         }
     }
 
-    /// Gives a lock that nobody holds.
+    /// Grants a free lock to `owner`, with a new fencing token.
     pub(crate) fn grant(&mut self, name: &[u8], owner: &[u8], lease_ms: u64) -> Holder {
         let token = self.clock.next_token(self.now_ms());
         let until_ms = self.now_ms().saturating_add(lease_ms);
@@ -92,14 +93,14 @@ impl<'call> Locks<'call> {
         holder
     }
 
-    /// Keeps a holder, and when its lease ends.
+    /// Stores a holder and indexes the expiry of its lease.
     pub(crate) fn put_holder(&mut self, name: &[u8], holder: &Holder) {
         let key = keys::holder(name);
         self.put_end(holder.until_ms, &key);
         self.store.put(key, holder.write());
     }
 
-    /// Gives a lease a new end.
+    /// Makes the lease expire `lease_ms` from now.
     pub(crate) fn renew(&mut self, name: &[u8], holder: Holder, lease_ms: u64) -> Holder {
         self.store.delete(keys::end(holder.until_ms, &keys::holder(name)));
         let holder = Holder { until_ms: self.now_ms().saturating_add(lease_ms), ..holder };
@@ -107,13 +108,13 @@ impl<'call> Locks<'call> {
         holder
     }
 
-    /// The lock is free, or goes to who has waited longest.
+    /// Ends a lease, emits an event with `topic`, and grants the lock to the longest-waiting owner, if any.
     pub(crate) fn end_lease(&mut self, name: &[u8], holder: &Holder, how: &str) {
         let key = keys::holder(name);
         self.store.delete(keys::end(holder.until_ms, &key));
         self.store.delete(key);
         self.emit(how, name, holder);
-        // One whose patience has ended, and who has not been told yet, is passed over.
+        // Skip the waiters that have timed out but have not been removed and reported yet.
         let mut skipped = 0;
         let next = self.queued(name).find(|(_, waiter)| {
             let is_waiting = waiter.until_ms > self.now_ms();
@@ -127,7 +128,7 @@ impl<'call> Locks<'call> {
         }
     }
 
-    /// Puts one at the end of those who wait.
+    /// Appends a waiter to the lock's queue.
     pub(crate) fn push_waiter(&mut self, name: &[u8], waiter: &Waiter) {
         let last = self.store.prefix(keys::waiters(name)).page(1).reversed().next();
         let key = keys::waiter(name, last.map_or(0, |last| keys::number(&last.key) + 1));
@@ -146,15 +147,15 @@ impl<'call> Locks<'call> {
         self.context.emit("gave-up", format!("{} {}", written(name), written(&waiter.owner)));
     }
 
-    /// Sees to the leases and the patience that have ended. A busy group does so by its commands, since its timer may
-    /// be late.
+    /// Expires the leases and waiters whose deadlines have passed. Commands call this too, because the timer
+    /// of a busy group may fire late.
     pub(crate) fn end_what_is_due(&mut self) {
         let now_ms = self.now_ms();
         if self.clock.timer_ms.is_some_and(|at_ms| at_ms > now_ms) {
             return;
         }
         self.clock.timer_ms = None;
-        // No further than to what is due: the store walks over keys that were removed.
+        // End the scan at the current time, because the store must step over the tombstones of deleted keys.
         let later = keys::end(now_ms.saturating_add(1), &[]);
         let due = self.store.range(self.clock.first_end(), Some(&later)).take(ENDS_PER_CALL_MAX);
         let due: Vec<_> = due.map(|pair| pair.key).collect();
@@ -175,7 +176,8 @@ impl<'call> Locks<'call> {
         self.wake_for_first();
     }
 
-    /// Accounts for a slice with the source's last token, and no deadline before `earliest_ms`.
+    /// Updates the clock and the timer after adopting a slice. `token` is the source range's last fencing
+    /// token, and `earliest_ms` is the slice's earliest deadline.
     pub(crate) fn adopted(&mut self, token: u64, earliest_ms: u64) {
         self.clock.token = self.clock.token.max(token);
         self.clock.ended = keys::end(earliest_ms, &[]).min(self.clock.ended.clone());

@@ -1,22 +1,22 @@
-//! What is kept of those who hold a lock or wait for it: two numbers of 8 bytes each, the highest first, and
-//! the owner.
+//! Defines the stored records of holders and waiters. Each is encoded as two big-endian `u64`s, followed by
+//! the owner's name.
 
-/// Who holds a lock.
+/// The current holder of a lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Holder {
-    /// Higher than that of every holder before, of any lock of the group.
+    /// The fencing token. It exceeds all earlier tokens of every lock in the group.
     pub(crate) token: u64,
-    /// When the lease ends.
+    /// The log time at which the lease expires.
     pub(crate) until_ms: u64,
     pub(crate) owner: Vec<u8>,
 }
 
-/// Who waits for a lock.
+/// An owner that is queued for a lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Waiter {
-    /// The lease to be given.
+    /// The duration of the lease that the waiter gets with the lock.
     pub(crate) lease_ms: u64,
-    /// When it gives up.
+    /// The log time at which the wait times out.
     pub(crate) until_ms: u64,
     pub(crate) owner: Vec<u8>,
 }

@@ -1,3 +1,5 @@
+//! Tests of leases, fencing tokens, wait queues and expiry, and helpers for the other test modules.
+
 use super::*;
 use quorate_guest::testing::StoreHarness;
 
@@ -6,7 +8,7 @@ mod resharding;
 
 type Harness = StoreHarness<Lock>;
 
-/// The first token at the time when a harness starts.
+/// The first fencing token that is issued at the harness's start time.
 const FIRST: u64 = 1_720_000_000_000_000;
 const SECOND: u64 = FIRST + 1;
 const THIRD: u64 = FIRST + 2;
@@ -22,7 +24,7 @@ fn events(lock: &Harness) -> Vec<String> {
     lock.events().iter().map(|event| format!("{} {}", event.topic, event.payload.escape_ascii())).collect()
 }
 
-/// What is answered, with times as they stand behind the first command's.
+/// Rewrites the timestamps in `answer` as offsets from `start_ms`, such as `+1000`.
 fn relative(start_ms: u64, answer: &str) -> String {
     let words = answer.split(' ').map(|word| match word.parse::<u64>() {
         Ok(number) if (start_ms..FIRST).contains(&number) => format!("+{}", number - start_ms),

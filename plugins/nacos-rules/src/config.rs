@@ -1,5 +1,5 @@
-//! What `config` is told and answers. Commands and answers are a line of JSON; a content stands behind it, as it
-//! is.
+//! Defines the commands, queries and answers of the `config` plugin. Each is one line of JSON. If a message
+//! carries a configuration's content, the raw bytes follow that line.
 
 use crate::gray::{GrayName, Labels, Rule};
 use crate::listeners::{Report, Subject};
@@ -10,30 +10,30 @@ use crate::names::{
 use crate::search::Search;
 use serde::{Deserialize, Serialize};
 
-/// The largest content.
+/// The maximum size of a configuration's content.
 pub const CONTENT_BYTES_MAX: usize = 1024 * 1024;
-/// So many bytes may stand around a content.
+/// The maximum size of the JSON line that precedes the content.
 pub const LINE_BYTES_MAX: usize = 64 * 1024;
 
-/// Which configuration is meant.
+/// The fully qualified name of a configuration.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ConfigName {
-    /// Its namespace, `public` unless given.
+    /// The Nacos namespace. Defaults to `public`.
     #[serde(default = "default_namespace", skip_serializing_if = "is_default_namespace")]
     pub namespace: String,
-    /// Its group, `DEFAULT_GROUP` unless given.
+    /// The Nacos group. Defaults to `DEFAULT_GROUP`.
     #[serde(default = "default_group", skip_serializing_if = "is_default_group")]
     pub group: String,
-    /// Its own name.
+    /// The configuration's name within its Nacos group.
     pub data_id: String,
 }
 
 impl ConfigName {
-    /// Whether it may be a name.
+    /// Validates the namespace, group and data ID.
     ///
     /// # Errors
-    /// Why not.
+    /// If a part is empty, too long, or contains an invalid character.
     pub fn check(&self) -> Result<(), String> {
         check_namespace(&self.namespace)?;
         check_group(&self.group)?;
@@ -41,44 +41,45 @@ impl ConfigName {
     }
 }
 
-/// What whoever publishes a configuration says of it.
+/// The metadata that a publisher attaches to a configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct About {
-    /// `text`, `json`, `xml`, `yaml`, `html`, `properties` or `toml`; anything else becomes `text`.
+    /// The content's format: `text`, `json`, `xml`, `yaml`, `html`, `properties` or `toml`. Anything else
+    /// becomes `text`.
     #[serde(rename = "type", skip_serializing_if = "String::is_empty")]
     pub kind: String,
-    /// The application it is for; none: as it was.
+    /// The application that uses the configuration. `None` keeps the current value.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub app: Option<String>,
-    /// Its tags, separated by commas; none: as they were.
+    /// Comma-separated tags. `None` keeps the current tags.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tags: Option<String>,
-    /// What it is.
+    /// A free-text description of the configuration.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub description: String,
-    /// What it is used for.
+    /// A free-text note on the configuration's purpose (`use` in Nacos).
     #[serde(rename = "use", skip_serializing_if = "String::is_empty")]
     pub purpose: String,
-    /// What it brings about.
+    /// A free-text note on the configuration's effect.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub effect: String,
-    /// What its content must be like.
+    /// A description of the content's expected structure.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub schema: String,
-    /// The key that clients encrypted the content with, itself encrypted.
+    /// The encrypted form of the key with which the client encrypted the content.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub encrypted_data_key: String,
 }
 
-/// Who changes something.
+/// The origin of a change, as the client reports it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct By {
-    /// The user's name.
+    /// The name of the user who made the change.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub user: String,
-    /// The address it came from.
+    /// The IP address from which the change was requested.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub ip: String,
 }
@@ -101,61 +102,62 @@ pub struct Author {
 pub enum Expected {
     /// The configuration or gray release does not exist.
     Absent,
-    /// It has not been published or removed since the [`Head`] with these values was read.
+    /// The configuration or gray release has not been published or removed since the [`Head`] with these
+    /// values was read.
     Version {
-        /// [`Head::id`].
+        /// The expected [`Head::id`].
         id: u64,
-        /// [`Head::modified_ms`].
+        /// The expected [`Head::modified_ms`].
         modified_ms: u64,
     },
 }
 
-/// A command.
+/// A command of the `config` plugin.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Command {
-    /// Publishes the content behind this line.
+    /// Publishes the content that follows the command's JSON line.
     Publish {
-        /// The configuration.
+        /// The configuration to publish.
         config: ConfigName,
-        /// Only if what is there has this md5. One that does not exist is published all the same.
+        /// The MD5 hash that the current content must have. Ignored if the configuration does not exist.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         cas_md5: Option<String>,
-        /// The required state.
+        /// The state that the configuration must be in.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         expect: Option<Expected>,
         /// Publishes a gray release, to which the conditions then apply.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         gray: Option<Rule>,
-        /// What is said of it.
+        /// The configuration's metadata.
         #[serde(default)]
         about: About,
-        /// Who publishes it.
+        /// The publisher, according to the client.
         #[serde(default)]
         by: By,
     },
     /// Removes a configuration and its gray releases; its history stays.
     Remove {
-        /// The configuration.
+        /// The configuration to remove.
         config: ConfigName,
         /// The MD5 hash that the content must have, if it exists.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         cas_md5: Option<String>,
-        /// The required state.
+        /// The state that the configuration must be in.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         expect: Option<Expected>,
         /// Removes only this gray release, to which the conditions then apply.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         gray: Option<GrayName>,
-        /// Who removes it.
+        /// The user who removes the configuration, according to the client.
         #[serde(default)]
         by: By,
     },
     /// Publishes a gray release's content and type to all clients, and removes the release.
     Promote {
-        /// The configuration.
+        /// The configuration that the gray release belongs to.
         config: ConfigName,
-        /// The release.
+        /// The gray release to promote.
         gray: GrayName,
         /// The required state of the configuration.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -163,23 +165,23 @@ pub enum Command {
         /// The required state of the release.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         expect_gray: Option<Expected>,
-        /// The publisher.
+        /// The publisher, according to the client.
         #[serde(default)]
         by: By,
     },
     /// Updates a gateway's summaries of listeners and subscribers.
     ReportListeners(Report),
-    /// Gives a namespace a name for people.
+    /// Sets the display name and description of a namespace.
     DescribeNamespace {
-        /// The namespace.
+        /// The namespace's ID, display name and description.
         namespace: Namespace,
-        /// Only if there is none.
+        /// Whether to refuse the command if the namespace already has a description.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         new: bool,
     },
-    /// Forgets the name of a namespace that has no configurations.
+    /// Removes the display name and description of a namespace that has no configurations.
     RemoveNamespace {
-        /// Its id.
+        /// The ID of the namespace to remove.
         id: String,
     },
 }
@@ -188,161 +190,166 @@ pub enum Command {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Answer {
-    /// It was done.
+    /// The command succeeded.
     Done,
-    /// The content is published.
+    /// The content was published.
     Published {
-        /// Of the content.
+        /// The MD5 hash of the published content.
         md5: String,
     },
-    /// It was refused, and changed nothing.
+    /// The command was refused and changed nothing.
     Refused(Refused),
 }
 
-/// Why a command was refused.
+/// The reason why a command was refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refused {
-    /// For programs.
+    /// The machine-readable reason.
     pub reason: Refusal,
-    /// For people.
+    /// The human-readable explanation.
     pub why: String,
 }
 
-/// The kinds of refusals.
+/// The machine-readable reason for refusing a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Refusal {
-    /// A name or a content cannot be.
+    /// A name or the content is invalid.
     Invalid,
-    /// The content is too large.
+    /// The content exceeds `CONTENT_BYTES_MAX`.
     TooLarge,
-    /// What is there has another md5.
+    /// The current content's MD5 hash differs from `cas_md5`.
     OtherMd5,
     /// The state is not the expected one.
     Conflict,
-    /// There is such a namespace.
+    /// The namespace already exists.
     NamespaceExists,
-    /// There is no such namespace.
+    /// The namespace does not exist.
     NoSuchNamespace,
-    /// The namespace has configurations.
+    /// The namespace still contains configurations.
     NamespaceInUse,
 }
 
 impl Refusal {
-    /// The refusal with its words.
+    /// Combines this reason with a human-readable explanation.
     #[must_use]
     pub fn because(self, why: impl Into<String>) -> Refused {
         Refused { reason: self, why: why.into() }
     }
 }
 
-/// A namespace, as people know it.
+/// A namespace with its display name and description.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Namespace {
-    /// What names of configurations and services contain.
+    /// The ID by which the names of configurations and services refer to the namespace.
     pub id: String,
-    /// What people call it.
+    /// The display name.
     #[serde(default)]
     pub name: String,
-    /// What it is for.
+    /// A free-text description of the namespace.
     #[serde(default)]
     pub description: String,
-    /// How many configurations it has. Given by the plugin.
+    /// The number of configurations in the namespace. Set by the plugin.
     #[serde(default)]
     pub configs: u64,
 }
 
 impl Namespace {
-    /// Whether it may be a namespace.
+    /// Validates the namespace's ID.
     ///
     /// # Errors
-    /// Why not.
+    /// If the ID is empty, too long, or contains an invalid character.
     pub fn check(&self) -> Result<(), String> {
         check_namespace(&self.id)
     }
 }
 
-/// What may be asked.
+/// A query of the `config` plugin.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Query {
-    /// A configuration: the line is [`Head`] or `null`, and the content stands behind it.
+    /// Reads a configuration. The answer is a JSON line with a [`Head`] or `null`, followed by the content.
     Get {
-        /// The configuration.
+        /// The configuration to read.
         config: ConfigName,
         /// Returns the gray release that selects this client, if there is one.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         client: Option<Labels>,
     },
-    /// One gray release, in the format of `Get`.
+    /// Reads one gray release. The answer has the same format as for `Get`.
     GetGray {
-        /// The configuration.
+        /// The configuration that the gray release belongs to.
         config: ConfigName,
-        /// The release.
+        /// The gray release to read.
         gray: GrayName,
     },
-    /// A list of [`Gray`](crate::gray::Gray), in order of precedence.
+    /// Lists a configuration's gray releases as [`Gray`](crate::gray::Gray) values, in order of precedence.
     Grays {
-        /// The configuration.
+        /// The configuration whose gray releases are listed.
         config: ConfigName,
     },
-    /// The reported clients: [`Listeners`](crate::listeners::Listeners).
+    /// Returns the clients that gateways have reported for a subject, as
+    /// [`Listeners`](crate::listeners::Listeners).
     Listeners(Subject),
-    /// The md5 of each content, as a list; an empty one for what does not exist.
+    /// Returns a list with the MD5 hash of each configuration's content, or an empty string for a missing
+    /// configuration.
     Md5s {
-        /// The configurations.
+        /// The configurations whose hashes are returned.
         configs: Vec<ConfigName>,
         /// Uses the gray releases that select this client.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         client: Option<Labels>,
     },
-    /// Configurations of a namespace: [`Found`]. In the patterns `*` stands for any text.
+    /// Searches the configurations of a namespace, and returns a [`SearchPage`]. `*` in a pattern matches any
+    /// text.
     Search(Search),
-    /// What a configuration was, the newest first: [`History`].
+    /// Returns a page of a configuration's history, newest first, as a [`HistoryPage`].
     Past {
-        /// The configuration.
+        /// The configuration whose history is read.
         config: ConfigName,
-        /// How many to leave out.
+        /// The number of entries to skip.
         #[serde(default)]
         skip: usize,
-        /// How many to name.
+        /// The maximum number of entries to return.
         limit: usize,
     },
-    /// One entry of the history: the line is [`Past`] or `null`, and the content stands behind it.
+    /// Reads one history entry. The answer is a JSON line with a [`Past`] or `null`, followed by the content.
     PastContent {
-        /// The configuration.
+        /// The configuration that the history entry belongs to.
         config: ConfigName,
-        /// The entry's.
+        /// The ID of the history entry.
         id: u64,
     },
-    /// All namespaces: a list of [`Namespace`].
+    /// Returns all namespaces, as a list of [`Namespace`].
     Namespaces,
-    /// What changed: [`Changes`](crate::changes::Changes) of [`ConfigName`].
+    /// Returns the configurations that changed since a revision, as [`Changes`](crate::changes::Changes) of
+    /// [`ConfigName`].
     Changes {
-        /// Behind this revision.
+        /// Only changes after this revision are returned.
         since: u64,
     },
 }
 
-/// A configuration without its content.
+/// The metadata of a stored configuration, without its content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
-    /// Its name.
+    /// The configuration's name.
     pub config: ConfigName,
-    /// A number that no other has.
+    /// A unique ID that the plugin assigns.
     pub id: u64,
-    /// Of the content, in lower-case hex.
+    /// The MD5 hash of the content, in lowercase hexadecimal.
     pub md5: String,
-    /// The length of the content.
+    /// The length of the content, in bytes.
     pub bytes: u64,
-    /// When it was first published: milliseconds since the Unix epoch.
+    /// When the configuration was first published, in milliseconds since the Unix epoch.
     pub created_ms: u64,
-    /// When it was last published. Increases with every publication, even within a millisecond.
+    /// When the configuration was last published. Increases with every publication, even within a
+    /// millisecond.
     pub modified_ms: u64,
     /// The revision in which the content last changed.
     pub revision: u64,
-    /// What was said of it.
+    /// The metadata that the publisher attached.
     #[serde(default)]
     pub about: About,
     /// The rule, if this is a gray release.
@@ -350,12 +357,12 @@ pub struct Head {
     pub gray: Option<Rule>,
 }
 
-/// Some configurations.
+/// One page of search results.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Found {
-    /// Those that match, in the order of their names.
+    /// The matching configurations, ordered by name.
     pub configs: Vec<Head>,
-    /// The last name that was looked at; none: that was all.
+    /// The last name that was scanned, from which the search continues. `None` on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<ConfigName>,
     /// The IDs of the published configurations on this page that have gray releases.
@@ -363,55 +370,56 @@ pub struct Found {
     pub with_gray: Vec<u64>,
 }
 
-/// Some of what a configuration was.
+/// One page of a configuration's history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
-    /// How many entries there are in all.
+    /// The total number of entries in the history.
     pub count: usize,
-    /// Those that were asked for.
+    /// The entries on this page.
     pub entries: Vec<Past>,
 }
 
 /// An entry of a configuration's history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Past {
-    /// Rises with every entry.
+    /// The entry's ID. Later entries have higher IDs.
     pub id: u64,
-    /// What was done then.
+    /// The kind of change that the entry records.
     pub change: Change,
-    /// When it was done: milliseconds since the Unix epoch.
+    /// The time of the change, in milliseconds since the Unix epoch.
     pub at_ms: u64,
-    /// Who did it, according to the client.
+    /// The user who made the change, according to the client.
     #[serde(default)]
     pub by: By,
     /// The verified caller. Absent without a token, and in entries from earlier plugin versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub author: Option<Author>,
-    /// What was published by that, if it was new; otherwise what was there before.
+    /// The new version if the change created the configuration, and otherwise the version before the change.
     pub head: Head,
 }
 
 impl Past {
-    /// The user that the client named, or else the name of the author's token. Empty if there is neither.
+    /// Returns the user that the client named, or else the name of the author's token. Empty if there is
+    /// neither.
     #[must_use]
     pub fn user(&self) -> &str {
         self.author.as_ref().filter(|_| self.by.user.is_empty()).map_or(&self.by.user, |author| &author.name)
     }
 }
 
-/// What was done to a configuration.
+/// The kind of change that a history entry records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Change {
-    /// It was published for the first time.
+    /// The configuration was published for the first time.
     Created,
-    /// It was published again.
+    /// An existing configuration was published again.
     Updated,
-    /// It was removed.
+    /// The configuration was removed.
     Removed,
 }
 
-/// Whether a text is like a pattern, in which `*` stands for any text.
+/// Returns whether `text` matches `pattern`, in which `*` matches any text.
 #[must_use]
 pub fn is_like(text: &str, pattern: &str) -> bool {
     let Some((begin, rest)) = pattern.split_once('*') else { return text == pattern };
@@ -419,7 +427,7 @@ pub fn is_like(text: &str, pattern: &str) -> bool {
     let mut parts: Vec<&str> = rest.split('*').collect();
     let end = parts.pop().unwrap_or_default();
     for part in parts {
-        // The first place is as good as any later one.
+        // The earliest match leaves the most text for the remaining parts, so no backtracking is needed.
         let Some((_, behind)) = text.split_once(part) else { return false };
         text = behind;
     }

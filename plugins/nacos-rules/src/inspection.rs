@@ -1,4 +1,4 @@
-//! The queries of `naming` for operators.
+//! Defines the queries and answers with which operators inspect the `naming` plugin.
 
 use crate::names::default_namespace;
 use crate::naming::{Instance, ServiceName, Settings};
@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceSearch {
-    /// The namespace.
+    /// The namespace to search.
     #[serde(default = "default_namespace")]
     pub namespace: String,
-    /// A pattern for the name.
+    /// A pattern for the service name.
     pub name: Option<String>,
     /// A pattern for the group.
     pub group: Option<String>,
@@ -27,7 +27,7 @@ pub struct ServiceSearch {
 pub struct FoundServices {
     /// The matching services.
     pub services: Vec<ServiceSummary>,
-    /// Continues the search. Absent on the last page.
+    /// The cursor from which the search continues. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<ServiceName>,
 }
@@ -35,7 +35,7 @@ pub struct FoundServices {
 /// A service with instance counts.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ServiceSummary {
-    /// The name.
+    /// The service's name.
     pub service: ServiceName,
     /// Whether instances stay until they are deregistered.
     pub persistent: bool,
@@ -67,7 +67,7 @@ pub struct Inspection {
 pub struct Registration {
     /// The values that the publisher registered.
     pub instance: Instance,
-    /// The publisher.
+    /// The owner of the registration.
     pub publisher: Publisher,
     /// The values that replace the publisher's.
     pub overrides: Overrides,
@@ -86,7 +86,7 @@ pub enum Publisher {
     },
     /// A client that sends heartbeats.
     Heartbeat,
-    /// None: the instance stays until it is deregistered.
+    /// No publisher: the instance stays until it is deregistered.
     Persistent,
 }
 
@@ -100,7 +100,7 @@ pub struct Overrides {
     /// Replaces the enabled flag.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
-    /// Replaces or adds these keys.
+    /// Metadata entries that replace or add to the publisher's.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub metadata: BTreeMap<String, String>,
 }
@@ -119,6 +119,7 @@ pub struct Gateways {
 pub struct GatewayLease {
     /// The ID, which the gateway chooses at each start.
     pub id: String,
-    /// For how many milliseconds other gateways have reported since this one did. The lease ends after a minute.
+    /// The time for which other gateways have kept reporting since this one last did. The lease expires when
+    /// it exceeds a minute.
     pub silent_ms: u64,
 }

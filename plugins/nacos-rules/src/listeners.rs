@@ -26,11 +26,11 @@ pub enum Subject {
     Service(ServiceName),
 }
 
-/// A client, as it describes itself.
+/// A client's self-reported identity.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Profile {
-    /// Its address and tag.
+    /// The client's IP address and tag.
     pub labels: Labels,
     /// The application's name.
     pub app: String,
@@ -43,16 +43,17 @@ pub struct Profile {
 pub struct Client {
     /// The client's description.
     pub profile: Profile,
-    /// The MD5 hash of the content that it has. Empty if it has none, and for a service.
+    /// The MD5 hash of the client's copy of the content. Empty if the client has no content, and for a
+    /// service.
     pub md5: String,
 }
 
 /// The number of clients that follow one subject.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counts {
-    /// All clients.
+    /// The total number of clients.
     pub total: u32,
-    /// Clients by the MD5 hash that they have.
+    /// The number of clients that have each MD5 hash.
     pub md5s: BTreeMap<String, u32>,
 }
 
@@ -62,7 +63,7 @@ pub struct Counts {
 pub struct Summary {
     /// The configuration or service.
     pub subject: Subject,
-    /// A total of zero deletes the summary.
+    /// The client counts. A total of zero deletes the summary.
     pub counts: Counts,
     /// At most [`CLIENTS_MAX`] of the clients.
     pub clients: Vec<Client>,
@@ -76,7 +77,8 @@ pub struct Report {
     pub gateway: String,
     /// The gateway's address, for display.
     pub address: String,
-    /// One more than in the previous report, or 0 to discard all earlier reports.
+    /// The report's sequence number: one more than in the previous report, or 0 to discard all earlier
+    /// reports.
     pub sequence: u64,
     /// Whether the gateway has more than [`SUBJECTS_MAX`] subjects.
     #[serde(default)]
@@ -88,7 +90,7 @@ pub struct Report {
 /// The clients of one subject on all gateways.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listeners {
-    /// Includes the clients that are not listed.
+    /// The client counts, including the clients that are not listed.
     pub counts: Counts,
     /// Whether some gateway may have clients of this subject that it did not report.
     pub partial: bool,
@@ -99,16 +101,16 @@ pub struct Listeners {
 /// A reported client, compared with the stored configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListenerStatus {
-    /// The client.
+    /// The client, as its gateway reported it.
     pub client: Client,
-    /// The address of its gateway.
+    /// The address of the client's gateway.
     pub gateway: String,
     /// The time of that gateway's last report, in milliseconds since the Unix epoch.
     pub reported_ms: u64,
     /// The gray release that the client should have, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gray: Option<GrayName>,
-    /// Whether it has the content that it would receive now. Absent for a service.
+    /// Whether the client has the content that it would receive now. Absent for a service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current: Option<bool>,
 }

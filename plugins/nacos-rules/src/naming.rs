@@ -1,4 +1,4 @@
-//! What `naming` is told and answers.
+//! Defines the operations, queries and answers of the `naming` plugin.
 
 use crate::inspection::ServiceSearch;
 use crate::names::{
@@ -8,34 +8,34 @@ use crate::names::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The keys and values of an instance's metadata may have so many characters together.
+/// The maximum total number of characters in the keys and values of an instance's or a service's metadata.
 pub const METADATA_CHARACTERS_MAX: usize = 16 * 1024;
 /// The maximum number of keys in the metadata of an instance or a service.
 pub const METADATA_KEYS_MAX: usize = 1024;
-/// So many instances may be published as one entry.
+/// The maximum number of instances that one connection may publish for a service.
 pub const INSTANCES_MAX: usize = 1000;
-/// The largest weight.
+/// The maximum load-balancing weight of an instance.
 pub const WEIGHT_MAX: f64 = 10_000.0;
 
-/// Which service is meant.
+/// The fully qualified name of a service.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceName {
-    /// Its namespace, `public` unless given.
+    /// The Nacos namespace. Defaults to `public`.
     #[serde(default = "default_namespace", skip_serializing_if = "is_default_namespace")]
     pub namespace: String,
-    /// Its group, `DEFAULT_GROUP` unless given.
+    /// The Nacos group. Defaults to `DEFAULT_GROUP`.
     #[serde(default = "default_group", skip_serializing_if = "is_default_group")]
     pub group: String,
-    /// Its own name.
+    /// The service's name within its Nacos group.
     pub name: String,
 }
 
 impl ServiceName {
-    /// Whether it may be a name.
+    /// Validates the namespace, group and service name.
     ///
     /// # Errors
-    /// Why not.
+    /// If a part is empty, too long, or contains invalid characters.
     pub fn check(&self) -> Result<(), String> {
         check_namespace(&self.namespace)?;
         check_group(&self.group)?;
@@ -43,24 +43,24 @@ impl ServiceName {
     }
 }
 
-/// Where an instance is, which tells it from others of its service.
+/// The address of an instance, which identifies it within its service.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Address {
-    /// Where it listens.
+    /// The IP address at which the instance listens.
     pub ip: String,
-    /// Its port.
+    /// The port at which the instance listens.
     pub port: u16,
-    /// Its cluster within the service, `DEFAULT` unless given.
+    /// The instance's Nacos cluster within the service. Defaults to `DEFAULT`.
     #[serde(default = "default_cluster", skip_serializing_if = "is_default_cluster")]
     pub cluster: String,
 }
 
 impl Address {
-    /// Whether it may be an address.
+    /// Validates the IP address and the cluster name.
     ///
     /// # Errors
-    /// Why not.
+    /// If either is empty, too long, or contains an invalid character.
     pub fn check(&self) -> Result<(), String> {
         check_ip(&self.ip)?;
         check_cluster(&self.cluster)
@@ -71,32 +71,32 @@ impl Address {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Instance {
-    /// Where it listens.
+    /// The IP address at which the instance listens.
     pub ip: String,
-    /// Its port.
+    /// The port at which the instance listens.
     pub port: u16,
-    /// Its cluster within the service, `DEFAULT` unless given.
+    /// The instance's Nacos cluster within the service. Defaults to `DEFAULT`.
     #[serde(default = "default_cluster", skip_serializing_if = "is_default_cluster")]
     pub cluster: String,
-    /// How much of the load it should get, 1 unless given.
+    /// The instance's relative share of the load. Defaults to 1.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub weight: f64,
-    /// Whether it works, as far as is known.
+    /// Whether the instance was healthy at the last report.
     #[serde(default = "yes", skip_serializing_if = "is_yes")]
     pub healthy: bool,
-    /// Whether it should be used at all.
+    /// Whether the instance may receive traffic. Subscribers do not see disabled instances.
     #[serde(default = "yes", skip_serializing_if = "is_yes")]
     pub enabled: bool,
-    /// What its owner says of it.
+    /// The metadata that the publisher attached to the instance.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub metadata: BTreeMap<String, String>,
-    /// The number under which its gateway says that it was heard. Given by the plugin.
+    /// The heartbeat ID under which gateways report the instance's heartbeats. Assigned by the plugin.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub number: Option<u64>,
 }
 
 impl Instance {
-    /// An instance at this address, with nothing special.
+    /// Creates an instance at this address, with default values for all other fields.
     #[must_use]
     pub fn at(ip: &str, port: u16) -> Self {
         Self {
@@ -111,16 +111,16 @@ impl Instance {
         }
     }
 
-    /// What tells it from others.
+    /// Returns the address that identifies the instance within its service.
     #[must_use]
     pub fn address(&self) -> Address {
         Address { ip: self.ip.clone(), port: self.port, cluster: self.cluster.clone() }
     }
 
-    /// Whether it may be an instance.
+    /// Validates the instance.
     ///
     /// # Errors
-    /// Why not.
+    /// If its address, weight or metadata is invalid.
     pub fn check(&self) -> Result<(), String> {
         self.address().check()?;
         check_weight(self.weight)?;
@@ -128,10 +128,10 @@ impl Instance {
     }
 }
 
-/// Whether it may be a weight.
+/// Validates an instance's weight.
 ///
 /// # Errors
-/// Why not.
+/// If the weight is not between 0 and `WEIGHT_MAX`.
 pub fn check_weight(weight: f64) -> Result<(), String> {
     if (0.0..=WEIGHT_MAX).contains(&weight) {
         return Ok(());
@@ -139,10 +139,10 @@ pub fn check_weight(weight: f64) -> Result<(), String> {
     Err(format!("a weight is from 0 to {WEIGHT_MAX}, not {weight}"))
 }
 
-/// Whether it may be the metadata of an instance or a service.
+/// Validates the metadata of an instance or a service.
 ///
 /// # Errors
-/// Why not.
+/// If the metadata has too many keys or characters.
 pub fn check_metadata(metadata: &BTreeMap<String, String>) -> Result<(), String> {
     if metadata.len() > METADATA_KEYS_MAX {
         return Err(format!("the metadata has {} keys; the limit is {METADATA_KEYS_MAX}", metadata.len()));
@@ -155,134 +155,136 @@ pub fn check_metadata(metadata: &BTreeMap<String, String>) -> Result<(), String>
     Err(format!("the metadata has {characters} characters; the most is {METADATA_CHARACTERS_MAX}"))
 }
 
-/// Whether it may be the name of a gateway.
+/// Validates the name of a gateway.
 ///
 /// # Errors
-/// Why not.
+/// If the name is empty, too long, or contains an invalid character.
 pub fn check_gateway_name(name: &str) -> Result<(), String> {
     check_gateway(name)
 }
 
-/// What is kept of a service beside its instances.
+/// The settings of a service, which are stored independently of its instances.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {
-    /// When no larger part than this is healthy, subscribers see all as healthy, so that the rest does not
-    /// break down under the load.
+    /// The protection threshold. If the fraction of healthy instances does not exceed it, subscribers see all
+    /// instances as healthy, so that the healthy ones are not overloaded.
     #[serde(default)]
     pub threshold: f64,
-    /// What its owner says of it.
+    /// The metadata that the service's owner attached to it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub metadata: BTreeMap<String, String>,
 }
 
-/// One line of a command.
+/// An operation of the `naming` plugin. A command has one operation per line.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Operation {
-    /// A gateway is there, and has heard these instances since it last said so.
+    /// A gateway's keep-alive. It renews the gateway's lease and reports the instance heartbeats received
+    /// since the previous keep-alive.
     Alive {
-        /// Its name, which must be new when it begins.
+        /// The gateway's name. A gateway must choose a new name at each start.
         gateway: String,
-        /// Whether it begins.
+        /// Whether this is the first keep-alive under this name, which creates the lease.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         first: bool,
-        /// Numbers of instances, such as `1-40,57`.
+        /// The heartbeat IDs of the instances that sent a heartbeat, as ranges such as `1-40,57`.
         #[serde(default, skip_serializing_if = "String::is_empty")]
         heard: String,
     },
-    /// All that a connection publishes of a service from now on.
+    /// Replaces the instances that a connection publishes for a service.
     Publish {
-        /// The gateway that has the connection.
+        /// The gateway that holds the connection.
         gateway: String,
-        /// The connection's number at the gateway.
+        /// The connection's ID at the gateway.
         connection: u64,
-        /// The service.
+        /// The service that the instances belong to.
         service: ServiceName,
-        /// None: it publishes nothing of it any more.
+        /// The connection's instances. An empty list removes them all.
         instances: Vec<Instance>,
     },
-    /// A connection has ended, and what it published goes.
+    /// Removes all instances that a closed connection published.
     Close {
-        /// The gateway that had the connection.
+        /// The gateway that held the connection.
         gateway: String,
-        /// The connection's number at the gateway.
+        /// The connection's ID at the gateway.
         connection: u64,
     },
-    /// An instance by its address: persistent, or kept by being heard at a gateway.
+    /// Registers an instance by its address, either as persistent or as kept alive by heartbeats.
     Register {
-        /// The service.
+        /// The service that the instance belongs to.
         service: ServiceName,
-        /// The instance.
+        /// The instance to register.
         instance: Instance,
-        /// The gateway that hears it; none: it stays until it is removed.
+        /// The gateway that receives the instance's heartbeats. If `None`, the instance is persistent and
+        /// stays until it is deregistered.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         gateway: Option<String>,
-        /// It counts as unhealthy after so many seconds of silence.
+        /// The number of seconds without a heartbeat after which the instance is unhealthy.
         #[serde(default = "unhealthy_after", skip_serializing_if = "is_unhealthy_after")]
         unhealthy_after_s: u16,
-        /// It goes after so many seconds of silence.
+        /// The number of seconds without a heartbeat after which the instance is removed.
         #[serde(default = "gone_after", skip_serializing_if = "is_gone_after")]
         gone_after_s: u16,
     },
     /// Removes an instance that was registered by its address.
     Deregister {
-        /// The service.
+        /// The service that the instance belongs to.
         service: ServiceName,
-        /// Where it listens.
+        /// The instance's IP address.
         ip: String,
-        /// Its port.
+        /// The instance's port.
         port: u16,
     },
-    /// What operators want of an instance, whatever it publishes itself.
+    /// Sets an operator's values for an instance, which take precedence over the published ones.
     Override {
-        /// The service.
+        /// The service that the instance belongs to.
         service: ServiceName,
-        /// The instance.
+        /// The address of the instance to override.
         address: Address,
-        /// Another weight.
+        /// Replaces the published weight.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         weight: Option<f64>,
-        /// Whether it should be used.
+        /// Replaces the published `enabled` flag.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         enabled: Option<bool>,
-        /// Metadata that goes before its own.
+        /// Metadata entries that replace or add to the published ones.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         metadata: Option<BTreeMap<String, String>>,
-        /// Whether what was overridden before is forgotten.
+        /// Whether to discard the earlier overrides instead of merging with them.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         whole: bool,
     },
-    /// The result of a health check of a persistent instance.
+    /// Records the result of a persistent instance's health check.
     Checked {
-        /// The service.
+        /// The service that the instance belongs to.
         service: ServiceName,
-        /// The instance.
+        /// The address of the checked instance.
         address: Address,
-        /// Whether it works.
+        /// Whether the instance passed the check.
         healthy: bool,
     },
-    /// Creates a service that stays without instances.
+    /// Creates a service that is retained even while it has no instances.
     CreateService {
-        /// The service.
+        /// The service to create.
         service: ServiceName,
-        /// What is kept of it.
+        /// The service's initial settings.
         #[serde(default)]
         settings: Settings,
-        /// Whether its instances go with their owners.
+        /// Whether the service's instances expire with their publishers, instead of being persistent.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         ephemeral: bool,
     },
     /// Changes the settings of a service.
     UpdateService {
-        /// The service.
+        /// The service to update.
         service: ServiceName,
-        /// What is kept of it.
+        /// The new settings, which replace the current ones.
         settings: Settings,
     },
     /// Removes a service that has no instances.
     RemoveService {
-        /// The service.
+        /// The service to remove.
         service: ServiceName,
     },
 }
@@ -291,118 +293,124 @@ pub enum Operation {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Answer {
-    /// It was done.
+    /// The operation succeeded.
     Done,
-    /// The instance is registered.
+    /// The instance was registered.
     Registered {
-        /// Under which its gateway says that it was heard.
+        /// The heartbeat ID under which gateways report the instance's heartbeats. `None` for a persistent
+        /// instance.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         number: Option<u64>,
     },
-    /// What a gateway is told that is there.
+    /// The answer to a gateway's keep-alive.
     Alive {
-        /// False: what it published is gone, or will be, and it has to begin anew under another name.
+        /// Whether the gateway holds a lease. If not, its instances have been or will be removed, and it must
+        /// start over under a new name.
         known: bool,
-        /// Numbers that it heard and that no instance has.
+        /// The reported heartbeat IDs that belong to no instance.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         unknown: Vec<u64>,
-        /// All gateways that are there.
+        /// The names of all gateways that hold a lease.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         gateways: Vec<String>,
     },
-    /// It was refused, and changed nothing.
+    /// The operation was refused and changed nothing.
     Refused(Refused),
 }
 
-/// Why an operation was refused.
+/// The reason why an operation was refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refused {
-    /// For programs.
+    /// The machine-readable reason.
     pub reason: Refusal,
-    /// For people.
+    /// The human-readable explanation.
     pub why: String,
 }
 
-/// The kinds of refusals.
+/// The machine-readable reason for refusing an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Refusal {
-    /// A name, a number or a size cannot be.
+    /// A name, a number or a size is invalid.
     Invalid,
-    /// The service has instances of the other kind, persistent or ephemeral.
+    /// The instance is persistent and the service is ephemeral, or the reverse.
     OtherKind,
-    /// There is no such service.
+    /// The service does not exist.
     NoSuchService,
-    /// The service exists.
+    /// The service already exists.
     ServiceExists,
-    /// The service has instances.
+    /// The service still has instances.
     ServiceInUse,
-    /// The gateway is not known, or no longer.
+    /// The gateway has no lease, or its lease has expired.
     UnknownGateway,
 }
 
 impl Refusal {
-    /// The refusal with its words.
+    /// Combines this reason with a human-readable explanation.
     #[must_use]
     pub fn because(self, why: impl Into<String>) -> Refused {
         Refused { reason: self, why: why.into() }
     }
 }
 
-/// What may be asked.
+/// A query of the `naming` plugin.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Query {
-    /// Whole services: [`Services`].
+    /// Returns services with all their instances, as [`Services`].
     Services {
-        /// Which.
+        /// The services to return.
         names: Vec<ServiceName>,
     },
-    /// What a subscriber sees of a service: [`Selected`](crate::Selected).
+    /// Returns the instances of a service that a subscriber sees, as
+    /// [`SelectedInstances`](crate::SelectedInstances).
     Instances {
-        /// The service.
+        /// The service whose instances are returned.
         service: ServiceName,
-        /// Only of these clusters; none: of all.
+        /// The Nacos clusters to include. An empty list includes all.
         #[serde(default)]
         clusters: Vec<String>,
-        /// Only those that work.
+        /// Whether to omit unhealthy instances.
         #[serde(default)]
         healthy_only: bool,
     },
-    /// The names of services: [`Listed`].
+    /// Returns a page of service names, as a [`ServiceList`].
     List {
-        /// Of this namespace.
+        /// The namespace to list.
         #[serde(default = "default_namespace")]
         namespace: String,
-        /// Of this group; none: of all.
+        /// The Nacos group to list. `None` lists all groups.
         #[serde(default)]
         group: Option<String>,
-        /// How many to leave out.
+        /// The number of names to skip.
         #[serde(default)]
         skip: usize,
-        /// How many to name.
+        /// The maximum number of names to return.
         limit: usize,
     },
-    /// Services with instance counts: [`FoundServices`](crate::inspection::FoundServices).
+    /// Searches for services, and returns them with their instance counts as a
+    /// [`ServiceSearchPage`](crate::inspection::ServiceSearchPage).
     Search(ServiceSearch),
-    /// A service's publishers and overrides: [`Inspection`](crate::inspection::Inspection), or `null`.
+    /// Returns a service's publishers and overrides as an [`Inspection`](crate::inspection::Inspection), or
+    /// `null` if the service does not exist.
     Inspect {
-        /// The service.
+        /// The service to inspect.
         service: ServiceName,
     },
-    /// The namespaces that contain a service, as a sorted list of IDs.
+    /// Returns the namespaces that contain a service, as a sorted list of IDs.
     Namespaces,
-    /// The gateways that hold a lease: [`Gateways`](crate::inspection::Gateways).
+    /// Returns the gateways that hold a lease, as [`Gateways`](crate::inspection::Gateways).
     Gateways,
-    /// Services whose instances are persistent, some at a time: [`Services`].
+    /// Returns a page of the services whose instances are persistent, as [`Services`].
     Persistent {
-        /// Those behind this one.
+        /// The cursor from the previous page. The page starts after this service.
         #[serde(default)]
         after: Option<ServiceName>,
     },
-    /// What changed: [`Changes`](crate::changes::Changes) of [`ServiceName`].
+    /// Returns the services that changed since a revision, as [`Changes`](crate::changes::Changes) of
+    /// [`ServiceName`].
     Changes {
-        /// Behind this revision.
+        /// Only changes after this revision are returned.
         since: u64,
     },
 }
@@ -410,38 +418,39 @@ pub enum Query {
 /// A service with all its instances.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct View {
-    /// Its name.
+    /// The service's name.
     pub service: ServiceName,
-    /// Whether there is such a service.
+    /// Whether the service exists.
     pub exists: bool,
-    /// Whether its instances stay until they are removed.
+    /// Whether the service's instances stay until they are deregistered.
     pub persistent: bool,
-    /// Rises with every change of the service: milliseconds since the Unix epoch, or somewhat more.
+    /// The time of the service's last change, in milliseconds since the Unix epoch. It increases with every
+    /// change, so it may be slightly ahead of the clock.
     pub changed_ms: u64,
-    /// What was set for it.
+    /// The service's settings, if any were stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settings: Option<Settings>,
-    /// All of them, in the order of their addresses, overrides applied.
+    /// All instances, ordered by address, with overrides applied.
     pub instances: Vec<Instance>,
 }
 
-/// Some services.
+/// One page of services with their instances.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Services {
-    /// What was asked for, as far as there is room.
+    /// The requested services that fit into the answer.
     pub services: Vec<View>,
-    /// Of `services`: what to ask for next. Of `persistent`: the last name that was looked at; none: that was
-    /// all.
+    /// For a `services` query, the requested names that did not fit. For a `persistent` query, the last name
+    /// that was scanned. Empty on the last page.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left: Vec<ServiceName>,
 }
 
-/// Some names of services.
+/// One page of service names.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listed {
-    /// How many there are in all.
+    /// The total number of matching services.
     pub count: usize,
-    /// Those that were asked for.
+    /// The names on this page.
     pub services: Vec<ServiceName>,
 }
 

@@ -1,17 +1,20 @@
+//! Selects the instances of a service that a subscriber sees.
+
 use crate::naming::{Instance, View};
 use serde::{Deserialize, Serialize};
 
-/// What a subscriber sees of a service.
+/// The instances of a service that a subscriber sees.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Selected {
-    /// The instances, in the order of their addresses.
+    /// The instances, ordered by address.
     pub instances: Vec<Instance>,
-    /// So few are healthy that all are shown as healthy.
+    /// Whether the protection threshold was reached, so that all instances are reported as healthy.
     pub protected: bool,
 }
 
-/// The instances of a service that are enabled, in one of these clusters (none: in any) and, if asked for,
-/// healthy. The threshold of its settings counts what is left then.
+/// Returns the enabled instances of a service that are in one of `clusters` (in any, if it is empty), and
+/// that are healthy if `healthy_only` is set. The protection threshold applies to the instances that pass
+/// these filters.
 #[must_use]
 pub fn select(view: &View, clusters: &[String], healthy_only: bool) -> Selected {
     let is_wanted = |instance: &&Instance| {
@@ -22,7 +25,7 @@ pub fn select(view: &View, clusters: &[String], healthy_only: bool) -> Selected 
     let mut instances: Vec<Instance> = view.instances.iter().filter(is_wanted).cloned().collect();
     let healthy = instances.iter().filter(|instance| instance.healthy).count();
     let part = healthy as f64 / instances.len() as f64;
-    // Of no instances there is no part, and that is above no threshold and below none.
+    // With no instances the fraction is NaN, so the comparison is false.
     let protected = view.settings.as_ref().is_some_and(|settings| part <= settings.threshold.max(0.0));
     if protected {
         instances.iter_mut().for_each(|instance| instance.healthy = true);
@@ -35,7 +38,7 @@ mod tests {
     use super::*;
     use crate::naming::{ServiceName, Settings};
 
-    /// A service with an instance for each letter: `h`ealthy or `u`nhealthy.
+    /// Builds a service with an instance for each letter of `health`: `h` for healthy or `u` for unhealthy.
     fn view(health: &str, threshold: Option<f64>) -> View {
         let instance = |(port, letter): (u16, char)| Instance {
             healthy: letter == 'h',

@@ -1,8 +1,9 @@
-//! When instances were last heard that have no connection.
+//! Tracks the last heartbeat of each instance that is kept alive by heartbeats instead of a connection.
 //!
-//! They are many and heard all the time, so 1,000 of them share a row of the store, 16 bytes each: the number's place
-//! in the row (2), whether it counts as unhealthy (2), the gateway that heard it last (4), when (4), and its
-//! patience (2 and 2). Times are seconds of `Clock::served_ms`.
+//! Such instances are numerous and send heartbeats constantly, so 1,000 of them share a row of the store.
+//! Each takes 16 bytes: the heartbeat ID's offset in the row (2), whether the instance is unhealthy (2), the
+//! gateway that received the last heartbeat (4), the time of that heartbeat (4), and the two timeouts (2
+//! each). Times are `Clock::served_ms` in seconds.
 
 use crate::instances::Patience;
 use crate::keys;
@@ -17,7 +18,7 @@ const BYTES: usize = 16;
 struct Beat {
     number: u64,
     is_unhealthy: bool,
-    /// The gateway that heard it last.
+    /// The ID of the gateway that received the last heartbeat.
     by: u32,
     heard_s: u32,
     unhealthy_after_s: u16,
@@ -55,7 +56,9 @@ impl Beat {
         row.extend(self.gone_after_s.to_le_bytes());
     }
 
-    /// Silence counts only as far as the gateway that heard it last is heard itself.
+    /// Computes the instance's health. `gateways` maps gateway IDs to the times of their last keep-alives.
+    /// Silence counts only up to the last keep-alive of the instance's gateway, which may have received
+    /// heartbeats since.
     fn health(&self, gateways: &BTreeMap<u32, u32>) -> Health {
         let Some(reported_s) = gateways.get(&self.by) else { return Health::Gone };
         let silent_s = reported_s.saturating_sub(self.heard_s);
@@ -78,7 +81,7 @@ fn seconds(milliseconds: u64) -> u32 {
 }
 
 impl Registry<'_> {
-    /// Changes one row, which goes when nothing is left in it.
+    /// Stores a row if it differs from `stored`, and deletes it if it is empty.
     fn change_row(&mut self, row: u64, before: &[u8], beats: &[Beat]) {
         let mut bytes = Vec::with_capacity(beats.len() * BYTES);
         beats.iter().for_each(|beat| beat.write(&mut bytes));
@@ -98,7 +101,8 @@ impl Registry<'_> {
         self.change_row(row, &before, &beats);
     }
 
-    /// An instance was registered at a gateway, which is as good as being heard there.
+    /// Starts tracking the heartbeats of a registered instance. The registration counts as a heartbeat at
+    /// that gateway.
     pub(crate) fn begin_to_hear(&mut self, number: u64, by: u32, patience: Patience) {
         let Patience { unhealthy_after_s, gone_after_s } = patience;
         let heard_s = seconds(self.clock.served_ms);
@@ -111,8 +115,8 @@ impl Registry<'_> {
         self.change_beat(number, None);
     }
 
-    /// A gateway has heard these. Says which of them nobody has, and changes whoever is heard again or was silent
-    /// for too long.
+    /// Records the heartbeats that a gateway reports, and updates the health of every instance that has
+    /// recovered or timed out. Returns the reported IDs that belong to no instance.
     pub(crate) fn hear(&mut self, by: u32, heard: &BTreeSet<u64>) -> BTreeSet<u64> {
         let gateways = self.leases().into_iter().map(|(_, lease)| (lease.number, seconds(lease.served_ms)));
         let gateways: BTreeMap<u32, u32> = gateways.collect();

@@ -1,4 +1,5 @@
-//! Queries for operators: services with counts, the origin of each instance's values, and the gateways.
+//! Answers the queries for operators: services with instance counts, the origin of each instance's values,
+//! and the gateways.
 
 use crate::keys;
 use crate::leases::leases;

@@ -1,19 +1,19 @@
-//! Where in the store things are. Parts of keys end with a zero byte, which no name has; numbers have the highest
-//! byte first. SERVICE is namespace, group and name; ADDRESS is ip, port and cluster.
+//! Defines the store's key layout. Text parts of keys end with a zero byte, which no name contains. Numbers
+//! are big-endian. SERVICE is the namespace, group and name; ADDRESS is the IP address, port and cluster.
 //!
 //! | key | value |
 //! | --- | --- |
 //! | `t` | `Clock` |
 //! | `s` SERVICE | `Service` |
-//! | `i` SERVICE ADDRESS OWNER | `Published`: what this owner says is there |
+//! | `i` SERVICE ADDRESS OWNER | `PublishedInstance`: this owner's registration of the address |
 //! | `m` SERVICE ADDRESS | `Override` |
 //! | `g` gateway | `Lease` |
-//! | `o` gateway, connection, SERVICE | `Owned`: what goes with the connection or the gateway |
-//! | `x`, the beginning of a key with `o` | nothing: all below that is being removed |
-//! | `n` number | `Heard`: the instance that has the number |
-//! | `b` number / 1000 | when instances were heard: see `beats` |
-//! | `e` time, a key with `s` or `m` | `Ending`: what may end then |
-//! | `r` | what changed: see the crate `change-index` |
+//! | `o` gateway, connection, SERVICE | `OwnedAddresses`: the registrations to remove with the connection or the gateway |
+//! | `x`, a prefix of `o` keys | empty; all records with that prefix are being removed |
+//! | `n` heartbeat ID | `HeartbeatTarget`: the instance with that ID |
+//! | `b` heartbeat ID / 1000 | a row of heartbeat times: see `heartbeats` |
+//! | `e` time, an `s` or `m` key | `Expiration`: the service or override that may expire at that time |
+//! | `r` | the index of changes: see the crate `change-index` |
 
 use nacos_rules::naming::{Address, ServiceName};
 
@@ -28,14 +28,14 @@ const INSTANCES: &[u8] = b"i";
 const OVERRIDES: &[u8] = b"m";
 const NUMBERS: &[u8] = b"n";
 
-/// Who says that an instance is there.
+/// The owner of a registration, which determines its lifetime.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Owner<'name> {
     /// A client that is connected to a gateway.
     Connection { gateway: &'name str, connection: u64 },
-    /// Whoever is heard now and then, at any gateway.
+    /// A client that sends periodic heartbeats to any gateway.
     Heard,
-    /// Nobody has to.
+    /// No owner: the instance stays until it is deregistered.
     Persistent,
 }
 
@@ -51,7 +51,7 @@ impl Owner<'_> {
     }
 }
 
-/// The key of a service, without its kind: for the index of changes, too.
+/// Encodes a service's name for use in store keys and in the index of changes.
 pub(crate) fn name(service: &ServiceName) -> Vec<u8> {
     let ServiceName { namespace, group, name } = service;
     [namespace.as_bytes(), &[0], group.as_bytes(), &[0], name.as_bytes(), &[0]].concat()
@@ -61,18 +61,18 @@ pub(crate) fn service(service: &ServiceName) -> Vec<u8> {
     [SERVICES, &name(service)].concat()
 }
 
-/// Before the services of a namespace, or of a group in it.
+/// Returns the store key prefix of the services in a namespace, or in one of its groups.
 pub(crate) fn services_of(namespace: &str, group: Option<&str>) -> Vec<u8> {
     let group = group.map(|group| [group.as_bytes(), &[0]].concat()).unwrap_or_default();
     [SERVICES, namespace.as_bytes(), &[0], &group].concat()
 }
 
-/// Before all instances of a service.
+/// Returns the store key prefix of a service's instances.
 pub(crate) fn instances(service: &ServiceName) -> Vec<u8> {
     [INSTANCES, &name(service)].concat()
 }
 
-/// Before all instances at an ip and port, in whatever cluster.
+/// Returns the store key prefix of the instances at an IP address and port, in any cluster.
 pub(crate) fn instances_at(service: &ServiceName, ip: &str, port: u16) -> Vec<u8> {
     [&instances(service)[..], ip.as_bytes(), &[0], &port.to_be_bytes()].concat()
 }
@@ -82,7 +82,7 @@ fn address(address: &Address) -> Vec<u8> {
     [ip.as_bytes(), &[0], &port.to_be_bytes(), cluster.as_bytes(), &[0]].concat()
 }
 
-/// Before all that owners say of one address.
+/// Returns the store key prefix of all owners' registrations of one address.
 pub(crate) fn published_at(service: &ServiceName, at: &Address) -> Vec<u8> {
     [instances(service), address(at)].concat()
 }
@@ -91,7 +91,7 @@ pub(crate) fn published(service: &ServiceName, at: &Address, owner: Owner<'_>) -
     [published_at(service, at), owner.key()].concat()
 }
 
-/// Before all overrides of a service.
+/// Returns the store key prefix of a service's overrides.
 pub(crate) fn overrides(service: &ServiceName) -> Vec<u8> {
     [OVERRIDES, &name(service)].concat()
 }
@@ -104,7 +104,7 @@ pub(crate) fn gateway(name: &str) -> Vec<u8> {
     [GATEWAYS, name.as_bytes()].concat()
 }
 
-/// Before all that is owned by a gateway, or by one of its connections.
+/// Returns the store key prefix of the `OwnedAddresses` records of a gateway, or of one of its connections.
 pub(crate) fn owned_by(gateway: &str, connection: Option<u64>) -> Vec<u8> {
     let connection = connection.map(u64::to_be_bytes);
     [OWNED, gateway.as_bytes(), &[0], connection.as_ref().map_or(&[][..], |bytes| &bytes[..])].concat()
@@ -130,12 +130,12 @@ pub(crate) fn ending(at_ms: u64, of: &[u8]) -> Vec<u8> {
     [ENDINGS, &at_ms.to_be_bytes(), of].concat()
 }
 
-/// The number behind the first letter of a key.
+/// Decodes the number that follows the one-byte prefix of a key.
 pub(crate) fn read_number(key: &[u8]) -> u64 {
     key.get(1..9).and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_be_bytes)
 }
 
-/// The connection ID in the key of an instance that a connection published.
+/// Decodes the connection ID from the key of an instance that a connection published.
 pub(crate) fn read_connection(key: &[u8]) -> u64 {
     key.last_chunk().map_or(0, |id| u64::from_be_bytes(*id))
 }

@@ -1,6 +1,6 @@
-//! Services and their instances, for service discovery.
+//! A registry of services and their instances, for service discovery.
 //!
-//! Commands are lines of JSON, one operation a line; the README lists them.
+//! A command consists of JSON operations, one per line; the README lists them.
 
 mod beats;
 mod budget;
@@ -20,11 +20,11 @@ use nacos_rules::naming::{Operation, Query};
 use quorate_guest::{Context, Host, Rejection, Reply, Store, StoreMachine, StoreTimers, StoreView};
 use registry::Registry;
 
-/// The machine. Its state is in the store: see `keys`.
+/// The service registry's state machine. All its state is in the store, laid out as `keys` describes.
 #[derive(Debug, Default)]
 pub struct Naming;
 
-/// What lines of a command are.
+/// Parses a command into its operations, one per nonblank line.
 fn operations(command: &[u8]) -> Result<Vec<Operation>, String> {
     let lines = command.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty());
     let operations: Vec<Operation> = (1..)
@@ -58,7 +58,7 @@ impl StoreMachine for Naming {
 }
 
 impl StoreTimers for Naming {
-    /// Something ends, or there was too much of it for one call.
+    /// Processes due expirations, and resumes cleanup that exceeded the budget of an earlier call.
     fn fired(&self, context: &Context, store: &mut Store, _id: u64) -> Result<(), Rejection> {
         let mut registry = Registry::new(context, store);
         registry.woke();

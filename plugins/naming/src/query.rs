@@ -1,4 +1,4 @@
-//! What may be asked.
+//! Answers read-only queries.
 
 use crate::record::{Clock, Override, Published, Service, line, parse, read};
 use crate::{inspection, keys};
@@ -7,9 +7,9 @@ use nacos_rules::select;
 use quorate_guest::StoreView;
 use std::collections::BTreeMap;
 
-/// An answer takes up no further service once it has so many bytes.
+/// No further service is added to an answer once it has reached this size.
 const ANSWER_BYTES: usize = 1024 * 1024;
-/// So many services are looked at in one query for persistent ones.
+/// The maximum number of services that one `persistent` query scans.
 const SERVICES_PER_LOOK: usize = 1000;
 
 pub(crate) fn answer(store: &StoreView, query: Query) -> String {
@@ -49,7 +49,7 @@ fn services(store: &StoreView, names: Vec<ServiceName>) -> Services {
     Services { services, left: names.collect() }
 }
 
-/// About as many bytes as it has in an answer.
+/// Estimates the size of a service in a JSON answer, in bytes.
 pub(crate) fn size(view: &View) -> usize {
     const AROUND: usize = 100;
     let metadata = |instance: &Instance| -> usize {
@@ -58,7 +58,8 @@ pub(crate) fn size(view: &View) -> usize {
     AROUND + view.instances.iter().map(|instance| AROUND + metadata(instance)).sum::<usize>()
 }
 
-/// The key and record of the newest registration of each address, by the key of the address's override.
+/// Returns the store key and record of each address's newest registration, keyed by the store key of the
+/// address's override.
 pub(crate) fn newest_registrations(
     store: &StoreView,
     name: &ServiceName,
@@ -74,7 +75,7 @@ pub(crate) fn newest_registrations(
     newest
 }
 
-/// A service with all its instances, at each address the newest.
+/// Returns a service with the newest registration of each address, and with overrides applied.
 pub(crate) fn view(store: &StoreView, clock: &Clock, name: ServiceName) -> View {
     let service: Option<Service> = read(store, &keys::service(&name));
     let mut newest = BTreeMap::new();
@@ -91,7 +92,7 @@ pub(crate) fn view(store: &StoreView, clock: &Clock, name: ServiceName) -> View 
     View {
         exists: service.is_some(),
         persistent: service.as_ref().is_some_and(|service| service.persistent),
-        // Whatever comes of an unknown service is newer than this.
+        // A missing service gets the registry's latest change time, so that any later version of it is newer.
         changed_ms: service.as_ref().map_or(clock.changed_ms, |service| service.changed_ms),
         settings: service.and_then(|service| service.settings),
         instances: newest.into_values().map(|(_, published)| published.instance).collect(),
@@ -99,7 +100,7 @@ pub(crate) fn view(store: &StoreView, clock: &Clock, name: ServiceName) -> View 
     }
 }
 
-/// The name in the key of a service.
+/// Parses the service name from a service's store key.
 pub(crate) fn name(key: &[u8]) -> Option<ServiceName> {
     let text = str::from_utf8(key.strip_prefix(keys::SERVICES)?).ok()?;
     let mut parts = text.split('\0').map(str::to_owned);

@@ -1,4 +1,4 @@
-//! A command's view of everything, and what is written behind it.
+//! Holds the registry's working state during one call, and writes it back afterwards.
 
 use crate::budget::Budget;
 use crate::keys;
@@ -8,28 +8,28 @@ use nacos_rules::naming::ServiceName;
 use quorate_guest::{Context, Store};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The one timer: for whatever ends first.
+/// The ID of the only timer, which is set for the earliest deadline.
 const TIMER: u64 = 0;
-/// What is too much for one call goes on so much later.
+/// The delay after which the timer resumes cleanup that did not fit into one call.
 const PAUSE_MS: u64 = 10;
-/// A timer that is this late has trapped, and must be set again.
+/// A timer that is overdue by this much is assumed to have trapped, and must be set again.
 const TIMER_OVERDUE_MS: u64 = 60_000;
 
-/// All services at the time of a command.
+/// Provides access to all services during one command or timer call.
 pub(crate) struct Registry<'call> {
     pub(crate) context: &'call Context,
     pub(crate) store: &'call mut Store,
     pub(crate) clock: Clock,
     clock_before: Clock,
     services: BTreeMap<ServiceName, Loaded>,
-    /// Services of which subscribers now see something else.
+    /// The services with changes that are visible to subscribers.
     pub(crate) changed: BTreeSet<ServiceName>,
-    /// More is due than one call does.
+    /// Whether cleanup remains that this call could not finish.
     pub(crate) unfinished: bool,
     pub(crate) budget: Budget,
 }
 
-/// A service, read once and written once.
+/// A service that is cached for one call, so that it is read and written at most once.
 struct Loaded {
     before: Option<Service>,
     now: Option<Service>,
@@ -54,7 +54,7 @@ impl<'call> Registry<'call> {
         self.context.time_ms()
     }
 
-    /// A service, to read and to change.
+    /// Returns a service's record for reading and changing. The first access loads it from the store.
     pub(crate) fn service(&mut self, name: &ServiceName) -> &mut Option<Service> {
         let load = || {
             let before: Option<Service> = read(self.store, &keys::service(name));
@@ -67,7 +67,8 @@ impl<'call> Registry<'call> {
         &mut self.services.entry(name.clone()).or_insert_with(load).now
     }
 
-    /// Has the timer fire then, or earlier. One that is set is left alone: a busy group would put it off for ever.
+    /// Makes the timer fire no later than `at_ms`. A timer that is already early enough is not set again,
+    /// because a busy group would postpone it forever.
     pub(crate) fn wake_at(&mut self, at_ms: u64) {
         if self.clock.timer_ms.is_none_or(|set_ms| set_ms > at_ms) {
             self.context.set_timer(TIMER, at_ms);
@@ -75,7 +76,7 @@ impl<'call> Registry<'call> {
         }
     }
 
-    /// The timer fired, and is set no more.
+    /// Records that the timer has fired and is no longer set.
     pub(crate) fn woke(&mut self) {
         self.clock.timer_ms = None;
     }
@@ -94,7 +95,7 @@ impl<'call> Registry<'call> {
         }
     }
 
-    /// Writes what was changed, and tells it.
+    /// Writes the changed records to the store, emits the change event, and schedules any remaining cleanup.
     pub(crate) fn finish(mut self) {
         self.number_changes();
         for (name, Loaded { before, now }) in std::mem::take(&mut self.services) {
@@ -114,7 +115,8 @@ impl<'call> Registry<'call> {
         }
     }
 
-    /// Gives all that changed the next revision, and a time that none of them had before.
+    /// Assigns the next revision and a strictly higher `changed_ms` to all changed services, and emits the
+    /// change event.
     fn number_changes(&mut self) {
         let changed = std::mem::take(&mut self.changed);
         if changed.is_empty() {

@@ -1,3 +1,5 @@
+//! Helpers for the tests of the `naming` plugin.
+
 mod inspection;
 mod leases;
 mod model;
@@ -9,14 +11,14 @@ use serde_json::{Value, json};
 
 pub(crate) type Harness = StoreHarness<Naming>;
 
-/// A registry with the gateway `g`.
+/// Creates a registry in which the gateway `g` holds a lease.
 fn naming() -> Harness {
     let mut naming = Harness::new();
     apply(&mut naming, &json!({ "alive": { "gateway": "g", "first": true } }));
     naming
 }
 
-/// The answer to one operation.
+/// Applies one operation and returns its answer.
 fn apply(naming: &mut Harness, operation: &Value) -> Value {
     serde_json::from_str(&naming.apply(operation.to_string()).reply_text()).unwrap()
 }
@@ -25,7 +27,7 @@ fn query(naming: &mut Harness, query: &Value) -> Value {
     serde_json::from_str(&naming.query(query.to_string()).reply_text()).unwrap()
 }
 
-/// Why an operation is refused.
+/// Applies an operation that must be refused, checks that the store is unchanged, and returns the reason.
 fn refusal(naming: &mut Harness, operation: &Value) -> String {
     let before = naming.pairs();
     let answer = apply(naming, operation);
@@ -33,7 +35,7 @@ fn refusal(naming: &mut Harness, operation: &Value) -> String {
     answer["refused"]["reason"].as_str().unwrap_or_else(|| panic!("{answer}")).to_owned()
 }
 
-/// A connection of the gateway `g` publishes instances at these ports.
+/// Publishes instances at these ports through a connection of the gateway `g`.
 fn publish(naming: &mut Harness, connection: u64, service: &str, ports: &[u16]) {
     let instances: Vec<Value> = ports.iter().map(|port| json!({ "ip": "10.0.0.1", "port": port })).collect();
     let service = json!({ "name": service });
@@ -46,7 +48,7 @@ fn service(naming: &mut Harness, name: &str) -> Value {
     query(naming, &json!({ "services": { "names": [{ "name": name }] } }))["services"][0].take()
 }
 
-/// The ports of a service's instances, with `u` behind those that are unhealthy.
+/// Returns the ports of a service's instances. Unhealthy instances have the suffix `u`.
 fn ports(naming: &mut Harness, name: &str) -> String {
     let service = service(naming, name);
     let port = |instance: &Value| {
@@ -57,7 +59,8 @@ fn ports(naming: &mut Harness, name: &str) -> String {
     ports.join(" ")
 }
 
-/// Milliseconds pass, in which the gateways report every 5 seconds.
+/// Advances time and fires timers. Every 5 seconds, each gateway sends a keep-alive that reports
+/// `heartbeat_ids`.
 fn pass(naming: &mut Harness, milliseconds: u64, gateways: &[&str], heard: &str) {
     for _ in 0..milliseconds / 5000 {
         naming.advance_ms(5000);

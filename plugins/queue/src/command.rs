@@ -1,17 +1,17 @@
-//! What changes the state.
+//! Parses and applies the commands that change queues.
 
 use crate::keys::{NAME_BYTES_MAX, PAYLOAD_BYTES_MAX};
 use crate::queues::Queues;
 use words::{Word, number, written};
 
-/// The shortest and the longest time a message is hidden: ten milliseconds, and a day.
+/// The bounds of a delay and of a visibility timeout: from ten milliseconds to one day.
 pub(crate) const DURATION_MS_MIN: u64 = 10;
 pub(crate) const DURATION_MS_MAX: u64 = 24 * 60 * 60 * 1000;
 
-/// The most deliveries of one message that a queue may allow.
+/// The highest delivery limit that a queue may be configured with.
 pub(crate) const DELIVERIES_MAX: u64 = 1000;
 
-/// What may be typed, for those who typed something else.
+/// The command syntax, listed in the rejection of a malformed command.
 const KNOWN: &str = "`enqueue QUEUE PAYLOAD [DELAY-MS]`, `dequeue QUEUE [VISIBILITY-MS]`, `ack QUEUE ID DELIVERY`, \
     `extend QUEUE ID DELIVERY VISIBILITY-MS`, `return QUEUE ID DELIVERY`, `revive QUEUE ID`, `forget QUEUE ID`, \
     `configure QUEUE DELIVERIES VISIBILITY-MS`";

@@ -1,5 +1,5 @@
-//! Queues whose messages come back until they are acknowledged, and become dead letters when that happens too
-//! often.
+//! Message queues with visibility timeouts. A message is redelivered until it is acknowledged, and becomes a
+//! dead letter after too many deliveries.
 //!
 //! Commands and queries are text; the README lists them.
 
@@ -18,7 +18,7 @@ use query::Query;
 use queues::Queues;
 use quorate_guest::{Context, Host, Rejection, Reply, Store, StoreMachine, StoreTimers, StoreView};
 
-/// The machine. Its state is in the store: see `keys`.
+/// The queue state machine. All its state is in the store, laid out as `keys` describes.
 #[derive(Debug, Default)]
 pub struct Queue;
 
@@ -41,7 +41,7 @@ impl StoreMachine for Queue {
 }
 
 impl StoreTimers for Queue {
-    /// Messages come back.
+    /// Requeues the hidden messages whose deadlines have passed.
     fn fired(&self, context: &Context, store: &mut Store, _id: u64) -> Result<(), Rejection> {
         let mut queues = Queues::new(context, store);
         queues.bring_back_what_is_due();

@@ -1,4 +1,4 @@
-//! The queues themselves: what waits, what is delivered, and what comes back when.
+//! Moves messages between the ready, hidden and dead states, and requeues them when their deadlines pass.
 
 use crate::clock::Clock;
 use crate::keys::{self, DEAD, MESSAGE, READY};
@@ -6,21 +6,21 @@ use crate::record::{Message, Record};
 use quorate_guest::{Context, Store};
 use words::written;
 
-/// The one timer: for whatever comes back first.
+/// The ID of the only timer, which is set for the earliest deadline.
 const TIMER: u64 = 0;
 
-/// So many messages come back in one call, and the rest right behind it: however many do at once, they stay
-/// within the fuel and the events of a command.
+/// The maximum number of messages that one call requeues. The timer fires again right afterwards for the
+/// rest, so that a call stays within its fuel and event limits however many messages are due together.
 pub(crate) const BACK_PER_CALL_MAX: usize = 100;
 
-/// A call returns no further messages once it has rewritten this many payload bytes. A hundred of the largest would exceed
-/// the default of `changed_bytes_per_command_max`.
+/// A call requeues no further messages once it has rewritten this many payload bytes. A hundred of the
+/// largest payloads would exceed the default of `changed_bytes_per_command_max`.
 const BACK_BYTES_PER_CALL_MAX: usize = 4 << 20;
 
 /// Message IDs and receipts reserved for each millisecond. They stay below 2^53 until the year 2255.
 const IDS_PER_MS: u64 = 1_000;
 
-/// The queues at the time of a command.
+/// Provides access to the queues during one command or timer call.
 pub(crate) struct Queues<'call> {
     context: &'call Context,
     store: &'call mut Store,
@@ -34,8 +34,9 @@ impl<'call> Queues<'call> {
         Self { context, store, clock: clock_before.clone().unwrap_or_default(), clock_before }
     }
 
-    /// Writes what counts for all queues. It is there from the first command on: a group that has stored all that it
-    /// may takes no command that adds a pair, and is emptied by `dequeue` all the same.
+    /// Writes the `Clock` back to the store if it has changed or is missing. The first command always creates
+    /// it: a group at its storage limit refuses commands that add a pair, but `dequeue` must still be able to
+    /// drain it.
     pub(crate) fn finish(self) {
         if self.clock_before.as_ref() != Some(&self.clock) {
             self.store.put(keys::CLOCK, self.clock.write());
@@ -46,8 +47,8 @@ impl<'call> Queues<'call> {
         self.context.time_ms().saturating_add(milliseconds)
     }
 
-    /// The lowest message ID or receipt that may be issued now. A recovery or a re-created group loses counters, but time
-    /// still advances, so numbers from the lost history are not issued again.
+    /// Returns the lowest message ID or receipt that may be issued now. A recovery or a re-created group
+    /// loses counters, but time still advances, so numbers from the lost history are not issued again.
     fn id_floor(&self) -> u64 {
         self.context.time_ms().saturating_mul(IDS_PER_MS)
     }
@@ -68,7 +69,7 @@ impl<'call> Queues<'call> {
         self.store.put(keys::one(MESSAGE, name, id), message.write());
     }
 
-    /// Takes in a message, to be delivered after a while.
+    /// Adds a message that becomes ready after `delay_ms`, and returns its ID.
     pub(crate) fn enqueue(&mut self, name: &[u8], payload: &[u8], delay_ms: u64) -> u64 {
         let mut record = self.record(name);
         record.last_id = (record.last_id + 1).max(self.id_floor());
@@ -99,13 +100,14 @@ impl<'call> Queues<'call> {
         Some((id, receipt, message))
     }
 
-    /// The receipt of a hidden message. Earlier versions stored none, and issued the delivery count.
+    /// Returns the receipt of a hidden message. Earlier versions stored none, and used the delivery count as
+    /// the receipt.
     fn receipt(&self, name: &[u8], id: u64, message: &Message) -> u64 {
         let stored = self.store.get(keys::back(message.back_ms, name, id));
         stored.filter(|bytes| !bytes.is_empty()).map_or(message.deliveries, |bytes| keys::number(&bytes))
     }
 
-    /// The message of a delivery that has not ended.
+    /// Returns the message if `delivery` is the receipt of its current, unexpired delivery.
     fn delivered(&self, name: &[u8], id: u64, delivery: u64) -> Result<Message, String> {
         let message = self.message(name, id);
         message
@@ -117,7 +119,7 @@ impl<'call> Queues<'call> {
             })
     }
 
-    /// The message is done with.
+    /// Deletes a delivered message that the consumer has processed.
     pub(crate) fn acknowledge(&mut self, name: &[u8], id: u64, delivery: u64) -> Result<(), String> {
         let message = self.delivered(name, id, delivery)?;
         let mut record = self.record(name);
@@ -127,7 +129,7 @@ impl<'call> Queues<'call> {
         Ok(())
     }
 
-    /// The message comes back later, so long from now; gives the time.
+    /// Extends a delivery until `visibility_ms` from now, and returns the new deadline.
     pub(crate) fn extend(
         &mut self,
         name: &[u8],
@@ -141,14 +143,14 @@ impl<'call> Queues<'call> {
         Ok(self.hide(name, id, message, delivery, visibility_ms, &mut record).back_ms)
     }
 
-    /// The message comes back now.
+    /// Ends a delivery early, so that the message is requeued immediately.
     pub(crate) fn give_back(&mut self, name: &[u8], id: u64, delivery: u64) -> Result<(), String> {
         let message = self.delivered(name, id, delivery)?;
         self.come_back(name, id, message);
         Ok(())
     }
 
-    /// A dead letter begins anew, or is forgotten.
+    /// Makes a dead letter ready again with a delivery count of zero, or deletes it if `discard` is set.
     pub(crate) fn raise(&mut self, name: &[u8], id: u64, forget: bool) -> Result<(), String> {
         let dead = keys::one(DEAD, name, id);
         let message = self.message(name, id).filter(|_| self.store.contains(&dead));
@@ -166,14 +168,15 @@ impl<'call> Queues<'call> {
         Ok(())
     }
 
-    /// Brings messages back whose time has come. A busy group does so by its commands, since its timer may be late.
+    /// Requeues the hidden messages whose deadlines have passed. Commands call this too, because the timer of
+    /// a busy group may fire late.
     pub(crate) fn bring_back_what_is_due(&mut self) {
         let now_ms = self.context.time_ms();
         if self.clock.timer_ms.is_some_and(|at_ms| at_ms > now_ms) {
             return;
         }
         self.clock.timer_ms = None;
-        // No further than to what is due: the store walks over keys that were removed.
+        // End the scan at the current time, because the store must step over the tombstones of deleted keys.
         let later = keys::back_at(now_ms.saturating_add(1));
         let due = self.store.range(self.clock.first_back(), Some(&later)).take(BACK_PER_CALL_MAX);
         let due: Vec<_> = due.map(|pair| pair.key).collect();
@@ -192,7 +195,7 @@ impl<'call> Queues<'call> {
         self.wake_for_first();
     }
 
-    /// Accounts for a slice with no deadline before `earliest_ms`.
+    /// Updates the clock and the timer after adopting a slice whose earliest deadline is `earliest_ms`.
     pub(crate) fn adopted(&mut self, earliest_ms: u64) {
         self.clock.came_back = keys::back_at(earliest_ms).min(self.clock.came_back.clone());
         self.clock.timer_ms = None;
@@ -207,8 +210,8 @@ impl<'call> Queues<'call> {
         }
     }
 
-    /// Has the timer fire then, or earlier. One that is set is left alone, since one that is set anew for a time that
-    /// has passed fires a moment later: a busy group would put it off for ever.
+    /// Makes the timer fire no later than `at_ms`. A timer that is already early enough is not set again: a
+    /// timer set to a past time fires after a short delay, so a busy group would postpone it forever.
     fn wake_at(&mut self, at_ms: u64) {
         if self.clock.timer_ms.is_none_or(|set_ms| set_ms > at_ms) {
             self.context.set_timer(TIMER, at_ms);
@@ -254,7 +257,7 @@ impl<'call> Queues<'call> {
         message
     }
 
-    /// It is hidden no more; what it is instead is up to the caller.
+    /// Removes a message from the hidden state. The caller must give it a new state or delete it.
     fn show(&mut self, name: &[u8], id: u64, message: &Message, record: &mut Record) {
         record.hidden -= 1;
         self.store.delete(keys::back(message.back_ms, name, id));

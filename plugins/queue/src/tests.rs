@@ -1,3 +1,5 @@
+//! Tests of delivery, visibility timeouts, delays and dead letters, and helpers for the other test modules.
+
 use super::*;
 use quorate_guest::testing::StoreHarness;
 
@@ -6,7 +8,7 @@ mod resharding;
 
 type Harness = StoreHarness<Queue>;
 
-/// The first message ID at the time when a harness starts.
+/// The first message ID that is issued at the harness's start time.
 const FIRST: u64 = 1_720_000_000_000_000;
 const SECOND: u64 = FIRST + 1;
 const RECEIPT: u64 = receipt(0, 1);

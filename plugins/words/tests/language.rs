@@ -1,4 +1,4 @@
-//! How words are written and read.
+//! Tests of parsing and formatting words.
 
 #![allow(clippy::unwrap_used, reason = "a test")]
 

@@ -37,7 +37,8 @@ pub fn rejections(options: TokenStream, item: TokenStream) -> TokenStream {
     enums::rejections(parse_macro_input!(item)).unwrap_or_else(Error::into_compile_error).into()
 }
 
-/// The derives of a generated type, which work whatever the plugin depends on.
+/// Returns the derive attributes for a generated type. They use this SDK's re-exports, so they work whatever
+/// the plugin depends on.
 fn derives() -> proc_macro2::TokenStream {
     quote! {
         #[derive(
@@ -69,7 +70,7 @@ fn take(attributes: &mut Vec<Attribute>, names: &[&str]) -> Vec<Attribute> {
     attributes.extract_if(.., |attribute| is(attribute, names)).collect()
 }
 
-/// The `cfg` attributes, which all code that refers to the item needs too.
+/// Returns an item's `cfg` attributes, which all generated code that refers to the item needs too.
 fn conditions(attributes: &[Attribute]) -> proc_macro2::TokenStream {
     let conditions = attributes.iter().filter(|attribute| is(attribute, &["cfg"]));
     quote!(#(#conditions)*)

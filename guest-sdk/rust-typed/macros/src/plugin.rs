@@ -1,4 +1,4 @@
-//! The `impl` block of a plugin.
+//! Expands `#[plugin]` on an `impl` block.
 
 use crate::{conditions, fail, is, is_type, method, take};
 use proc_macro2::TokenStream;

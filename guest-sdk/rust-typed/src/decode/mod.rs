@@ -40,7 +40,7 @@ fn decode<T: DeserializeOwned>(json: &Value, state: &State) -> Result<T, Invalid
 
 #[derive(Debug)]
 pub(crate) struct Invalid {
-    /// Such as `.seats[2].row`.
+    /// The path of the invalid field, such as `.seats[2].row`.
     path: String,
     problem: String,
 }

@@ -1,3 +1,5 @@
+//! Tests of decoding arguments and encoding results, for each serde representation.
+
 use quorate_typed::{PageRequest, View, plugin, raw::testing::Outcome, testing::Harness};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -49,7 +51,7 @@ impl Echo {
         shapes
     }
 
-    /// The names are also those of the macro's variables.
+    /// The parameter names deliberately collide with the macro's own variables.
     #[query]
     fn r#match(_: &View, mut context: u64, json: f64, r#type: f64) -> (u64, Option<f64>) {
         context *= 2;

@@ -1,3 +1,5 @@
+//! Tests of the routing keys that events carry.
+
 use quorate_typed::{Context, Machine, events, plugin, raw::testing::StoreHarness, testing::Harness};
 use std::time::Duration;
 

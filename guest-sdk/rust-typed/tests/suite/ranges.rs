@@ -1,9 +1,11 @@
+//! Tests of typed plugins in sharded groups.
+
 use quorate_typed::{
     Context, Machine, Migration, Table, plugin,
     raw::{Bounds, testing::StoreHarness},
 };
 
-/// Has no routing keys.
+/// A plugin whose methods declare no routing keys.
 struct Plain;
 
 #[plugin]

@@ -1,4 +1,4 @@
-//! In a unit test the host is the one of the harness that is calling the machine.
+//! Implements host calls in unit tests, using the in-memory host of the harness that is running the machine.
 
 pub(crate) use crate::testing::host::{
     bounds, caller, cancel_timer, emit, group, log, owns, position, propose, random, routing_key,

@@ -1,4 +1,4 @@
-//! Generated from the contract by `tests/bindings.rs`.
+//! WIT bindings, which `tests/bindings.rs` generates from the plugin interface.
 
 pub mod caller;
 pub mod event_key;

@@ -1,4 +1,4 @@
-//! The component's exports, in terms of the traits an author implements.
+//! Implements the component's exports by calling the traits that a plugin author implements.
 
 use super::answers::{Answer, Answers};
 use crate::bindings::{lifecycle, resharding, snapshot, timers, upgrade};
@@ -21,7 +21,8 @@ fn answer(result: Result<Reply, Rejection>) -> Answer {
     result.map(Reply::into_bytes).map_err(Rejection::into_bytes)
 }
 
-/// There is no standard error: without this a panic would be a trap that says nothing.
+/// Installs a hook that logs panics. A plugin has no standard error, so a panic would otherwise be a trap
+/// without a message.
 fn log_panics() {
     thread_local! { static DONE: Cell<bool> = const { Cell::new(false) }; }
     if !DONE.replace(true) {
@@ -36,7 +37,7 @@ fn log_panics() {
     }
 }
 
-/// A store machine, as the component model sees it.
+/// Adapts a store machine to the component's exports.
 #[derive(Debug)]
 pub struct Stored<Machine>(PhantomData<Machine>);
 
@@ -53,16 +54,16 @@ impl<Machine: StoreMachine> Answers for Stored<Machine> {
     }
 }
 
-/// Where the machine of an instance is.
+/// The storage for an instance's memory machine.
 pub trait MemorySlot {
-    /// The machine's type.
+    /// The type of the stored machine.
     type Machine: MemoryMachine;
 
-    /// Does something with it; there is none before the first call or load.
+    /// Calls `act` with the stored machine, which is `None` before the first call or load.
     fn with<Answer>(act: impl FnOnce(&mut Option<Self::Machine>) -> Answer) -> Answer;
 }
 
-/// A memory machine, as the component model sees it.
+/// Adapts a memory machine to the component's exports.
 #[derive(Debug)]
 pub struct Memory<Slot>(PhantomData<Slot>);
 
@@ -177,7 +178,7 @@ where
     }
 }
 
-/// What can be told about its replica.
+/// An exported machine that can receive lifecycle callbacks.
 trait Observer {
     type Machine: Lifecycle;
 

@@ -1,9 +1,10 @@
-//! What both harnesses have in common.
+//! The state and methods that the store and memory harnesses share.
 
 use super::host::{MemoryHost, Phase, lend};
 use crate::{Caller, Position};
 
-/// The time of the first command: some day in 2024, so that a machine that takes 0 for "never" is not helped.
+/// The log time of the first command: a day in 2024. A realistic time exposes bugs that a start at 0 would
+/// hide.
 const FIRST_TIME_MS: u64 = 1_720_000_000_000;
 
 #[derive(Clone, Debug)]
@@ -19,19 +20,20 @@ pub(super) struct Harness {
 impl Harness {
     pub(super) fn new() -> Self {
         let mut host = MemoryHost::default();
-        // The first entry of a group is never a client's.
+        // As in a real group, the first log entry is not a client's command.
         host.position = Position { index: 1, ordinal: 0, time_ms: FIRST_TIME_MS };
         Self { host, leads: false, caller: None, routing_key: None }
     }
 
-    /// The timer that fires next, if one is due, in the order of a group.
+    /// Returns the ID of the next due timer, if any. As in a real group, timers fire by due time, and then by
+    /// ID.
     pub(super) fn due(&self) -> Option<u64> {
         let timers = self.host.timers.iter().filter(|(_, at_ms)| **at_ms <= self.host.position.time_ms);
         timers.map(|(id, at_ms)| (*at_ms, *id)).min().map(|(_, id)| id)
     }
 
-    /// Runs what is due as one entry. What one timer sets is not due in the same entry: time stands still
-    /// meanwhile.
+    /// Fires all due timers in one log entry. Time does not advance meanwhile, so a timer that one of them
+    /// sets is not due in the same entry.
     pub(super) fn fire<Outcome>(
         &mut self,
         mut fire: impl FnMut(&mut Self, u64) -> Outcome,
@@ -53,7 +55,7 @@ impl Harness {
         self.host.position.ordinal = 0;
     }
 
-    /// Runs the commands as one entry.
+    /// Runs the commands in one log entry.
     pub(super) fn entry<Command, Outcome>(
         &mut self,
         commands: impl IntoIterator<Item = Command>,
@@ -82,7 +84,7 @@ impl Harness {
     }
 }
 
-/// Methods that both harnesses have.
+/// Defines the public methods that both harnesses have.
 macro_rules! common_methods {
     () => {
         /// Applies one command in its own log entry and returns the outcome.

@@ -1,34 +1,36 @@
+//! Invokes lifecycle callbacks in the test harnesses.
+
 use super::host::{MemoryHost, Phase, lend};
 use crate::{Callback, Lifecycle};
 
 /// A [`Lifecycle`] callback to invoke in a test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LifecycleEvent {
-    /// [`Lifecycle::leader_start`].
+    /// Invokes [`Lifecycle::leader_start`].
     LeaderStart {
-        /// The term.
+        /// The term in which the replica became the leader.
         term: u64,
     },
-    /// [`Lifecycle::leader_stop`].
+    /// Invokes [`Lifecycle::leader_stop`].
     LeaderStop {
-        /// The term.
+        /// The term in which the replica was the leader.
         term: u64,
     },
-    /// [`Lifecycle::start_following`].
+    /// Invokes [`Lifecycle::start_following`].
     StartFollowing {
-        /// The leader.
+        /// The replica ID of the new leader.
         leader: u64,
-        /// The term.
+        /// The new leader's term.
         term: u64,
     },
-    /// [`Lifecycle::stop_following`].
+    /// Invokes [`Lifecycle::stop_following`].
     StopFollowing {
-        /// The leader.
+        /// The replica ID of the former leader.
         leader: u64,
-        /// The term.
+        /// The term in which the replica followed that leader.
         term: u64,
     },
-    /// [`Lifecycle::configuration_committed`].
+    /// Invokes [`Lifecycle::configuration_committed`].
     ConfigurationCommitted {
         /// The log index of the membership change.
         index: u64,
@@ -37,16 +39,17 @@ pub enum LifecycleEvent {
         /// The IDs of the learners.
         learners: Vec<u64>,
     },
-    /// [`Lifecycle::error`].
+    /// Invokes [`Lifecycle::error`].
     Error {
         /// The error message.
         message: String,
     },
-    /// [`Lifecycle::shutdown`].
+    /// Invokes [`Lifecycle::shutdown`].
     Shutdown,
 }
 
-/// Tells the machine, which may propose while it leads; says whether it leads from now on.
+/// Invokes the machine's callback for `event`, and returns whether the replica is the leader afterwards. Only
+/// a leader's callback may propose.
 pub(super) fn tell<Machine: Lifecycle>(
     machine: &Machine,
     host: &mut MemoryHost,

@@ -1,3 +1,5 @@
+//! The outcome of a call in the test harnesses: a reply, a rejection or a trap.
+
 use crate::{Rejection, Reply};
 use std::any::Any;
 use std::panic::{self, AssertUnwindSafe};
@@ -87,13 +89,13 @@ fn text(bytes: Vec<u8>) -> String {
     }
 }
 
-/// What a panic said.
+/// Extracts the message from a panic payload.
 pub(super) fn panic_message(payload: &(dyn Any + Send)) -> String {
     let literal = payload.downcast_ref::<&str>().map(|text| (*text).to_owned());
     literal.or_else(|| payload.downcast_ref::<String>().cloned()).unwrap_or_else(|| "a panic".into())
 }
 
-/// What came of a migration.
+/// Converts the outcome of a migration into a `Result` with the error or panic message.
 pub(super) fn migrated(outcome: Outcome) -> Result<(), String> {
     match outcome {
         Outcome::Reply(_) => Ok(()),

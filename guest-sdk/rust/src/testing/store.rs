@@ -1,3 +1,5 @@
+//! The test harness for store machines.
+
 use super::harness::{Harness, common_methods};
 use super::host::{MemoryHost, Phase, lend};
 use super::resharding::{Slice, resharding_methods};
@@ -30,7 +32,8 @@ impl<Machine: StoreMachine> StoreHarness<Machine> {
         &mut self,
         commands: impl IntoIterator<Item = Command>,
     ) -> Vec<Outcome> {
-        // In a cluster the instance lives for one entry. A machine that remembers must not pass its tests.
+        // In a cluster, an instance lives for only one entry. Create a new machine for each command, so that
+        // a machine that keeps state in its fields fails its tests.
         self.harness.entry(commands, |harness, command| {
             call(&mut harness.host, |context| {
                 Machine::default().apply(context, &mut Store::new(), command.as_ref())
@@ -132,7 +135,7 @@ impl<Machine: StoreResharding> StoreHarness<Machine> {
     resharding_methods!();
 }
 
-/// Makes one call of an entry, and drops what it did unless it replied.
+/// Runs one command or timer, and rolls back its effects unless it replies.
 fn call(host: &mut MemoryHost, act: impl FnOnce(&Context) -> Result<Reply, Rejection>) -> Outcome {
     let before = (host.pairs.clone(), host.events.len(), host.timers.clone());
     let context = Context::new(host.position);

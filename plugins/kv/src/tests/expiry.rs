@@ -1,3 +1,5 @@
+//! Tests of key deadlines and of the sweeps that delete expired keys.
+
 use super::{Kv, StoreHarness, kv};
 use crate::keys;
 

@@ -1,4 +1,4 @@
-//! Operations beside put, get, delete and scan.
+//! Tests of the operations other than put, get, delete and forward scans.
 
 use super::{kv, kv_with};
 

@@ -1,3 +1,5 @@
+//! Tests of moving locks between ranges in splits and merges.
+
 use super::{AFTER_500_MS, FIRST, SECOND, events, lock};
 
 #[test]

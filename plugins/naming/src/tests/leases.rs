@@ -1,3 +1,5 @@
+//! Tests of connections, gateway leases and instance heartbeats.
+
 use super::{Harness, apply, naming, pass, ports, publish, refusal, service};
 use serde_json::json;
 
@@ -36,7 +38,7 @@ fn an_outage_ends_no_lease_and_a_silent_gateway_does() {
     apply(&mut naming, &json!({ "alive": { "gateway": "h", "first": true } }));
     publish(&mut naming, 1, "a", &[80]);
     for _ in 0..20 {
-        // Two minutes in which nobody can report, and one report.
+        // A two-minute outage of all gateways, followed by one keep-alive.
         naming.advance_ms(120_000);
         apply(&mut naming, &json!({ "alive": { "gateway": "h" } }));
     }
@@ -82,7 +84,7 @@ fn many_instances_go_with_their_gateway_some_at_a_time() {
     assert!((1..5).contains(&calls), "{calls}");
 }
 
-/// The number of the one instance.
+/// Registers an instance that needs heartbeats, and returns its heartbeat ID.
 fn register(naming: &mut Harness, port: u16) -> u64 {
     let register =
         json!({ "gateway": "g", "service": { "name": "a" }, "instance": { "ip": "10.0.0.1", "port": port } });

@@ -1,3 +1,5 @@
+//! Tests of service kinds, settings, overrides, listing and validation.
+
 use super::{apply, naming, pass, ports, publish, query, refusal, service};
 use serde_json::{Value, json};
 

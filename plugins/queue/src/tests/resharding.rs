@@ -1,3 +1,5 @@
+//! Tests of moving queues between ranges in splits and merges.
+
 use super::{FIRST, RECEIPT, SECOND, queue, topics};
 
 #[test]
