@@ -1,4 +1,4 @@
-//! The answer to `$describe`. Mistakes that the compiler cannot see cause a panic here.
+//! Builds the answer to `$describe`. Panics on definition errors that the compiler cannot detect.
 
 use crate::{
     Plugin,
@@ -129,7 +129,7 @@ impl Builder {
     }
 }
 
-/// The name, description and content of each variant in the schema of an externally tagged enum.
+/// Returns the name, description and content of each variant in the schema of an externally tagged enum.
 fn variants(schema: &Value) -> Vec<(&str, &str, Option<&Value>)> {
     let units = items(&schema["enum"]).iter().filter_map(|name| Some((name.as_str()?, "", None)));
     let description = schema["description"].as_str().unwrap_or_default();

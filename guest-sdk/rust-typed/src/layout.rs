@@ -1,16 +1,16 @@
-//! The store keys that `docs/reference/typed.md` specifies.
+//! Builds and parses the store keys that `docs/reference/typed.md` specifies.
 
 use crate::raw::{KeySpace, StoreView};
 
 pub(crate) const ROUTES: &[u8] = b"\xfe\x01";
-/// All rows and scheduled calls, by the position of their routing key.
+/// The key space of all rows and scheduled calls, ordered by the position of their routing key.
 pub(crate) const ROUTED: KeySpace = KeySpace::nested(ROUTES);
-/// A position within another key.
+/// Encodes a position that is embedded in another store key.
 const POSITION: KeySpace = KeySpace::nested(b"");
 pub(crate) const DUE_INDEX: &[u8] = b"\xfe\x02";
 pub(crate) const SLOTS: &[u8] = b"\xfe\x03";
 pub(crate) const DISPATCH_TIME: &[u8] = b"\xfe\x04";
-/// The default limit of the store, which also applies to the bounds of a scan.
+/// The store's default limit on key length, which also applies to the bounds of a scan.
 pub(crate) const KEY_BYTES_MAX: usize = 4096;
 const ROW: u8 = 1;
 const CALL: u8 = 2;
@@ -37,7 +37,7 @@ pub(crate) fn take_text(key: &mut &[u8]) -> Option<String> {
     }
 }
 
-/// The routing key that has this position.
+/// Returns the routing key that has this position.
 pub(crate) fn route(store: &StoreView, position: &[u8]) -> Option<String> {
     let hash_bytes = store.position_of(&[]).len();
     String::from_utf8(position.get(hash_bytes..)?.to_vec()).ok()
@@ -54,12 +54,13 @@ pub(crate) fn table(position: &[u8], name: &str) -> Vec<u8> {
     at_position(position, ROW, name)
 }
 
-/// The exclusive end of the keys that extend `prefix` by whole parts, none of which starts with `FF`.
+/// Returns the exclusive end of the keys that extend `prefix` by whole key parts. No part starts with the
+/// byte `FF`.
 pub(crate) fn end_of(prefix: &[u8]) -> Vec<u8> {
     [prefix, &[0xff]].concat()
 }
 
-/// The smallest possible key above `key`.
+/// Returns the smallest possible key above `key`.
 pub(crate) fn successor(mut key: Vec<u8>) -> Vec<u8> {
     match key.iter().rposition(|byte| *byte != 0xff) {
         Some(last) if key.len() == KEY_BYTES_MAX => {

@@ -1,3 +1,5 @@
+//! Gives `#[migrate]` functions access to the tables under all routing keys.
+
 use crate::{AsKey, Data, Key, Table, layout, raw, table};
 use serde::de::DeserializeOwned;
 

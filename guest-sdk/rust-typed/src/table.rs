@@ -1,3 +1,5 @@
+//! Typed tables: reading, writing, scanning and paging rows.
+
 use crate::{
     AsKey, Context, Cursor, Data, Entry, Key, Page, PageRequest, Prefix, View, decode,
     definition::{TableDefinition, checked_name},
@@ -7,7 +9,7 @@ use crate::{
 use serde::de::DeserializeOwned;
 use std::marker::PhantomData;
 
-/// The most stored values in a page of more than one row.
+/// The maximum total size of the stored values in a page of more than one row.
 const PAGE_BYTES_MAX: usize = 64 * 1024;
 const ROWS_PER_FETCH: u32 = 64;
 const REMEDY: &str = "raise the state version, and convert the table in the `#[migrate]` function";
@@ -118,7 +120,7 @@ impl<K: Key, V: Data> Scan<'_, K, V> {
     }
 }
 
-/// The part of a scan that is compiled only once.
+/// The non-generic part of a scan, which is compiled only once.
 struct Range<'a> {
     view: &'a View<'a>,
     prefix: Vec<u8>,

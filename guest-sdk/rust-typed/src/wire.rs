@@ -1,4 +1,4 @@
-//! Requests, replies and rejections.
+//! Encodes and decodes the JSON of requests, replies and rejections.
 
 use crate::{
     Data, Plugin, Rejections,
@@ -12,10 +12,10 @@ use std::{any::type_name, marker::PhantomData};
 
 pub(crate) const INVALID_ARGUMENTS: &str = "INVALID_ARGUMENTS";
 pub(crate) const UNKNOWN_METHOD: &str = "UNKNOWN_METHOD";
-/// The deepest nesting of arrays and objects in a request or row.
+/// The maximum nesting depth of arrays and objects in a request or row.
 const DEPTH_MAX: usize = 64;
 const ROUTING_KEY_BYTES_MAX: usize = 1024;
-/// The most text of a request that a rejection repeats, because an oversized rejection would trap.
+/// The maximum length of request text that a rejection quotes, because an oversized rejection would trap.
 const EXCERPT_BYTES_MAX: usize = 1024;
 
 /// A call of a command or query of `P` with the result `T`, for the test harness. Build it with `P::call()`.
@@ -98,7 +98,7 @@ pub(crate) fn to_bytes(json: &Value) -> Vec<u8> {
     serde_json::to_vec(json).expect("a JSON value can be written")
 }
 
-/// Like `to_bytes`, for a value that must be readable later.
+/// Like `to_bytes`, but panics if the value nests too deeply to be read back later.
 #[track_caller]
 pub(crate) fn storable(json: &Value) -> Vec<u8> {
     assert!(
@@ -131,7 +131,7 @@ pub fn arguments<T: Data>(json: &Value) -> Result<T, raw::Rejection> {
     Ok(decode::strict(json)?)
 }
 
-/// Like a row, a pending call may have fields that an upgrade has removed.
+/// Decodes a scheduled call's stored arguments. Like a row, they may have fields that an upgrade has removed.
 #[doc(hidden)]
 pub fn stored_arguments<T: Data>(json: &Value) -> Result<T, raw::Rejection> {
     Ok(decode::lenient(json)?)

@@ -1,4 +1,5 @@
-//! The calls to the host: the component's imports in a plugin, and [`crate::testing`]'s host in a unit test.
+//! Selects the implementation of host calls: the component's imports in a plugin, and [`crate::testing`]'s
+//! host in a unit test.
 
 #[cfg(not(target_arch = "wasm32"))]
 mod native;

@@ -1,3 +1,5 @@
+//! The contexts through which a machine calls the host: `Host`, `Context` and `Callback`.
+
 use crate::backend;
 use std::fmt;
 use std::marker::PhantomData;
@@ -14,7 +16,7 @@ pub struct Position {
     pub time_ms: u64,
 }
 
-/// The group a machine runs in.
+/// The identity of the Raft group that a machine runs in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Group {
     /// The group's ID, which is unique in the cluster and never reused.
@@ -140,7 +142,7 @@ impl Context {
     }
 
     /// Sets the routing key of all events of this call, so that a watch of another key skips them. The last
-    /// key counts, and a command's own routing key takes precedence. Traps if `key` exceeds 4,096 bytes.
+    /// key set wins, and a command's own routing key takes precedence. Traps if `key` exceeds 4,096 bytes.
     ///
     /// Only a plugin that uses this method imports `event-key`, which requires a cluster finalized at 0.4.0.
     pub fn set_event_key(&self, key: impl AsRef<[u8]>) {

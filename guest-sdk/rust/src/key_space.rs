@@ -8,7 +8,7 @@ use crate::{Pair, Release, SnapshotReader, Store, StoreView, backend};
 use std::borrow::Cow;
 use std::io::{self, Read, Write};
 
-/// Ends the pairs, so that a machine can append other state.
+/// The marker that follows the last pair, so that a machine can append other state.
 const END: u32 = u32::MAX;
 /// The size of a pair's two lengths.
 const FRAME_BYTES: usize = 8;
@@ -22,13 +22,15 @@ pub struct KeySpace<'prefix> {
 }
 
 impl<'prefix> KeySpace<'prefix> {
-    /// One pair for each position. Its key is the prefix, followed by the position.
+    /// Creates a space with one pair for each position. The pair's key is the prefix, followed by the
+    /// position.
     #[must_use]
     pub const fn flat(prefix: &'prefix [u8]) -> Self {
         Self { prefix, is_nested: false }
     }
 
-    /// Any number of pairs for each position. Their keys are [`key`](Self::key), followed by any suffix.
+    /// Creates a space with any number of pairs for each position. Their keys are [`key`](Self::key),
+    /// followed by any suffix.
     ///
     /// To keep positions in order, each `00` in a position is stored as `00 FF`, and `00 01` ends it.
     #[must_use]
@@ -176,7 +178,7 @@ fn highest<'pair>(spaces: &[KeySpace], heads: &'pair [Option<Pair>]) -> io::Resu
     Ok(highest)
 }
 
-/// Returns false at [`END`].
+/// Reads one length-prefixed key or value into `field`. Returns `false` at [`END`].
 fn read_field(slice: &mut SnapshotReader, field: &mut Vec<u8>) -> io::Result<bool> {
     let mut length = [0; 4];
     slice.read_exact(&mut length)?;

@@ -1,3 +1,5 @@
+//! The trait for optional callbacks on leadership and membership changes, errors and shutdown.
+
 use crate::Callback;
 
 /// Callbacks for changes in the replica's status. Implement the methods that you need, and export them with

@@ -1,3 +1,5 @@
+//! The results that a machine returns: replies and rejections.
+
 use std::fmt;
 
 /// The successful result of a command or query. The machine and its clients define the format of its bytes.

@@ -57,7 +57,7 @@ impl Context {
     #[must_use]
     pub fn owns(&self, position: &[u8]) -> bool {
         match self.position().index {
-            // `release` and `adopt` have no index, and change the bounds.
+            // `release` and `adopt` have no log index, and change the bounds, so they bypass the cache.
             0 => self.bounds().contains(position),
             entry => backend::owns(entry, position),
         }

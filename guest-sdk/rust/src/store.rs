@@ -1,19 +1,21 @@
+//! Access to a store machine's ordered key-value store.
+
 use crate::backend;
 use std::collections::VecDeque;
 use std::fmt;
 use std::ops::Deref;
 
-/// How many pairs a [`Range`] asks the host for at a time, unless told.
+/// The default number of pairs that a [`Range`] fetches per host call.
 const PAGE_PAIRS: u32 = 64;
-/// The default limit on keys, which also applies to the bounds of a scan.
+/// The default limit on key length, which also applies to the bounds of a scan.
 const KEY_BYTES_MAX: usize = 4096;
 
 /// A key and its value.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Pair {
-    /// The key.
+    /// The key in the store. Keys are ordered bytewise.
     pub key: Vec<u8>,
-    /// The value.
+    /// The value that is stored under the key.
     pub value: Vec<u8>,
 }
 
@@ -117,7 +119,7 @@ pub struct Range<'store> {
     page_pairs: u32,
     fetched: VecDeque<Pair>,
     done: bool,
-    // Writing while a range is read would make its pages come from different states.
+    // Borrows the store, because a write during a scan would make its pages come from different states.
     store: std::marker::PhantomData<&'store StoreView>,
 }
 
@@ -154,7 +156,7 @@ impl Range<'_> {
             return;
         }
         let page = backend::store_scan(&self.start, self.end.as_deref(), self.page_pairs, self.reverse);
-        // Fewer than asked for may mean the limit of bytes: only an empty page is the end.
+        // A short page may have hit the host's size limit, so only an empty page ends the scan.
         match page.last() {
             None => self.done = true,
             Some(last) if self.reverse => self.end = Some(last.key.clone()),
@@ -178,7 +180,7 @@ impl Iterator for Range<'_> {
     }
 }
 
-/// Where a scan continues after `key`, if any key can follow.
+/// Returns the key at which a scan continues after `key`, or `None` if no key can follow.
 fn successor(key: &[u8]) -> Option<Vec<u8>> {
     // A longer bound may exceed the group's limit, unless a longer key exists.
     if key.len() >= KEY_BYTES_MAX {
@@ -190,7 +192,7 @@ fn successor(key: &[u8]) -> Option<Vec<u8>> {
     Some([key, &[0]].concat())
 }
 
-/// The first key behind all those that begin with `prefix`, if any can be.
+/// Returns the smallest key that sorts after all keys with `prefix`, or `None` if there is none.
 pub(crate) fn end_of_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
     let kept = prefix.iter().rposition(|byte| *byte != u8::MAX)?;
     let mut end = prefix[..=kept].to_vec();

@@ -1,19 +1,20 @@
-//! What changes the state, as it is typed.
+//! Parses and validates text commands.
 
 use crate::{expiry, keys};
 use words::Word;
 
-/// What may be typed, for those who typed something else.
+/// The command syntax, listed in the rejection of a malformed command.
 const KNOWN: &str = "`put KEY VALUE`, `create KEY VALUE`, `cas KEY OLD NEW`, `swap KEY VALUE`, \
     `merge KEY VALUE [SEPARATOR]`, `delete KEY`, `delete-range START END`, `allocate NAME COUNT`, \
     `reset NAME`, `put-if-absent KEY VALUE`, `expect KEY [VALUE]`, `put-expiring KEY VALUE TTL-MS`, \
     `expire KEY TTL-MS`, `persist KEY`, `batch COMMAND ; COMMAND ...`, `local-batch COMMAND ; COMMAND ...`, \
     `local-delete-range START END`";
 
-/// What one command does.
+/// A parsed command.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Command<'text> {
-    /// A local batch skips the commands for other ranges.
+    /// Changes that are applied atomically. A local batch skips the changes whose keys belong to other
+    /// ranges.
     Batch {
         changes: Vec<Change<'text>>,
         is_local: bool,
@@ -28,7 +29,7 @@ pub(crate) enum Command<'text> {
     },
 }
 
-/// What may also stand in a batch.
+/// An operation that can be sent alone or as part of a batch.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Change<'text> {
     Put { key: Word<'text>, value: Word<'text> },
@@ -160,7 +161,7 @@ impl<'text> Change<'text> {
             | Self::Expect { key: name, .. }
             | Self::Allocate { name, .. }
             | Self::Reset { name } => keys::check_key(name),
-            // An end of a range is no key that anything is put at, and may be empty.
+            // The bounds of an interval are not stored as keys, so they may be empty.
             Self::DeleteRange { start, end } => [start, end]
                 .into_iter()
                 .filter(|key| !key.is_empty())

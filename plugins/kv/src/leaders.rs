@@ -1,18 +1,18 @@
-//! The changes of leader that were put in the log.
+//! Records the history of leader changes, which each new leader proposes to the log.
 
 use crate::keys;
 use quorate_guest::{Store, StoreView};
 
-/// How many are kept; older ones are forgotten.
+/// The number of leader changes that are retained. Older ones are evicted.
 pub(crate) const LEADERS_MAX: u32 = 100;
 
-/// Keeps a change of leader. A term has one leader, so a repeat is not kept.
+/// Records a leader change. A term has one leader, so a repeated term is ignored.
 pub(crate) fn note(store: &mut Store, term: u64, index: u64) {
     let key = keys::leader(term);
     if store.contains(key) {
         return;
     }
-    // From the newest: all behind those that stay beside the new one.
+    // Scan from the newest, and evict all but `LEADERS_MAX - 1` records to leave space for the new one.
     let kept = usize::try_from(LEADERS_MAX).unwrap_or(usize::MAX) - 1;
     let noted = store.prefix([keys::LEADER]).page(LEADERS_MAX).reversed();
     let forgotten: Vec<_> = noted.skip(kept).map(|pair| pair.key).collect();
@@ -22,7 +22,7 @@ pub(crate) fn note(store: &mut Store, term: u64, index: u64) {
     store.put(key, index.to_be_bytes());
 }
 
-/// One line a change, the oldest first.
+/// Formats the history with one line per leader change, oldest first.
 pub(crate) fn text(store: &StoreView) -> String {
     let lines = store
         .prefix([keys::LEADER])

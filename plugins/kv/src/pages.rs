@@ -1,4 +1,4 @@
-//! The queries with which clients read across ranges. Each reply says where the client continues.
+//! Answers the queries with which clients read across ranges. Each reply tells the client where to continue.
 
 use crate::{
     keys,
@@ -8,7 +8,8 @@ use crate::{
 use quorate_guest::{Host, StoreView};
 use words::Word;
 
-/// Whether a value must wait for the next reply. Quoting can quadruple it, so a large value is returned alone.
+/// Returns whether `value` must wait for the next reply. Quoting can quadruple its size, so a large value is
+/// returned alone.
 fn is_full(reply: &str, value: &[u8]) -> bool {
     !reply.is_empty() && reply.len() + value.len() > SCAN_BYTES_MAX
 }

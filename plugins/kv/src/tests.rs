@@ -1,3 +1,5 @@
+//! Tests of the basic commands, scans, limits and leader history, and helpers for the other test modules.
+
 use super::*;
 use quorate_guest::testing::{LifecycleEvent, StoreHarness};
 

@@ -1,15 +1,15 @@
-//! What changes the state.
+//! Parses and applies the commands that acquire, renew and release locks.
 
 use crate::keys;
 use crate::locks::{Locks, WAITERS_MAX};
 use crate::record::{Holder, Waiter};
 use words::{Word, number, written};
 
-/// The shortest and the longest lease, and the same for patience: ten milliseconds, and a day.
+/// The bounds of a lease and of a wait timeout: from ten milliseconds to one day.
 pub(crate) const DURATION_MS_MIN: u64 = 10;
 pub(crate) const DURATION_MS_MAX: u64 = 24 * 60 * 60 * 1000;
 
-/// What may be typed, for those who typed something else.
+/// The command syntax, listed in the rejection of a malformed command.
 const KNOWN: &str = "`acquire NAME OWNER LEASE-MS [WAIT-MS]`, `renew NAME TOKEN LEASE-MS`, `release NAME TOKEN`, \
     `give-up NAME OWNER`";
 
@@ -75,7 +75,8 @@ impl<'text> Command<'text> {
                 Ok("ok".to_owned())
             }
             Self::GiveUp { name, owner } => {
-                // Who is next by now holds the lock already.
+                // End an expired lease first. If the lock passes to this owner, the owner is no longer
+                // waiting.
                 locks.holder(name);
                 let waiting = locks.waiters(name).into_iter().find(|(_, waiter)| waiter.owner == **owner);
                 let (number, waiter) = waiting
@@ -109,7 +110,7 @@ fn acquire(
     let Some(holder) = locks.holder(name) else {
         return Ok(held(&locks.grant(name, owner, lease_ms)));
     };
-    // Asked again, because the answer was lost.
+    // The holder is retrying, for example because the first reply was lost.
     if holder.owner == owner {
         return Ok(held(&holder));
     }
@@ -129,7 +130,7 @@ fn acquire(
     Ok(format!("waiting {}", waiters.len() + 1))
 }
 
-/// The holder, if it is the one with this token.
+/// Returns the lock's holder, or a rejection message if the lock is not held with `token`.
 fn held_with(locks: &mut Locks<'_>, name: &[u8], token: u64) -> Result<Holder, String> {
     match locks.holder(name) {
         Some(holder) if holder.token == token => Ok(holder),

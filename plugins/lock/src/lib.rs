@@ -1,4 +1,4 @@
-//! Locks with fencing tokens, leases by the time of the log, and a fair queue of those who wait.
+//! Distributed locks with fencing tokens, leases in log time, and a first-in, first-out queue of waiters.
 //!
 //! Commands and queries are text; the README lists them.
 
@@ -17,7 +17,7 @@ use locks::Locks;
 use query::Query;
 use quorate_guest::{Context, Host, Rejection, Reply, Store, StoreMachine, StoreTimers, StoreView};
 
-/// The machine. Its state is in the store: see `keys`.
+/// The lock state machine. All its state is in the store, laid out as `keys` describes.
 #[derive(Debug, Default)]
 pub struct Lock;
 
@@ -40,7 +40,7 @@ impl StoreMachine for Lock {
 }
 
 impl StoreTimers for Lock {
-    /// Leases and patience have ended.
+    /// Expires the leases and waiters whose deadlines have passed.
     fn fired(&self, context: &Context, store: &mut Store, _id: u64) -> Result<(), Rejection> {
         let mut locks = Locks::new(context, store);
         locks.end_what_is_due();

@@ -1,14 +1,14 @@
-//! What only reads.
+//! Parses and answers read-only queries.
 
 use crate::keys;
 use crate::record::{Holder, Waiter};
 use quorate_guest::StoreView;
 use words::{Word, number, written};
 
-/// The most locks that are listed.
+/// The maximum number of locks that `list` returns.
 pub(crate) const LISTED_MAX: usize = 1000;
 
-/// What may be typed, for those who typed something else.
+/// The query syntax, listed in the rejection of a malformed query.
 const KNOWN: &str = "`holder NAME`, `check NAME TOKEN`, `waiters NAME`, `list [PREFIX]`";
 
 #[derive(Debug, PartialEq, Eq)]

@@ -11,7 +11,8 @@ use quorate_guest::{Context, Release, SnapshotReader, Store, StoreResharding};
 use std::io::{self, Read, Write};
 
 impl StoreResharding for Lock {
-    /// A lock without a holder has only waiters that have timed out. They stay, and this range reports them.
+    /// Moves held locks only. A lock without a holder has only waiters that have timed out. They stay in this
+    /// range, which reports their timeouts.
     fn release(&self, context: &Context, store: &mut Store, release: &mut Release) -> io::Result<Vec<u8>> {
         let border = named_slices::release(context, store, release, keys::HOLDER[0], |mover, name| {
             let key = keys::holder(name);

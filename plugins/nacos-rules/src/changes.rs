@@ -1,33 +1,33 @@
-//! How both plugins tell what changed.
+//! Defines the change notifications that the `config` and `naming` plugins share.
 
 use serde::{Deserialize, Serialize};
 
-/// The topic of the event that a command emits when it changed something.
+/// The topic of the event that a command emits when it changes something.
 pub const TOPIC: &str = "changed";
 
-/// The payload of that event.
+/// The payload of a change event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Changed<Name> {
-    /// One more than that of the change before it.
+    /// The revision of this change, which is one more than that of the previous change.
     pub revision: u64,
-    /// What changed.
+    /// The names of the changed items.
     pub names: Vec<Name>,
-    /// Whether more changed than an event has room for.
+    /// Whether `names` was truncated to fit into the event.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub more: bool,
 }
 
-/// What changed behind a revision.
+/// The answer to a query for the changes since a revision.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Changes<Name> {
-    /// The names are all that changed up to this revision.
+    /// The revision up to which `names` is complete.
     pub revision: u64,
-    /// What changed, each name once.
+    /// The names of the changed items, without duplicates.
     pub names: Vec<Name>,
-    /// The revision asked for is too far back: anything may have changed.
+    /// Whether the requested revision is older than the retained history, so that anything may have changed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub all: bool,
-    /// There is more behind `revision`.
+    /// Whether there are further changes after `revision`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub more: bool,
 }

@@ -22,7 +22,7 @@ pub enum GrayName {
 }
 
 impl fmt::Display for GrayName {
-    /// Nacos' `grayName`. It is also part of store keys.
+    /// Formats the name as Nacos' `grayName`. The text is also part of store keys.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Beta => formatter.write_str("beta"),
@@ -42,7 +42,7 @@ pub enum Rule {
 }
 
 impl Rule {
-    /// The release that this rule belongs to.
+    /// Returns the name of the gray release that this rule belongs to.
     #[must_use]
     pub fn name(&self) -> GrayName {
         match self {
@@ -80,14 +80,15 @@ impl Rule {
     }
 }
 
-/// The canonical spelling of an IP address. Accepts the brackets that Java puts around IPv6 addresses.
+/// Returns the canonical form of an IP address. Accepts the brackets that Java puts around IPv6 addresses.
 #[must_use]
 pub fn canonical_ip(text: &str) -> Option<String> {
     let ip: IpAddr = text.trim().trim_matches(['[', ']']).parse().ok()?;
     Some(ip.to_canonical().to_string())
 }
 
-/// The properties of a client that rules match. Clients state them, so they are not access control.
+/// The properties of a client that gray release rules match. Clients report them unverified, so they provide
+/// no access control.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Labels {

@@ -1,7 +1,7 @@
-//! What the plugins `naming` and `config` are told and answer, what names may be, and what a subscriber sees of
-//! a service.
+//! The protocol of the `naming` and `config` plugins: their commands, queries and answers, the validation of
+//! names, and the selection of the instances that a subscriber sees.
 //!
-//! Whoever speaks to the plugins in Rust uses these types; everybody else writes the same JSON.
+//! Rust clients of the plugins use these types. Clients in other languages send the same JSON.
 
 pub mod changes;
 pub mod config;

@@ -1,10 +1,10 @@
-//! What names may be. The limits are those of Nacos.
+//! Validates names and defines their defaults. The limits are those of Nacos.
 
-/// The namespace of whoever names none.
+/// The namespace that is used if a request specifies none.
 pub const DEFAULT_NAMESPACE: &str = "public";
-/// The group of whoever names none.
+/// The Nacos group that is used if a request specifies none.
 pub const DEFAULT_GROUP: &str = "DEFAULT_GROUP";
-/// The cluster of whoever names none.
+/// The Nacos cluster that is used if a request specifies none.
 pub const DEFAULT_CLUSTER: &str = "DEFAULT";
 
 const NAMESPACE_CHARACTERS_MAX: usize = 128;

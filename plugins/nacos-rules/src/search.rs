@@ -1,4 +1,4 @@
-//! The `search` query of `config`.
+//! Defines the `search` query of the `config` plugin.
 
 use crate::config::{ConfigName, Head, is_like};
 use crate::names::default_namespace;
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Search {
-    /// The namespace.
+    /// The namespace to search.
     pub namespace: String,
     /// A pattern for the data ID.
     pub data_id: String,
@@ -27,7 +27,7 @@ pub struct Search {
     /// A pattern for the content.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub content: Option<String>,
-    /// Searches these instead of the published configurations.
+    /// The set to search instead of the published configurations.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scope: Option<Scope>,
     /// The maximum page size. A shorter page is the last only if it has no `after`.
@@ -62,7 +62,7 @@ impl Default for Search {
 }
 
 impl Search {
-    /// Applies the filters on the application and tags.
+    /// Returns whether a configuration passes the application and tag filters.
     #[must_use]
     pub fn matches_metadata(&self, Head { about, .. }: &Head) -> bool {
         let mut tags = about.tags.as_deref().unwrap_or_default().split(',');

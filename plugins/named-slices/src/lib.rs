@@ -9,10 +9,10 @@ use std::{
     io::{self, Write},
 };
 
-/// The most names in one slice, which bounds the plugin's memory.
+/// The maximum number of names in one slice, which bounds the plugin's memory.
 const SLICE_NAMES_MAX: usize = 16_384;
 
-/// Ends the pairs of a slice.
+/// The marker that follows the last pair of a slice.
 const END: u32 = u32::MAX;
 
 /// Rejects a command for a name that the range does not own.
@@ -71,8 +71,8 @@ fn write(slice: &mut SnapshotWriter, key: &[u8], value: &[u8]) -> io::Result<usi
     Ok(2 * size_of::<u32>() + key.len() + value.len())
 }
 
-/// Calls `move_name` for the highest names whose records start with the byte `mark`, until the slice is full. Returns
-/// the border. In a hashed group, this reads all records.
+/// Calls `move_name` for the highest names whose records start with the byte `prefix`, until the slice is
+/// full. Returns the border. In a hashed group, this reads all records.
 pub fn release(
     context: &Context,
     store: &mut Store,
@@ -99,7 +99,8 @@ pub fn release(
     Ok(border)
 }
 
-/// The highest names by position. One more than a slice can hold shows that names remain.
+/// Returns the highest names, keyed by position. Includes one more than a slice can hold, so that the caller
+/// can tell whether names remain.
 fn highest_names(host: &Host, store: &StoreView, mark: u8, floor: &[u8]) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let (bounds, key) = (host.bounds(), |name: &[u8]| [&[mark], name].concat());
     let records = if host.is_hashed() {

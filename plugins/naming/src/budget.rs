@@ -3,7 +3,7 @@
 //! Counting instances is not enough, because their cost depends on their metadata. The unit of work is the cost of
 //! parsing one byte in the worst case, a string full of escapes.
 
-/// Leaves most of the default `fuel_per_command` for the rest of the call.
+/// The cleanup budget of one call. It leaves most of the default `fuel_per_command` for the rest of the call.
 const WORK_PER_CALL_MAX: usize = 600_000;
 const WORK_PER_LOOKUP: usize = 600;
 const WORK_PER_METADATA_KEY: usize = 50;

@@ -1,4 +1,5 @@
-//! Instances: several owners may say that the same one is there, and the newest word counts.
+//! Registers and removes instances. Several owners may register the same address, in which case the newest
+//! registration wins.
 
 use crate::keys::{self, Owner};
 use crate::record::{Heard, Override, Owned, Published, line, parse, read};
@@ -8,10 +9,11 @@ use nacos_rules::naming::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a gateway that was silent for so long says of an instance no longer counts once another one was told.
+/// After a gateway has been silent for this long, its registration of an address is dropped as soon as
+/// another gateway publishes or withdraws that address.
 const SILENT_GATEWAY_MS: u64 = 15_000;
 
-/// How long an instance may be silent.
+/// The times without a heartbeat after which an instance becomes unhealthy, and is removed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Patience {
     pub(crate) unhealthy_after_s: u16,
@@ -19,7 +21,7 @@ pub(crate) struct Patience {
 }
 
 impl Registry<'_> {
-    /// The most recent registration of an address, among all of its owners.
+    /// Returns the most recent registration of an address, among all of its owners.
     pub(crate) fn newest(&mut self, service: &ServiceName, address: &Address) -> Option<Published> {
         self.budget.charge_lookup();
         let all = self.store.prefix(keys::published_at(service, address)).filter_map(|pair| {
@@ -30,7 +32,8 @@ impl Registry<'_> {
         all.max_by_key(|published| published.order)
     }
 
-    /// Changes what owners say of an address, and notes whether others see that.
+    /// Runs `change` on the registrations of an address. Marks the service as changed if the newest
+    /// registration now has different values, and handles the address's first or last registration.
     fn change_at(&mut self, service: &ServiceName, address: &Address, change: impl FnOnce(&mut Self)) {
         let before = self.newest(service, address);
         change(self);
@@ -59,7 +62,8 @@ impl Registry<'_> {
         self.store.put(key, line(&Published { order: self.clock.published, gateway, instance }));
     }
 
-    /// Forgets what gateways say of an address that were silent for long, but for this one.
+    /// Drops the registrations of an address by gateways that have been silent for `SILENT_GATEWAY_MS`,
+    /// except those by `current_gateway`.
     fn forget_silent(&mut self, service: &ServiceName, address: &Address, told: &str) {
         let served_ms = self.clock.served_ms;
         for pair in self.store.prefix(keys::published_at(service, address)).collect::<Vec<_>>() {
@@ -72,7 +76,7 @@ impl Registry<'_> {
         }
     }
 
-    /// What a connection publishes of a service is this from now on.
+    /// Replaces the instances that a connection publishes for a service.
     pub(crate) fn publish(
         &mut self,
         gateway: &str,
@@ -130,7 +134,8 @@ impl Registry<'_> {
         }
     }
 
-    /// What was registered by this ip and port, in whatever cluster.
+    /// Returns the instances that were registered by address at this IP address and port, in any Nacos
+    /// cluster.
     fn registered_at(&self, service: &ServiceName, ip: &str, port: u16) -> Vec<Instance> {
         let all = self.store.prefix(keys::instances_at(service, ip, port));
         let all = all.filter_map(|pair| parse::<Published>(&pair.value));
@@ -145,7 +150,7 @@ impl Registry<'_> {
         });
     }
 
-    /// Registers an instance by its address; one without a gateway is persistent.
+    /// Registers an instance by its address. Without a gateway, the instance is persistent.
     pub(crate) fn register(
         &mut self,
         service: &ServiceName,
@@ -187,7 +192,7 @@ impl Registry<'_> {
         }
     }
 
-    /// An instance that is heard, or was not for some time.
+    /// Sets the health of an instance that is kept alive by heartbeats.
     pub(crate) fn set_heard_health(&mut self, heard: &Heard, healthy: bool) {
         self.set_health(&heard.service, &heard.address, Owner::Heard, healthy);
     }
@@ -208,7 +213,7 @@ impl Registry<'_> {
         let Some(published) = read::<Published>(self.store, &keys::published(service, address, owner)) else {
             return;
         };
-        // Also when the health is unchanged, so that the record is charged to the budget.
+        // Call `update_address` even if the health is unchanged, so that the record is charged to the budget.
         self.change_at(service, address, |registry| {
             if published.instance.healthy != healthy {
                 registry.put(service, owner, Instance { healthy, ..published.instance });
@@ -216,7 +221,7 @@ impl Registry<'_> {
         });
     }
 
-    /// What operators want of an instance goes before what it publishes, also before it is there.
+    /// Stores an operator's override of an instance's published values. The instance need not exist yet.
     pub(crate) fn override_instance(
         &mut self,
         service: &ServiceName,

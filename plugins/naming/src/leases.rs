@@ -1,7 +1,7 @@
-//! Gateways, and what goes with them or their connections.
+//! Manages gateway leases, and removes the instances of expired gateways and closed connections.
 //!
-//! Leases are counted in the time in which there were gateways to hear clients. While Quorate or all gateways are
-//! away that time stands still, so an outage ends no lease.
+//! Leases count only the time in which some gateway was serving clients. That time stops while Quorate or all
+//! gateways are unavailable, so an outage expires no lease.
 
 use crate::keys;
 use crate::record::{Lease, Owned, line, parse, read};
@@ -10,18 +10,18 @@ use nacos_rules::naming::{Answer, Refusal, Refused, check_gateway_name};
 use quorate_guest::{Pair, StoreView};
 use std::collections::BTreeSet;
 
-/// A gateway that was silent for so long is gone, and so is what its clients published. Some clients need 30
-/// seconds to come back.
+/// A gateway that has been silent for this long loses its lease and the instances that its clients published.
+/// Some clients need 30 seconds to reconnect.
 const LEASE_MS: u64 = 60_000;
-/// Gateways say every 5 seconds that they are there. A longer silence of all was no time in which they could hear
-/// anybody.
+/// Gateways send a keep-alive every 5 seconds. A gap longer than this between keep-alives from any gateway is
+/// an outage, and does not count against leases.
 const REPORTS_APART_MS_MAX: u64 = 10_000;
-/// The number of an ended owner's entries that are read at a time.
+/// The number of an expired owner's records that are read in one scan.
 const ENTRIES_PER_SCAN: usize = 64;
-/// So many instances may be heard of at once.
+/// The maximum number of heartbeat IDs in one keep-alive.
 const HEARD_MAX: u64 = 100_000;
 
-/// The numbers in a text such as `1-40,57`.
+/// Parses ranges of heartbeat IDs, such as `1-40,57`.
 fn numbers(text: &str) -> Result<BTreeSet<u64>, String> {
     let mut numbers = BTreeSet::new();
     for part in text.split(',').filter(|part| !part.is_empty()) {
@@ -37,7 +37,7 @@ fn numbers(text: &str) -> Result<BTreeSet<u64>, String> {
     Ok(numbers)
 }
 
-/// The leases, ordered by the names of their gateways.
+/// Returns all gateway leases, ordered by gateway name.
 pub(crate) fn leases(store: &StoreView) -> Vec<(String, Lease)> {
     let gateway = |pair: Pair| {
         let name = String::from_utf8(pair.key.get(keys::GATEWAYS.len()..)?.to_vec()).ok()?;
@@ -57,12 +57,13 @@ impl Registry<'_> {
         })
     }
 
-    /// All gateways that are there, with their leases.
+    /// Returns all gateway leases, ordered by gateway name.
     pub(crate) fn leases(&self) -> Vec<(String, Lease)> {
         leases(self.store)
     }
 
-    /// A gateway is there, and has heard these instances.
+    /// Handles a gateway's keep-alive: renews or creates its lease, records the reported heartbeats, and
+    /// expires silent gateways.
     pub(crate) fn alive(&mut self, gateway: &str, first: bool, heard: &str) -> Result<Answer, Refused> {
         check_gateway_name(gateway).map_err(|why| Refusal::Invalid.because(why))?;
         let heard = numbers(heard).map_err(|why| Refusal::Invalid.because(why))?;
@@ -99,13 +100,14 @@ impl Registry<'_> {
             if lease.served_ms + LEASE_MS < self.clock.served_ms {
                 self.store.delete(keys::gateway(&name));
                 self.store.put(keys::ended_owner(&keys::owned_by(&name, None)), []);
-                // What it heard goes by the next look at who was heard.
+                // The next `record_heartbeats` pass removes the instances that sent their heartbeats to this
+                // gateway.
                 self.unfinished = true;
             }
         }
     }
 
-    /// The connection has ended, and what it published goes.
+    /// Removes the instances that a closed connection published.
     pub(crate) fn close(&mut self, gateway: &str, connection: u64) {
         self.store.put(keys::ended_owner(&keys::owned_by(gateway, Some(connection))), []);
         self.end_owners();
@@ -134,7 +136,7 @@ impl Registry<'_> {
         }
     }
 
-    /// All that has had its time, as far as one call goes.
+    /// Removes expired owners, instances, services and overrides, as far as the budget of one call allows.
     pub(crate) fn end_what_is_due(&mut self) {
         self.end_owners();
         self.hear(0, &BTreeSet::new());

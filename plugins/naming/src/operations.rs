@@ -1,4 +1,5 @@
-//! One operation after the other. One that is refused has changed nothing, and the others count.
+//! Dispatches the operations of a command. A refused operation changes nothing, and does not affect the
+//! others.
 
 use crate::instances::Patience;
 use crate::keys::Owner;

@@ -1,4 +1,4 @@
-//! What the store holds, as JSON.
+//! Defines the records in the store, which are encoded as JSON.
 
 use change_index::Revisions;
 use nacos_rules::naming::{Address, Instance, ServiceName, Settings};
@@ -7,24 +7,25 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What counts for all services.
+/// The clocks and counters that all services share.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Clock {
-    /// For how long there were gateways to hear clients.
+    /// The total time in which some gateway was serving clients. Leases and heartbeats are measured in this
+    /// time.
     pub(crate) served_ms: u64,
-    /// When a gateway last said that it is there, in the time of the log.
+    /// The log time of the last keep-alive from any gateway.
     pub(crate) reported_ms: u64,
     pub(crate) revisions: Revisions,
-    /// The highest `changed_ms` of any service, also of those that are gone.
+    /// The highest `changed_ms` of any service, including removed ones.
     pub(crate) changed_ms: u64,
-    /// How many entries were published: the newest counts.
+    /// The number of registrations written so far, which gives each its `order`.
     pub(crate) published: u64,
-    /// The last number of an instance that is heard.
+    /// The last heartbeat ID assigned to an instance.
     pub(crate) last_number: u64,
-    /// The last number of a gateway.
+    /// The last ID assigned to a gateway.
     pub(crate) last_gateway: u32,
-    /// What ended up to here is gone from the store.
+    /// The time of the last processed `Expiration`. No earlier ones remain in the store.
     pub(crate) ended_ms: u64,
     /// When the timer is due, if it is set.
     pub(crate) timer_ms: Option<u64>,
@@ -33,7 +34,7 @@ pub(crate) struct Clock {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Service {
     pub(crate) persistent: bool,
-    /// Of its last change.
+    /// The revision of the service's last change.
     pub(crate) revision: u64,
     pub(crate) changed_ms: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -44,9 +45,10 @@ pub(crate) struct Service {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Published {
-    /// Of entries for the same address the highest counts.
+    /// The registration's sequence number. Among the registrations of one address, the highest wins.
     pub(crate) order: u64,
-    /// The gateway that has the connection.
+    /// The gateway that holds the publisher's connection. `None` for an instance that was registered by its
+    /// address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) gateway: Option<String>,
     pub(crate) instance: Instance,
@@ -61,13 +63,13 @@ pub(crate) struct Override {
     pub(crate) enabled: Option<bool>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) metadata: BTreeMap<String, String>,
-    /// Since when there is no instance at the address.
+    /// The log time since which the address has had no instance, or `None` while it has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unused_since_ms: Option<u64>,
 }
 
 impl Override {
-    /// Goes before what the instance publishes itself.
+    /// Replaces the instance's published values with the overridden ones.
     pub(crate) fn lay_over(self, instance: &mut Instance) {
         instance.weight = self.weight.unwrap_or(instance.weight);
         instance.enabled = self.enabled.unwrap_or(instance.enabled);
@@ -75,15 +77,15 @@ impl Override {
     }
 }
 
-/// That a gateway is there.
+/// A gateway's lease, which its keep-alives renew.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Lease {
     pub(crate) number: u32,
-    /// When it last said so, in `served_ms`.
+    /// The value of `Clock::served_ms` at the gateway's last keep-alive.
     pub(crate) served_ms: u64,
 }
 
-/// Where a connection publishes instances of a service.
+/// The addresses that one connection publishes for a service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Owned {
     pub(crate) service: ServiceName,
@@ -92,14 +94,14 @@ pub(crate) struct Owned {
     pub(crate) addresses: Vec<Address>,
 }
 
-/// An instance that has a number.
+/// The instance that a heartbeat ID refers to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Heard {
     pub(crate) service: ServiceName,
     pub(crate) address: Address,
 }
 
-/// What may end: a service, or what is overridden of an instance.
+/// A scheduled expiration of an unused service or, if `address` is set, of an instance's override.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ending {
     pub(crate) service: ServiceName,
@@ -107,17 +109,19 @@ pub(crate) struct Ending {
     pub(crate) address: Option<Address>,
 }
 
-/// Only maps with keys that are no text cannot be written, and there are none.
+/// Serializes a value as one line of JSON. This fails only for maps with non-string keys, which no record
+/// has.
 pub(crate) fn line(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }
 
-/// What stands at a key.
+/// Reads and parses the record at `key`.
 pub(crate) fn read<Record: DeserializeOwned>(store: &StoreView, key: &[u8]) -> Option<Record> {
     parse(&store.get(key)?)
 }
 
-/// The plugin wrote it itself, so it can be read; the newest version reads what older ones wrote.
+/// Parses a stored record. This is not expected to fail: the plugin wrote the record, and each version reads
+/// the records of older ones.
 pub(crate) fn parse<Record: DeserializeOwned>(value: &[u8]) -> Option<Record> {
     serde_json::from_slice(value).ok()
 }

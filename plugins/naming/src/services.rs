@@ -1,4 +1,4 @@
-//! Services: of which kind they are, when they go, and what was set for them.
+//! Manages services: whether they are persistent or ephemeral, their settings, and their expiry.
 
 use crate::keys;
 use crate::record::{Ending, Override, Service, line, parse};
@@ -6,10 +6,10 @@ use crate::registry::Registry;
 use nacos_rules::naming::{Address, Refusal, Refused, ServiceName, Settings, check_metadata};
 use quorate_guest::{Pair, Range};
 
-/// A service without instances and settings goes after so long, and so does what is overridden of an instance
-/// that is gone.
+/// How long a service without instances and settings is retained. The override of a removed instance is
+/// retained equally long.
 pub(crate) const KEPT_EMPTY_MS: u64 = 60_000;
-/// So much that ends is seen to in one call.
+/// The maximum number of expirations that one call processes.
 const ENDINGS_PER_CALL_MAX: usize = 500;
 
 fn check(settings: &Settings) -> Result<(), Refused> {
@@ -25,7 +25,8 @@ fn unknown(name: &ServiceName) -> Refused {
 }
 
 impl Registry<'_> {
-    /// Makes room for an instance of this kind: the first one of a service decides which it has.
+    /// Creates the service if necessary, and checks that it accepts this kind of instance. The first instance
+    /// determines whether a service is persistent or ephemeral.
     pub(crate) fn open_service(&mut self, name: &ServiceName, persistent: bool) -> Result<(), Refused> {
         let service = self.service(name).get_or_insert_with(|| Service { persistent, ..Service::default() });
         if service.persistent == persistent {
@@ -49,7 +50,7 @@ impl Registry<'_> {
         {
             return Err(Refusal::ServiceExists.because(format!("there is a service {}", name.name)));
         }
-        // One that is about to go may get another kind.
+        // An empty service that is waiting to expire may change between persistent and ephemeral.
         let before = service.take().unwrap_or_default();
         *service = Some(Service { persistent, settings: Some(settings), ..before });
         self.changed.insert(name.clone());
@@ -83,7 +84,7 @@ impl Registry<'_> {
         self.store.prefix(keys::instances(name)).page(1).next().is_some()
     }
 
-    /// Nobody sees that: it had no instances before either.
+    /// Deletes an empty service. No change is published, because subscribers already see no instances.
     fn forget_service(&mut self, name: &ServiceName) {
         if let Some(service) = self.service(name).take() {
             self.clock.revisions.forget(self.store, &keys::name(name), service.revision);
@@ -97,7 +98,8 @@ impl Registry<'_> {
         Some(found)
     }
 
-    /// The last instance at an address is gone.
+    /// Handles the removal of an address's last registration. Schedules the expiry of its override, and of
+    /// the service if it is now empty.
     pub(crate) fn has_lost(&mut self, name: &ServiceName, address: &Address) {
         let now_ms = self.now_ms();
         let key = keys::overridden(name, address);
@@ -124,13 +126,14 @@ impl Registry<'_> {
         self.wake_at(at_ms);
     }
 
-    /// Begins behind those that are gone: the store would walk over them.
+    /// Returns the scheduled expirations. The scan starts at the last processed time, so that the store need
+    /// not step over tombstones.
     fn endings(&self) -> Range<'_> {
         let end = keys::ending(u64::MAX, &[]);
         self.store.range(keys::ending(self.clock.ended_ms, &[]), Some(&end))
     }
 
-    /// Ends what has had its time, unless it is in use again.
+    /// Deletes the services and overrides whose retention has expired, unless they are in use again.
     pub(crate) fn end_unused(&mut self) {
         let now_ms = self.now_ms();
         let is_due = |pair: &Pair| keys::read_number(&pair.key) <= now_ms;

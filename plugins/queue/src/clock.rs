@@ -1,13 +1,15 @@
-//! What counts for all queues of a group.
+//! Tracks the state that all queues of a group share: the timer and the cursor into the index of visibility
+//! deadlines.
 
 use crate::keys;
 
-/// Kept as the key and the time, in 8 bytes, the highest first.
+/// The state that all queues share. It is encoded as `deadline_cursor`, followed by `timer_ms` as a
+/// big-endian `u64`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Clock {
-    /// The key of what came back last, by its time: nothing is left before it.
+    /// The last processed key of the deadline index. The index has no entries before it.
     pub(crate) came_back: Vec<u8>,
-    /// When the timer fires, if it is set. Nothing comes back before.
+    /// When the timer fires, if it is set. No hidden message becomes visible before that time.
     pub(crate) timer_ms: Option<u64>,
 }
 
@@ -22,7 +24,7 @@ impl Clock {
         [&self.came_back[..], &self.timer_ms.unwrap_or_default().to_be_bytes()].concat()
     }
 
-    /// Where what comes back begins.
+    /// Returns the store key at which a scan of the deadline index starts.
     pub(crate) fn first_back(&self) -> &[u8] {
         if self.came_back.is_empty() { keys::BACK } else { &self.came_back }
     }

@@ -1,18 +1,18 @@
-//! What only reads.
+//! Parses and answers read-only queries.
 
 use crate::keys::{self, DEAD, MESSAGE, READY};
 use crate::record::{Message, Record};
 use quorate_guest::StoreView;
 use words::{Word, number, written};
 
-/// How many messages or queues are listed when it is not told, and at most.
+/// The default and maximum number of listed messages. The maximum also applies to the list of queues.
 pub(crate) const LISTED: u64 = 10;
 pub(crate) const LISTED_MAX: u64 = 1000;
 
-/// A list ends behind the line that makes it longer than this.
+/// A list stops after the line that takes it to this size.
 pub(crate) const LIST_BYTES_MAX: usize = 256 * 1024;
 
-/// What may be typed, for those who typed something else.
+/// The query syntax, listed in the rejection of a malformed query.
 const KNOWN: &str = "`depth QUEUE`, `peek QUEUE [LIMIT]`, `dead QUEUE [LIMIT]`, `queues`";
 
 #[derive(Debug, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub(crate) enum Query<'text> {
     Depth {
         queue: Word<'text>,
     },
-    /// Messages that wait, or dead letters.
+    /// Lists the ready messages or the dead letters, depending on `prefix`.
     Messages {
         queue: Word<'text>,
         mark: u8,

@@ -1,24 +1,24 @@
-//! What is kept of queues and messages: numbers of 8 bytes, the highest first, and behind those of a message
-//! its payload.
+//! Defines the stored records of queues and messages. Their numbers are encoded as big-endian `u64`s, and a
+//! message's payload follows its numbers.
 
-/// How often a message is delivered, and for how long, unless the queue is configured.
+/// The delivery limit and visibility timeout of a queue that has not been configured.
 pub(crate) const DELIVERIES_MAX: u64 = 5;
 pub(crate) const VISIBILITY_MS: u64 = 30_000;
 
-/// One queue.
+/// The counters and settings of one queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Record {
-    /// The number of the last message.
+    /// The ID of the last enqueued message.
     pub(crate) last_id: u64,
-    /// Messages that wait to be delivered.
+    /// The number of messages that are ready for delivery.
     pub(crate) ready: u64,
-    /// Messages that are delivered and not acknowledged, or delayed.
+    /// The number of messages that are delayed, or delivered but not yet acknowledged.
     pub(crate) hidden: u64,
-    /// Dead letters.
+    /// The number of dead letters.
     pub(crate) dead: u64,
-    /// So often a message is delivered before it becomes a dead letter.
+    /// The number of deliveries after which an unacknowledged message becomes a dead letter.
     pub(crate) deliveries_max: u64,
-    /// So long after a delivery a message comes back, unless the one who takes it says otherwise.
+    /// How long a delivered message stays hidden, unless the consumer specifies another timeout.
     pub(crate) visibility_ms: u64,
 }
 
@@ -46,12 +46,12 @@ impl Record {
     }
 }
 
-/// One message.
+/// A stored message with its delivery state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Message {
-    /// How often it was delivered.
+    /// The number of times that the message has been delivered.
     pub(crate) deliveries: u64,
-    /// When it comes back; 0 when it waits or is a dead letter.
+    /// The log time at which a hidden message becomes visible, or 0 if the message is ready or dead.
     pub(crate) back_ms: u64,
     pub(crate) payload: Vec<u8>,
 }

@@ -1,33 +1,33 @@
-//! How the commands, queries and answers of plugins are written, so that a person can type them.
+//! Parses and formats the human-readable text syntax that plugins use for commands, queries and replies.
 //!
-//! Words are separated by spaces, tabs and line ends. A word that has such a byte, a double quote, a control
-//! character or bytes that are no UTF-8, or is empty, or begins with `#`, or is `;`, is written in double
-//! quotes, in which `\"`, `\\`, `\n`, `\r`, `\t` and `\xNN` (two hexadecimal digits, any byte) stand for one
-//! byte each. Outside of quotes a backslash is a backslash.
+//! Words are separated by spaces, tabs and line breaks. A word is written in double quotes if it contains a
+//! separator, a double quote, a control character or invalid UTF-8, or if it is empty, begins with `#`, or is
+//! `;`. Inside quotes, `\"`, `\\`, `\n`, `\r`, `\t` and `\xNN` (two hexadecimal digits, any byte) each stand
+//! for one byte. Outside quotes, a backslash is literal.
 
 use std::borrow::Cow;
 
-/// A word of a line, without the quotes it may have had.
+/// A parsed word, with its quotes removed and its escapes resolved.
 pub type Word<'text> = Cow<'text, [u8]>;
 
-/// What stands between the commands of a batch, as a word without quotes.
+/// The unquoted word that separates the commands of a batch.
 const BETWEEN_COMMANDS: &[u8] = b";";
 
-/// The words of a line.
+/// Splits a line into words.
 ///
 /// # Errors
-/// When quotes or escapes are not as they must be.
+/// If a quote or an escape is malformed.
 pub fn split(line: &[u8]) -> Result<Vec<Word<'_>>, String> {
     let mut words = Vec::new();
     each(line, |word, _| words.push(word))?;
     Ok(words)
 }
 
-/// The words of each command of a batch. They are separated by the word `;`; in quotes it is a word as any
-/// other.
+/// Splits a batch into commands, and each command into words. An unquoted `;` word separates the commands; a
+/// quoted one is an ordinary word.
 ///
 /// # Errors
-/// When quotes or escapes are not as they must be.
+/// If a quote or an escape is malformed.
 pub fn split_commands(line: &[u8]) -> Result<Vec<Vec<Word<'_>>>, String> {
     let mut commands = vec![Vec::new()];
     each(line, |word, is_quoted| match commands.last_mut() {
@@ -37,7 +37,7 @@ pub fn split_commands(line: &[u8]) -> Result<Vec<Vec<Word<'_>>>, String> {
     Ok(commands)
 }
 
-/// Hands over each word, and whether it was in quotes.
+/// Calls `visit` with each word of a line, and with whether the word was quoted.
 fn each<'text>(line: &'text [u8], mut take: impl FnMut(Word<'text>, bool)) -> Result<(), String> {
     let mut rest = line.trim_ascii_start();
     while let Some(first) = rest.first() {
@@ -67,12 +67,12 @@ fn plain(text: &[u8]) -> Result<(Word<'_>, &[u8]), String> {
     Ok((Cow::Borrowed(word), behind))
 }
 
-/// How many bytes at the beginning are certainly neither white space nor quotes. Values are long, and every byte that
-/// is looked at alone costs fuel, as does every turn of a loop: this looks at eight at once, and at first at four
-/// such in a turn.
+/// Returns the length of a prefix of `text` that certainly contains no whitespace or quotes. Values are long,
+/// and each byte check and loop iteration costs fuel, so this checks 32 bytes per iteration, and then 8.
 fn ordinary_bytes(text: &[u8]) -> usize {
     const EACH: u64 = u64::from_ne_bytes([1; 8]);
-    // Only a byte below the one that is taken from it gets the highest bit, if it had none.
+    // The result is nonzero if any byte is at most the double quote: the subtraction then sets a high bit
+    // that was clear.
     let low_bytes = |chunk: &[u8; 8]| {
         let bytes = u64::from_le_bytes(*chunk);
         bytes.wrapping_sub(EACH * u64::from(b'"' + 1)) & !bytes & (EACH << 7)
@@ -84,14 +84,15 @@ fn ordinary_bytes(text: &[u8]) -> usize {
     8 * (first + chunks[first..].iter().take_while(|chunk| low_bytes(chunk) == 0).count())
 }
 
-/// The word whose opening quote was before `text`.
+/// Parses a quoted word from `text`, which starts after the opening quote. Returns the word and the remaining
+/// input.
 fn quoted(text: &[u8]) -> Result<(Word<'_>, &[u8]), String> {
     let mut word = Vec::new();
     let mut rest = text;
     loop {
         let special = rest.iter().position(|byte| matches!(byte, b'"' | b'\\'));
         let special = special.ok_or("a quote is opened and not closed")?;
-        // Most values have no escape in them and are not copied.
+        // Most values contain no escapes, and are borrowed instead of copied.
         if rest[special] == b'"' && word.is_empty() {
             return Ok((Cow::Borrowed(&rest[..special]), &rest[special + 1..]));
         }
@@ -105,7 +106,7 @@ fn quoted(text: &[u8]) -> Result<(Word<'_>, &[u8]), String> {
     }
 }
 
-/// The byte that the escape behind a backslash stands for.
+/// Parses the escape sequence after a backslash. Returns its byte and the remaining input.
 fn escape(text: &[u8]) -> Result<(u8, &[u8]), String> {
     let unknown = || {
         let letter = text.first().map(|byte| byte.escape_ascii().to_string()).unwrap_or_default();
@@ -127,7 +128,7 @@ fn escape(text: &[u8]) -> Result<(u8, &[u8]), String> {
     }
 }
 
-/// Writes a word so that [`split`] reads it back, in quotes only when it needs them.
+/// Appends a word to `output` so that [`split`] reads it back. The word is quoted only if necessary.
 pub fn write(word: &[u8], into: &mut String) {
     if let Some(text) = plain_text(word) {
         into.push_str(text);
@@ -153,7 +154,7 @@ pub fn write(word: &[u8], into: &mut String) {
     into.push('"');
 }
 
-/// The word, when it can be written as it is.
+/// Returns the word as text if it needs no quotes.
 fn plain_text(word: &[u8]) -> Option<&str> {
     let text = std::str::from_utf8(word).ok()?;
     let special =
@@ -169,7 +170,7 @@ fn write_byte(byte: u8, into: &mut String) {
     into.push(DIGITS[usize::from(byte & 15)]);
 }
 
-/// A word as it would be written.
+/// Formats a word as text, quoted only if necessary.
 #[must_use]
 pub fn written(word: &[u8]) -> String {
     let mut text = String::new();
@@ -177,12 +178,12 @@ pub fn written(word: &[u8]) -> String {
     text
 }
 
-/// A word that is a whole number.
+/// Parses a word as a decimal `u64`.
 ///
 /// # Errors
-/// When it is none.
+/// If the word is empty, contains anything but digits, or is out of range.
 pub fn number(word: &[u8]) -> Result<u64, String> {
-    // The parser also takes a plus sign; one way to write a number is enough.
+    // `str::parse` also accepts a leading plus sign, which this syntax does not allow.
     let digits = word.iter().all(u8::is_ascii_digit);
     let text = std::str::from_utf8(word).ok().filter(|_| digits);
     text.and_then(|text| text.parse().ok())

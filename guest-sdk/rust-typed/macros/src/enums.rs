@@ -1,4 +1,4 @@
-//! Events and rejections, which are externally tagged serde enums.
+//! Expands `#[events]` and `#[rejections]`, which declare externally tagged serde enums.
 
 use crate::{conditions, derives, doc_comment, fail, is, take};
 use proc_macro2::TokenStream;

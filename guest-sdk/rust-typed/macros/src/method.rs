@@ -1,4 +1,4 @@
-//! A command, query or scheduled method.
+//! Expands one command, query or scheduled method of a plugin.
 
 use crate::{conditions, derives, doc_comment, fail, is, is_type, take};
 use proc_macro2::{Span, TokenStream};
@@ -7,11 +7,11 @@ use syn::{Attribute, FnArg, Ident, ImplItemFn, Meta, Pat, Result, ReturnType, Si
 use syn::{ext::IdentExt, spanned::Spanned};
 
 pub(crate) struct Method {
-    /// The type of the arguments.
+    /// The definition of the method's argument type.
     pub(crate) args: TokenStream,
-    /// An element of `Plugin::METHODS`.
+    /// The method's element of `Plugin::METHODS`.
     pub(crate) entry: TokenStream,
-    /// A method of the type that `call()` returns.
+    /// The builder method on the type that `call()` returns.
     pub(crate) call: TokenStream,
     pub(crate) has_routing_key: bool,
 }
@@ -20,7 +20,7 @@ struct Parameter {
     name: Ident,
     ty: Type,
     attributes: Vec<Attribute>,
-    /// Whether it has `#[args]`, and so receives the whole object.
+    /// Whether the parameter has `#[args]`, and so receives the whole arguments object.
     is_whole: bool,
 }
 

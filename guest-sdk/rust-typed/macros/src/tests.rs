@@ -1,3 +1,5 @@
+//! Tests of the compile errors that the macros report.
+
 use crate::{enums, plugin};
 use proc_macro2::TokenStream;
 

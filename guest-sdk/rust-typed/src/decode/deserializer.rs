@@ -1,3 +1,5 @@
+//! A strict serde `Deserializer` over a JSON value, whose errors include the path of the invalid field.
+
 use super::{EXPECTED_INTEGER, Invalid};
 use quorate_values::safe_integer;
 use serde::de::{
@@ -9,7 +11,7 @@ use std::cell::{Cell, RefCell};
 
 type Decoded<T> = Result<T, Invalid>;
 type Names = &'static [&'static str];
-/// The name and fields of a struct.
+/// The name and field names of a struct.
 type Record = (&'static str, Names);
 
 #[derive(Default)]
@@ -33,7 +35,8 @@ impl<'a> Decoder<'a> {
     }
 }
 
-/// Implements methods by another, which keeps the code that is generated for each type small.
+/// Implements `Deserializer` methods by delegating to `$target`, which keeps the code generated for each type
+/// small.
 macro_rules! forward {
     ($target:ident: $($method:ident $(($($parameter:ty),*))?)*) => {$(
         fn $method<V: Visitor<'a>>(self, $($(_: $parameter,)*)? visitor: V) -> Decoded<V::Value> {
@@ -151,7 +154,7 @@ impl<'a> SeqAccess<'a> for Elements<'a> {
 
 struct Fields<'a> {
     rest: map::Iter<'a>,
-    /// `None` for a map, and for a struct that serde reads like a map.
+    /// The struct that is being read. `None` for a map, and for a struct that serde reads like a map.
     record: Option<Record>,
     name: &'a str,
     current: Decoder<'a>,

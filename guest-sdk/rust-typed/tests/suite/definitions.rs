@@ -1,4 +1,4 @@
-//! Mistakes that the compiler cannot see.
+//! Tests of the definition errors that the compiler cannot detect.
 
 use quorate_typed::{Table, View, events, plugin, rejections, testing::Harness};
 

@@ -1,4 +1,5 @@
-//! What is specific to Rust. The probe in `tests/typed/rust` covers what all SDKs share.
+//! Tests of the behavior that is specific to the Rust SDK. The probe in `tests/typed/rust` covers the
+//! behavior that all SDKs share.
 
 mod arguments;
 mod definitions;

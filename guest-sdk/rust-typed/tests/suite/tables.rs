@@ -1,3 +1,5 @@
+//! Tests of table scans, and of stored rows and scheduled calls across upgrades.
+
 use quorate_typed::{Context, Int64, Migration, Table, View, plugin, testing::Harness};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,3 +1,5 @@
+//! Implements host calls in a plugin, using the component's imports.
+
 use crate::bindings::caller::quorate::machine::caller;
 use crate::bindings::event_key::quorate::machine::event_key;
 use crate::bindings::imports::quorate::machine::{host, snapshot_stream, store};
@@ -20,7 +22,7 @@ pub(crate) fn routing_key() -> Option<Vec<u8>> {
 }
 
 pub(crate) fn position(key: &[u8]) -> Cow<'_, [u8]> {
-    // A group never changes its partitioning, so an instance in an ordered group asks only once.
+    // A group never changes its partitioning, so an instance in an ordered group calls the host only once.
     thread_local! { static IS_ORDERED: Cell<bool> = const { Cell::new(false) }; }
     if IS_ORDERED.get() {
         return Cow::Borrowed(key);
@@ -35,7 +37,7 @@ pub(crate) fn bounds() -> Bounds {
     Bounds { start, end }
 }
 
-/// Fetches the bounds once for each log entry.
+/// Returns whether the range owns `position`. Fetches the bounds from the host once per log entry.
 pub(crate) fn owns(entry: u64, position: &[u8]) -> bool {
     thread_local! { static CACHE: RefCell<(u64, Bounds)> = const { RefCell::new((0, Bounds::ALL)) }; }
     CACHE.with_borrow_mut(|cache| {

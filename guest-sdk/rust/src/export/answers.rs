@@ -1,18 +1,18 @@
-//! The functions of `machine`, which are called far more often than all others, by hand.
+//! Handwritten exports for `apply` and `query`, which are called far more often than any other function.
 //!
-//! After each answer of a generated function the host calls once more, for the answer to be freed. That is a
-//! good part of what a call costs. Here the last answer stays until the host allocates something, which it
-//! does for the next command.
+//! After each call of a generated export, the host makes a second call to free the result, which is a
+//! significant part of the cost. These exports instead retain the last result until the host's next
+//! allocation, which it makes for the next command.
 
-#![allow(unsafe_code)] // The canonical ABI hands over pointers.
+#![allow(unsafe_code)] // The canonical ABI passes raw pointers.
 
 use std::cell::Cell;
 use std::ptr;
 
-/// A reply, or a rejection.
+/// The bytes of a reply (`Ok`) or of a rejection (`Err`).
 pub type Answer = Result<Vec<u8>, Vec<u8>>;
 
-/// What the functions below call.
+/// The machine's entry points, which the exported `apply` and `query` functions call.
 pub trait Answers {
     /// Applies one command.
     fn apply(index: u64, ordinal: u32, time_ms: u64, command: &[u8]) -> Answer;
@@ -20,7 +20,7 @@ pub trait Answers {
     fn query(request: &[u8]) -> Answer;
 }
 
-/// A `result<list<u8>, list<u8>>` as it lies in memory.
+/// The canonical ABI's memory layout of a `result<list<u8>, list<u8>>`.
 #[derive(Debug)]
 #[repr(C)]
 pub struct Lowered {
@@ -30,9 +30,9 @@ pub struct Lowered {
 }
 
 thread_local! {
-    /// The bytes of the last answer.
+    /// The bytes of the last answer, retained until the host has read them.
     static KEPT: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
-    /// Where the last answer is described.
+    /// The return area that points to the last answer.
     static LOWERED: Cell<Lowered> =
         const { Cell::new(Lowered { is_rejection: 0, bytes: ptr::null(), length: 0 }) };
 }
@@ -46,7 +46,8 @@ fn lower(answer: Answer) -> *const Lowered {
     LOWERED.with(Cell::as_ptr)
 }
 
-/// What the host allocates with. Nothing reads the last answer any more by then.
+/// The allocation function that the host calls. It also frees the last answer, which the host has finished
+/// reading by then.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn cabi_realloc(
     old: *mut u8,
@@ -55,14 +56,14 @@ unsafe extern "C" fn cabi_realloc(
     length: usize,
 ) -> *mut u8 {
     drop(KEPT.take());
-    // SAFETY: as the host promises.
+    // SAFETY: the host passes arguments that are valid under the canonical ABI.
     unsafe { wit_bindgen::rt::cabi_realloc(old, old_length, alignment, length) }
 }
 
-/// `apply`, as the host calls it.
+/// Implements the `apply` export in the canonical ABI.
 ///
 /// # Safety
-/// The command was allocated by the host with `cabi_realloc`, and nobody else has it.
+/// The host must have allocated `command` with `cabi_realloc`. This function takes sole ownership of it.
 pub unsafe fn apply<Exported: Answers>(
     index: u64,
     ordinal: u32,
@@ -71,23 +72,23 @@ pub unsafe fn apply<Exported: Answers>(
     length: usize,
 ) -> *const Lowered {
     wit_bindgen::rt::run_ctors_once();
-    // SAFETY: as the caller promises.
+    // SAFETY: the caller passes ownership of `length` bytes from `cabi_realloc`.
     let command = unsafe { Vec::from_raw_parts(command, length, length) };
     lower(Exported::apply(index, ordinal, time_ms, &command))
 }
 
-/// `query`, as the host calls it.
+/// Implements the `query` export in the canonical ABI.
 ///
 /// # Safety
-/// The request was allocated by the host with `cabi_realloc`, and nobody else has it.
+/// The host must have allocated `request` with `cabi_realloc`. This function takes sole ownership of it.
 pub unsafe fn query<Exported: Answers>(request: *mut u8, length: usize) -> *const Lowered {
     wit_bindgen::rt::run_ctors_once();
-    // SAFETY: as the caller promises.
+    // SAFETY: the caller passes ownership of `length` bytes from `cabi_realloc`.
     let request = unsafe { Vec::from_raw_parts(request, length, length) };
     lower(Exported::query(&request))
 }
 
-/// Names the functions as the contract does.
+/// Exports `apply` and `query` under the names that the WIT interface specifies.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __export_answers {

@@ -1,4 +1,4 @@
-//! The in-memory host: what a harness lends to the machine while it runs it.
+//! The in-memory host that a harness provides while it runs a machine.
 
 use crate::{Bounds, Caller, Group, Level, Pair, Position};
 use std::borrow::Cow;
@@ -9,11 +9,11 @@ use std::mem;
 use std::ops::Bound;
 use std::panic::{self, AssertUnwindSafe};
 
-/// How many timers a group allows, and how soon one may be due, unless set otherwise.
+/// A group's default limit on timers, and its default minimum timer delay.
 const TIMERS_MAX: usize = 256;
 const TIMER_DELAY_MS_MIN: u64 = 10;
 
-/// The most bytes of pairs that one scan gives, as in the contract.
+/// The maximum size of the pairs that one scan returns, as the WIT interface specifies.
 const SCAN_BYTES_MAX: usize = 1024 * 1024;
 
 /// The size limit of `event-key.set`.
@@ -22,24 +22,24 @@ const EVENT_KEY_BYTES_MAX: usize = 4096;
 /// An event that a machine emitted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// The position of the command that emitted it.
+    /// The log position of the command that emitted the event.
     pub position: Position,
-    /// The topic.
+    /// The topic that the machine passed to `Context::emit`.
     pub topic: String,
-    /// The payload.
+    /// The payload that the machine passed to `Context::emit`.
     pub payload: Vec<u8>,
 }
 
 /// A line that a machine logged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogLine {
-    /// The severity.
+    /// The message's severity.
     pub level: Level,
     /// The message text.
     pub message: String,
 }
 
-/// What the machine may do now.
+/// The kind of call in progress, which determines the host functions that the machine may use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Phase {
     #[default]
@@ -78,7 +78,7 @@ pub(crate) struct MemoryHost {
     pub(crate) events: Vec<Event>,
     /// The routing key of each call's events, by the call's index and ordinal.
     pub(crate) event_keys: BTreeMap<(u64, u32), Vec<u8>>,
-    /// When each timer that is set is due, by its number.
+    /// The due time of each pending timer, by ID.
     pub(crate) timers: BTreeMap<u64, u64>,
     pub(crate) logs: Vec<LogLine>,
     pub(crate) proposals: Vec<Vec<u8>>,
@@ -111,7 +111,8 @@ impl Default for MemoryHost {
 }
 
 impl MemoryHost {
-    /// Uses the standard library's hash, because SHA-256 would add a dependency to every plugin.
+    /// Returns the position of a routing key. Uses the standard library's hash, because SHA-256 would add a
+    /// dependency to every plugin.
     pub(crate) fn position_of<'key>(&self, key: &'key [u8]) -> Cow<'key, [u8]> {
         if !self.is_hashed {
             return key.into();
@@ -126,10 +127,10 @@ thread_local! {
     static CURRENT: RefCell<Option<MemoryHost>> = const { RefCell::new(None) };
 }
 
-/// Lends the host to whatever machine `act` runs.
+/// Runs `action` in `phase`, with `host` installed as the target of this thread's host calls.
 pub(crate) fn lend<Answer>(host: &mut MemoryHost, phase: Phase, act: impl FnOnce() -> Answer) -> Answer {
     host.phase = phase;
-    // A stream of numbers for every call, from where it stands.
+    // Seed each call's random numbers from the group and the log position.
     host.random_state =
         host.group.id ^ host.position.index.rotate_left(32) ^ u64::from(host.position.ordinal);
     let outer = CURRENT.replace(Some(mem::take(host)));
@@ -173,7 +174,7 @@ pub(crate) fn owns(_entry: u64, position: &[u8]) -> bool {
     with(|host| host.bounds.contains(position))
 }
 
-/// SplitMix64.
+/// Returns the next number of a SplitMix64 generator.
 pub(crate) fn random() -> u64 {
     with(|host| {
         host.random_state = host.random_state.wrapping_add(0x9e37_79b9_7f4a_7c15);

@@ -1,3 +1,5 @@
+//! The test harness for memory machines.
+
 use super::harness::{Harness, common_methods};
 use super::host::{MemoryHost, Phase, lend};
 use super::resharding::{Slice, resharding_methods};
@@ -121,7 +123,7 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
         assert!(again == bytes, "the snapshot changed after loading: {again:?} instead of {bytes:?}");
     }
 
-    /// The machine.
+    /// Returns the machine, so that a test can inspect its state.
     #[must_use]
     pub fn machine(&self) -> &Machine {
         &self.machine
@@ -173,7 +175,8 @@ impl<Machine: MemoryResharding> MemoryHarness<Machine> {
     }
 }
 
-/// Makes one call of an entry, and undoes what it did unless it replied.
+/// Runs one command or timer, and rolls back its effects unless it replies. Panics if a rejected call changed
+/// the machine's state.
 fn call<Machine: MemoryMachine>(
     machine: &mut Machine,
     host: &mut MemoryHost,

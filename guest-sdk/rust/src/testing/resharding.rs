@@ -1,4 +1,4 @@
-//! Splits and merges in the harnesses.
+//! Simulates range splits and merges in the test harnesses.
 
 use super::harness::Harness;
 use super::host::{Phase, lend};

@@ -1,4 +1,4 @@
-//! The harnesses, by machines made to misbehave.
+//! Tests of the harnesses, using machines that misbehave on request.
 
 mod caller;
 mod event_keys;
@@ -12,7 +12,7 @@ use crate::{
 };
 use std::io::{self, Read, Write};
 
-/// Interprets one word of command.
+/// A store machine whose behavior is selected by a one-word command.
 #[derive(Debug, Default)]
 struct Words;
 
@@ -174,7 +174,7 @@ impl StoreHarness<Words> {
     }
 }
 
-/// A list of bytes that grows by each command.
+/// A memory machine that appends each command to a byte vector.
 #[derive(Debug)]
 struct Bytes(Vec<u8>);
 
@@ -215,7 +215,7 @@ impl MemoryMachine for Bytes {
         if bytes == b"nonsense" {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "no state of this machine"));
         }
-        // A fault, to be found by save_and_load.
+        // A deliberate bug, which `save_and_load` must detect.
         bytes.retain(|byte| *byte != b'!');
         Ok(Self(bytes))
     }

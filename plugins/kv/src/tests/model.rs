@@ -1,4 +1,4 @@
-//! Any sequence of commands does what it would to a plain map.
+//! Model-based tests: any sequence of commands must behave as it would on a plain map.
 
 use crate::Kv;
 use proptest::{collection::vec, prelude::*};
@@ -25,7 +25,7 @@ struct Model {
     sequences: BTreeMap<Vec<u8>, u64>,
 }
 
-/// Few keys, so that commands meet; among them those that are hard to write.
+/// Generates keys from a small set, so that commands collide. The set includes bytes that need quoting.
 fn key() -> impl Strategy<Value = Vec<u8>> {
     vec(prop::sample::select(b"ab;\" \xff\0".to_vec()), 1..3)
 }
@@ -66,7 +66,7 @@ impl Step {
 }
 
 impl Model {
-    /// The reply; none when the command is to be rejected.
+    /// Applies `step` and returns the expected reply, or `None` if the plugin must reject the command.
     fn apply(&mut self, step: &Step) -> Option<String> {
         match step {
             Step::Put(key, value) => drop(self.values.insert(key.clone(), value.clone())),

@@ -1,6 +1,8 @@
+//! Tests of sharded groups: requests at range borders, splits and merges.
+
 use super::{Kv, StoreHarness, kv, kv_with};
 
-/// The keys a, b, m and n, split at m.
+/// Returns the two ranges that result from splitting the keys `a`, `b`, `m` and `n` at `m`.
 fn halves() -> (StoreHarness<Kv>, StoreHarness<Kv>) {
     let mut lower = kv_with(&[("a", "1"), ("b", "2"), ("m", "3"), ("n", "4")]);
     let upper = lower.split_off("m").unwrap();

@@ -1,5 +1,5 @@
-//! Any sequence of commands does what it would to plain lists of holders and waiters; time passes and timers
-//! fire, or are late, in between.
+//! Model-based tests: any sequence of commands must behave as it would on plain lists of holders and waiters.
+//! Between commands, time advances, and timers fire on time or late.
 
 use super::Harness;
 use proptest::{collection::vec, prelude::*};
@@ -74,7 +74,7 @@ impl Model {
         }
     }
 
-    /// What has ended by now is over.
+    /// Expires the lease and the waiters of one lock, if their deadlines have passed.
     fn settle(&mut self, name: u8) {
         if self.held.get(&name).is_some_and(|held| held.until_ms <= self.now_ms) {
             self.end(name);
@@ -83,7 +83,8 @@ impl Model {
         self.waiting.entry(name).or_default().retain(|waiting| waiting.until_ms > now_ms);
     }
 
-    /// In the order in which the leases end, since tokens are given in that order.
+    /// Expires all due leases in deadline order, which is the order in which the plugin issues the next
+    /// tokens.
     fn settle_all(&mut self) {
         let mut due: Vec<_> = self.held.iter().map(|(name, held)| (held.until_ms, *name)).collect();
         due.sort_unstable();
@@ -94,7 +95,7 @@ impl Model {
         self.held.get(&name).is_some_and(|held| held.token == token)
     }
 
-    /// The reply; none for a rejection, which changes nothing.
+    /// Applies `step` and returns the expected reply. Returns `None` for a rejection, which changes nothing.
     fn apply(&mut self, step: &Step) -> Option<String> {
         let (Step::Acquire { name, .. }
         | Step::Renew { name, .. }
@@ -171,7 +172,7 @@ proptest! {
         let mut lock = Harness::new();
         let mut model = Model { now_ms: lock.position().time_ms, ..Model::default() };
         for mut step in steps {
-            // A generated token is an index into those that were granted.
+            // A generated token is an index into the tokens issued so far.
             if let Step::Renew { token, .. } | Step::Release { token, .. } = &mut step {
                 *token = model.tokens.get(usize::try_from(*token).unwrap()).copied().unwrap_or(0);
             }
@@ -203,7 +204,7 @@ proptest! {
             .collect();
         prop_assert!(tokens.is_sorted_by(|earlier, later| earlier < later));
         prop_assert_eq!(tokens, model.tokens);
-        // With time enough, all ends, and nothing is left behind.
+        // After enough time, everything has expired and at most the clock remains in the store.
         for _ in 0..20 {
             lock.advance_ms(1_000);
             let _ = lock.fire_timers();

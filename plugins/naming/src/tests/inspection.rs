@@ -1,3 +1,5 @@
+//! Tests of the queries with which operators inspect services and gateways.
+
 use super::{apply, naming, pass, publish, query};
 use serde_json::json;
 

@@ -1,5 +1,5 @@
-//! Any sequence of operations does what it would to a plain list of who says what, and whoever asks what changed
-//! misses nothing.
+//! Model-based tests: any sequence of operations must behave as it would on a plain list of registrations,
+//! and the `changes` query must miss no change.
 
 use super::{Harness, apply, naming, publish, query, service};
 use proptest::{collection::vec, prelude::*};
@@ -14,10 +14,10 @@ enum Step {
     Deregister { service: &'static str, port: u16 },
 }
 
-/// Who says that there is an instance: a connection, or whoever registered its address.
+/// The owner of a registration: a connection ID, or `None` for a registration by address.
 type Owner = Option<u64>;
 
-/// Who says what, the newest last.
+/// The registrations as (service, port, owner, weight), newest last.
 #[derive(Default)]
 struct Model(Vec<(&'static str, u16, Owner, u8)>);
 
@@ -43,7 +43,7 @@ impl Model {
         }
     }
 
-    /// The weights by port.
+    /// Returns the weight of the newest registration at each port.
     fn seen(&self, service: &str) -> BTreeMap<u16, u8> {
         self.0.iter().filter(|said| said.0 == service).map(|said| (said.1, said.3)).collect()
     }

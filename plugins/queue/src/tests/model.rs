@@ -1,5 +1,5 @@
-//! Any sequence of commands does what it would to a plain list of messages; time passes and timers fire, or
-//! are late, in between.
+//! Model-based tests: any sequence of commands must behave as it would on a plain list of messages. Between
+//! commands, time advances, and timers fire on time or late.
 
 use super::Harness;
 use proptest::{collection::vec, prelude::*};
@@ -34,7 +34,7 @@ struct Model {
     ids: Vec<u64>,
     /// The receipts that were issued, by message ID.
     receipts: BTreeMap<u64, Vec<u64>>,
-    /// Deliveries and state, by number.
+    /// The delivery count and state of each message, by ID.
     messages: BTreeMap<u64, (u64, MessageState)>,
 }
 
@@ -93,7 +93,7 @@ impl Model {
         }
     }
 
-    /// The reply; none for a rejection, which changes nothing.
+    /// Applies `step` and returns the expected reply. Returns `None` for a rejection, which changes nothing.
     fn apply(&mut self, step: &Step) -> Option<String> {
         let mut settled = self.clone();
         settled.settle();
@@ -206,8 +206,8 @@ proptest! {
             }
             prop_assert_eq!(queue.query("depth q").reply_text(), model.depth());
         }
-        // Nothing is lost and nothing is left behind: in time all messages wait or are dead, and there is no
-        // timer.
+        // After enough time, every message is ready or dead, no timer is set, and the store holds no leftover
+        // keys.
         queue.advance_ms(1_000);
         let _ = queue.fire_timers();
         model.now_ms += 1_000;
