@@ -161,7 +161,7 @@ mod tests {
 
         fn check(&self) {
             let bytes = unsafe { std::slice::from_raw_parts(self.pointer, self.layout.size()) };
-            assert!(bytes.iter().all(|byte| *byte == self.byte), "overwritten by another");
+            assert!(bytes.iter().all(|byte| *byte == self.byte), "another allocation overwrote this block");
         }
 
         fn resize(&mut self, arena: &Small, size: usize) {
@@ -221,7 +221,7 @@ mod tests {
         let mut last = Piece::new(&arena, 100, 8, 2);
         let begin = last.pointer;
         last.resize(&arena, 300);
-        assert_eq!(last.pointer, begin, "it grows where it is");
+        assert_eq!(last.pointer, begin, "the last allocation grows in place");
         last.free(&arena);
         assert_eq!(Piece::new(&arena, 800, 8, 3).pointer, begin);
         first.free(&arena);
@@ -238,7 +238,7 @@ mod tests {
         }
         let mut piece = Piece::new(&arena, 1000, 1, 4);
         piece.resize(&arena, 5000);
-        assert_eq!((arena.offset(piece.pointer), arena.used.get()), (None, 0), "it has moved out");
+        assert_eq!((arena.offset(piece.pointer), arena.used.get()), (None, 0), "the block moved out of the arena");
         piece.free(&arena);
     }
 }

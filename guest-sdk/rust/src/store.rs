@@ -226,7 +226,7 @@ mod tests {
     fn the_end_of_a_prefix_is_the_first_key_behind_it() {
         assert_eq!(end_of_prefix(b"user/"), Some(b"user0".to_vec()));
         assert_eq!(end_of_prefix(b"a\xff\xff"), Some(b"b".to_vec()));
-        assert_eq!(end_of_prefix(b"\xff\xff"), None, "nothing is behind the last prefix");
-        assert_eq!(end_of_prefix(b""), None, "every key begins with nothing");
+        assert_eq!(end_of_prefix(b"\xff\xff"), None, "a prefix of only 0xff bytes has no upper bound");
+        assert_eq!(end_of_prefix(b""), None, "the empty prefix matches every key");
     }
 }

@@ -29,7 +29,7 @@ fn a_value_that_was_put_can_be_read_and_replaced() {
     assert_eq!(
         kv.query("get colour").reply_text(),
         "light blue",
-        "a value is given as it is, without quotes"
+        "`get` returns the raw value, without quotes"
     );
 }
 
@@ -159,7 +159,7 @@ fn a_prefix_of_the_highest_bytes_is_scanned_to_its_end_and_no_further() {
     let _ = kv.apply("note-leader 1");
     assert_eq!(kv.query(r#"scan "\xff\xff""#).reply_text(), "\"\\xff\\xff\" 1\n\"\\xff\\xff\\x00\" 2");
     assert_eq!(kv.query(r#"scan "\xff\xff" 5 "\xff\xff""#).reply_text(), "\"\\xff\\xff\\x00\" 2");
-    assert_eq!(kv.query("scan \"\"").reply_text().lines().count(), 3, "leaders are no entries");
+    assert_eq!(kv.query("scan \"\"").reply_text().lines().count(), 3, "the scan must not include the leader history");
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn a_scan_gives_no_more_pairs_than_the_default() {
         let _ = kv.apply(format!("put {number:03} x"));
     }
     let page = kv.query("scan \"\"").reply_text();
-    assert_eq!(page.lines().count(), 101, "a hundred, and a line that says there is more");
+    assert_eq!(page.lines().count(), 101, "100 pairs and the continuation line");
     assert!(page.ends_with("# more: scan \"\" 100 099"), "{page}");
 }
 
@@ -228,7 +228,7 @@ fn a_new_leader_puts_its_term_in_the_log_and_every_replica_can_show_it() {
     let mut kv = kv();
     assert_eq!(kv.query("leaders").reply_text(), "");
     kv.tell(&LifecycleEvent::LeaderStart { term: 2 });
-    assert_eq!(kv.query("leaders").reply_text(), "", "a callback itself changes nothing");
+    assert_eq!(kv.query("leaders").reply_text(), "", "a callback alone must not change the state");
     assert_eq!(kv.apply_proposals().len(), 1);
     let _ = kv.apply("note-leader 300");
     let _ = kv.apply("note-leader 2");

@@ -39,7 +39,7 @@ fn a_free_lock_is_held_and_its_tokens_rise() {
     let start = lock.position().time_ms;
     let answer = lock.apply("acquire a ada 1000").reply_text();
     assert_eq!(relative(start, &answer), format!("held {FIRST} +1000"));
-    assert_eq!(lock.apply("acquire a ada 5000").reply_text(), answer, "asked again");
+    assert_eq!(lock.apply("acquire a ada 5000").reply_text(), answer, "a retry gets the same reply");
     assert!(lock.apply("acquire a ben 1000").rejection_text().starts_with("a is held by ada until "));
     assert!(lock.apply("acquire b ben 1000").reply_text().starts_with(&format!("held {SECOND} ")));
     assert_eq!(lock.apply(format!("release a {FIRST}")).reply_text(), "ok");
@@ -59,7 +59,7 @@ fn a_lease_ends_by_a_timer_and_the_lock_goes_to_who_has_waited_longest() {
     let _ = lock.apply("acquire a ada 1000");
     assert_eq!(lock.apply("acquire a ben 500 9000").reply_text(), "waiting 1");
     assert_eq!(lock.apply("acquire a \"c d\" 500 9000").reply_text(), "waiting 2");
-    assert_eq!(lock.apply("acquire a ben 500 9000").reply_text(), "waiting 1", "asked again");
+    assert_eq!(lock.apply("acquire a ben 500 9000").reply_text(), "waiting 1", "a retry keeps its place in the queue");
     assert_eq!(lock.timers(), [(0, start + 1000)]);
     lock.advance_ms(999);
     assert!(lock.fire_timers().is_empty());
@@ -74,8 +74,8 @@ fn a_lease_ends_by_a_timer_and_the_lock_goes_to_who_has_waited_longest() {
     lock.advance_ms(500);
     let _ = lock.fire_timers();
     assert_eq!(lock.query("list").reply_text(), "");
-    assert!(lock.timers().is_empty(), "nothing is left to wait for");
-    assert_eq!(lock.pairs().len(), 1, "but for the last token nothing is kept: {:?}", lock.pairs());
+    assert!(lock.timers().is_empty(), "no deadline remains");
+    assert_eq!(lock.pairs().len(), 1, "only the clock should remain in the store: {:?}", lock.pairs());
     assert_eq!(
         events(&lock),
         [
@@ -102,7 +102,7 @@ fn a_command_sees_that_a_lease_has_ended_also_before_the_timer() {
     assert_eq!(lock.query("waiters a").reply_text().lines().count(), 1, "a rejection changes nothing");
     assert!(lock.apply("acquire a cid 1000").rejection_text().starts_with("a is held by ben"));
     assert!(lock.apply("acquire a ben 1000").reply_text().starts_with(&format!("held {AFTER_1000_MS} ")));
-    assert!(lock.fire_timers().is_empty(), "the timer was set anew");
+    assert!(lock.fire_timers().is_empty(), "the timer was rescheduled");
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn any_number_of_locks_may_end_at_once() {
     for _ in 0..3 {
         let before = lock.events().len();
         assert_eq!(lock.fire_timers().len(), 1);
-        assert!(lock.events().len() - before <= 256, "a group allows no more events of a command");
+        assert!(lock.events().len() - before <= 256, "a call must stay within the group's event limit");
         lock.advance_ms(10);
     }
     assert_eq!(lock.query("list").reply_text(), "");
@@ -166,7 +166,7 @@ fn a_group_that_is_never_idle_ends_what_is_due() {
         let _ = lock.fire_timers();
     }
     let held = lock.query("list").reply_text().lines().count();
-    assert!(held <= 11, "{held} of 1000 locks are held though each ended after 10 ms");
+    assert!(held <= 11, "{held} of 1000 locks are still held, although each lease lasted 10 ms");
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn many_may_wait_for_a_lock_and_not_more() {
     }
     assert_eq!(lock.apply("acquire a late 1000 1000").rejection_text(), "1000 wait for a already");
     lock.advance_ms(1000);
-    assert_eq!(lock.apply("acquire a late 1000 1000").reply_text(), "waiting 1", "all others gave up");
+    assert_eq!(lock.apply("acquire a late 1000 1000").reply_text(), "waiting 1", "all other waiters have timed out");
 }
 
 #[test]
@@ -221,5 +221,5 @@ fn one_firing_scans_a_bounded_number_of_timed_out_waiters() {
         lock.advance_ms(10);
         let _ = lock.fire_timers();
     }
-    assert_eq!(lock.pairs().len(), 1, "later firings do the rest");
+    assert_eq!(lock.pairs().len(), 1, "later firings expire the rest");
 }

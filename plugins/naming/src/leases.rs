@@ -152,7 +152,7 @@ mod tests {
     fn ranges_of_numbers_are_read_and_bounded() {
         assert_eq!(numbers("1-3,7").unwrap().into_iter().collect::<Vec<_>>(), [1, 2, 3, 7]);
         assert!(numbers("").unwrap().is_empty());
-        assert!(numbers("3-1").unwrap().is_empty(), "it is a range without numbers");
+        assert!(numbers("3-1").unwrap().is_empty(), "a reversed range is empty");
         assert!(numbers("x").unwrap_err().contains("no range"));
         assert!(numbers("0-18446744073709551615").unwrap_err().contains("more than 100000"));
     }

@@ -32,7 +32,7 @@ fn topics(queue: &Harness) -> Vec<String> {
 #[test]
 fn messages_come_in_the_order_in_which_they_went_in_and_once_when_acknowledged() {
     let mut queue = queue();
-    assert_eq!(queue.apply("dequeue jobs").reply_text(), "", "there is none");
+    assert_eq!(queue.apply("dequeue jobs").reply_text(), "", "the queue is empty");
     assert_eq!(queue.apply("enqueue jobs \"first job\"").reply_text(), FIRST.to_string());
     assert_eq!(queue.apply("enqueue jobs second").reply_text(), SECOND.to_string());
     assert_eq!(queue.apply("enqueue other third").reply_text(), FIRST.to_string());
@@ -54,7 +54,7 @@ fn messages_come_in_the_order_in_which_they_went_in_and_once_when_acknowledged()
     );
     queue.advance_ms(60_000);
     let _ = queue.fire_timers();
-    assert!(queue.timers().is_empty(), "nothing is left to wait for");
+    assert!(queue.timers().is_empty(), "no deadline remains");
     assert_eq!(topics(&queue), ["ready jobs", "ready jobs", "ready other"]);
 }
 
@@ -69,7 +69,7 @@ fn a_message_that_is_not_acknowledged_comes_back_by_a_timer() {
     assert_eq!(queue.query("depth jobs").reply_text(), "ready 0 hidden 1 dead 0");
     assert_eq!(queue.fire_timers().len(), 1);
     assert_eq!(queue.query("depth jobs").reply_text(), "ready 1 hidden 0 dead 0");
-    assert_eq!(topics(&queue), ["ready jobs", "ready jobs"], "those who wait are told");
+    assert_eq!(topics(&queue), ["ready jobs", "ready jobs"], "waiting consumers are notified");
     assert_eq!(queue.apply("dequeue jobs").reply_text(), format!("{FIRST} {SECOND_RECEIPT} a"));
     let late = queue.apply(format!("ack jobs {FIRST} {RECEIPT}")).rejection_text();
     assert_eq!(late, format!("delivery {RECEIPT} of message {FIRST} of jobs has ended, or never began"));
@@ -111,7 +111,7 @@ fn who_needs_longer_extends_and_who_gives_up_returns() {
     assert_eq!(
         queue.query("peek jobs").reply_text(),
         format!("{FIRST} 1 a\n{SECOND} 0 b"),
-        "it is older than the others still"
+        "a returned message keeps its place in the queue"
     );
 }
 
@@ -150,10 +150,10 @@ fn a_message_delivered_too_often_becomes_a_dead_letter_that_can_be_revived_or_fo
     assert_eq!(
         queue.apply("dequeue jobs").reply_text(),
         format!("{FIRST} {REVIVED_RECEIPT} a"),
-        "it begins anew"
+        "the delivery count was reset"
     );
     assert_eq!(queue.apply(format!("ack jobs {FIRST} {REVIVED_RECEIPT}")).reply_text(), "ok");
-    assert_eq!(queue.pairs().len(), 2, "only the queue itself is left, and what came back last");
+    assert_eq!(queue.pairs().len(), 2, "only the queue record and the clock should remain");
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn any_number_of_messages_may_come_back_at_once() {
     for _ in 0..3 {
         let before = queue.events().len();
         assert_eq!(queue.fire_timers().len(), 1);
-        assert!(queue.events().len() - before <= 256, "a group allows no more events of a command");
+        assert!(queue.events().len() - before <= 256, "a call must stay within the group's event limit");
         queue.advance_ms(10);
     }
     assert_eq!(queue.query("depth jobs").reply_text(), format!("ready {count} hidden 0 dead 0"));

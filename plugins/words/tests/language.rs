@@ -83,7 +83,7 @@ fn commands_of_a_batch_are_separated_by_a_word_of_its_own() {
         commands.into_iter().map(|words| words.into_iter().map(text).collect()).collect()
     };
     assert_eq!(commands("a b ; c"), [vec!["a", "b"], vec!["c"]]);
-    assert_eq!(commands("a; \";\" b"), [["a;", ";", "b"]], "neither in a word nor in quotes");
+    assert_eq!(commands("a; \";\" b"), [["a;", ";", "b"]], "a `;` inside a word or in quotes does not separate commands");
     assert_eq!(commands(" ; "), [Vec::<String>::new(), vec![]]);
     assert_eq!(written(b";"), "\";\"");
 }

@@ -233,7 +233,7 @@ pub(crate) fn cancel_timer(id: u64) {
     with(|host| {
         assert!(
             host.phase.changes_state(),
-            "timers are cancelled only while a command is applied or a timer fires"
+            "timers are canceled only while a command is applied or a timer fires"
         );
         host.timers.remove(&id);
     });

@@ -94,7 +94,7 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
             })
         });
         migrated(outcome)?;
-        let machine = next.ok_or("there is no machine")?;
+        let machine = next.ok_or("the upgrade produced no machine")?;
         Ok(MemoryHarness { harness: self.harness, machine })
     }
 
@@ -118,7 +118,7 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
     /// Panics if saving or loading fails, or if the loaded machine saves a different snapshot.
     pub fn save_and_load(&mut self) {
         let bytes = self.save();
-        self.machine = load(&mut self.harness.host, bytes.clone()).expect("a machine loads what it saved");
+        self.machine = load(&mut self.harness.host, bytes.clone()).expect("the machine must be able to load its own snapshot");
         let again = self.save();
         assert!(again == bytes, "the snapshot changed after loading: {again:?} instead of {bytes:?}");
     }
@@ -171,7 +171,7 @@ impl<Machine: MemoryResharding> MemoryHarness<Machine> {
     resharding_methods!();
 
     fn restore(&mut self, snapshot: Vec<u8>) {
-        self.machine = load(&mut self.harness.host, snapshot).expect("a machine loads what it saved");
+        self.machine = load(&mut self.harness.host, snapshot).expect("the machine must be able to load its own snapshot");
     }
 }
 
@@ -192,7 +192,7 @@ fn call<Machine: MemoryMachine>(
     host.events.truncate(before.1);
     host.timers = before.2;
     if matches!(outcome, Outcome::Trapped(_)) {
-        *machine = load(host, before.0).expect("a machine loads what it saved");
+        *machine = load(host, before.0).expect("the machine must be able to load its own snapshot");
     } else {
         let unchanged = saved(machine, host) == before.0;
         assert!(unchanged, "the machine rejected {what} and still changed its state: {outcome:?}");
@@ -204,7 +204,7 @@ fn saved<Machine: MemoryMachine>(machine: &Machine, host: &mut MemoryHost) -> Ve
     host.snapshot.clear();
     lend(host, Phase::Save, || {
         let mut writer = SnapshotWriter::default();
-        machine.save(&mut writer).expect("a machine can save its state");
+        machine.save(&mut writer).expect("the machine must be able to save its state");
         writer.finish();
     });
     std::mem::take(&mut host.snapshot)

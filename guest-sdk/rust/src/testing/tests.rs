@@ -164,7 +164,7 @@ fn ranges_read_every_pair_once_in_either_direction_whatever_the_page() {
     assert_eq!(read(&mut words, |store| store.range("a/9", None).collect()), ["a/9", "a0", "b/0"]);
     assert!(
         read(&mut words, |store| store.range("b", Some(b"a")).collect()).is_empty(),
-        "from behind to before"
+        "a range that ends before its start is empty"
     );
 }
 

@@ -7,7 +7,7 @@ fn a_swap_puts_a_value_and_gives_the_old_one_as_a_word() {
     let mut kv = kv();
     assert_eq!(kv.apply("swap colour \"light blue\"").reply_text(), "");
     assert_eq!(kv.apply("swap colour \"\"").reply_text(), "\"light blue\"");
-    assert_eq!(kv.apply("swap colour red").reply_text(), "\"\"", "an empty value is a value");
+    assert_eq!(kv.apply("swap colour red").reply_text(), "\"\"", "an empty value differs from a missing one");
     assert_eq!(kv.query("get colour").reply_text(), "red");
 }
 
@@ -39,7 +39,7 @@ fn a_range_is_deleted_up_to_its_end_and_without_one_to_the_last_key() {
     assert_eq!(kv.apply("delete-range d b").reply_text(), "ok", "an empty range");
     assert_eq!(kv.apply("delete-range \"\" \"\"").reply_text(), "ok");
     assert_eq!(kv.query("scan \"\"").reply_text(), "");
-    assert_eq!(kv.query("sequence ids").reply_text(), "7", "a sequence is no key");
+    assert_eq!(kv.query("sequence ids").reply_text(), "7", "deleting keys must not affect sequences");
     assert!(kv.query("leaders").reply_text().starts_with("term 5"));
     let events = kv.events();
     let payloads: Vec<_> = events.iter().map(|event| event.payload.escape_ascii().to_string()).collect();
@@ -83,7 +83,7 @@ fn a_batch_replies_a_line_a_command() {
     let reply = kv.apply("batch put a 1 ; allocate ids 3 ; swap a 2 ; cas a 2 \";\"").reply_text();
     assert_eq!(reply, "ok\n1 3\n1\nok");
     assert_eq!(kv.query("get a").reply_text(), ";");
-    assert_eq!(kv.apply("batch put b ;; ; put c d;").reply_text(), "ok\nok", "only the word ; separates");
+    assert_eq!(kv.apply("batch put b ;; ; put c d;").reply_text(), "ok\nok", "only a standalone `;` separates commands");
     assert_eq!(kv.query("multi-get b c").reply_text(), "b ;;\nc d;");
 }
 

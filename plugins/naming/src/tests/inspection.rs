@@ -39,7 +39,7 @@ fn gateways_are_listed_with_their_silence_until_their_leases_end() {
     let expected = json!({ "reported_ms": started_ms + 20_000, "gateways": listed });
     assert_eq!(query(&mut naming, &gateways), expected);
     pass(&mut naming, 90_000, &[], "");
-    assert_eq!(query(&mut naming, &gateways), expected, "only reported_ms reveals an outage of all");
+    assert_eq!(query(&mut naming, &gateways), expected, "only `reported_ms` reveals an outage of all gateways");
     pass(&mut naming, 60_000, &["h"], "");
     assert_eq!(query(&mut naming, &gateways)["gateways"], json!([{ "id": "h", "silent_ms": 0 }]));
 }

@@ -28,8 +28,8 @@ fn a_client_that_moves_to_another_gateway_is_not_felt() {
         "instances": [{ "ip": "10.0.0.1", "port": 80 }] } });
     apply(&mut naming, &moved);
     apply(&mut naming, &json!({ "close": { "gateway": "g", "connection": 1 } }));
-    assert_eq!(ports(&mut naming, "a"), "80", "listed once, then still listed");
-    assert_eq!(naming.events().len(), events, "nobody has to be told");
+    assert_eq!(ports(&mut naming, "a"), "80", "the instance is still listed, exactly once");
+    assert_eq!(naming.events().len(), events, "subscribers need no notification");
 }
 
 #[test]
@@ -42,13 +42,13 @@ fn an_outage_ends_no_lease_and_a_silent_gateway_does() {
         naming.advance_ms(120_000);
         apply(&mut naming, &json!({ "alive": { "gateway": "h" } }));
     }
-    assert_eq!(ports(&mut naming, "a"), "80", "while no gateway is heard no lease runs");
+    assert_eq!(ports(&mut naming, "a"), "80", "leases do not count down while all gateways are silent");
     pass(&mut naming, 60_000, &["h"], "");
     assert_eq!(ports(&mut naming, "a"), "80");
     pass(&mut naming, 5_000, &["h"], "");
     assert_eq!(ports(&mut naming, "a"), "");
     let answer = apply(&mut naming, &json!({ "alive": { "gateway": "g" } }));
-    assert_eq!(answer["alive"]["known"], json!(false), "it has to begin anew");
+    assert_eq!(answer["alive"]["known"], json!(false), "the expired gateway must start over");
     let publish = json!({ "publish": { "gateway": "g", "connection": 1, "service": { "name": "a" }, "instances": [] } });
     assert_eq!(refusal(&mut naming, &publish), "unknown-gateway");
 }
@@ -64,7 +64,7 @@ fn what_a_dead_gateway_says_no_longer_counts_once_another_is_told() {
             json!({ "gateway": "h", "connection": 1, "service": { "name": "a" }, "instances": instances });
         apply(&mut naming, &json!({ "publish": publish }));
     }
-    assert_eq!(ports(&mut naming, "a"), "", "the client came back and took its instance out");
+    assert_eq!(ports(&mut naming, "a"), "", "the client reconnected and withdrew its instance");
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn many_instances_go_with_their_gateway_some_at_a_time() {
     let mut calls = 0;
     while !ports(&mut naming, "a").is_empty() {
         naming.advance_ms(10);
-        assert_eq!(naming.fire_timers().len(), 1, "it goes on by itself");
+        assert_eq!(naming.fire_timers().len(), 1, "the timer continues the cleanup");
         calls += 1;
     }
     assert!((1..5).contains(&calls), "{calls}");
@@ -95,21 +95,21 @@ fn register(naming: &mut Harness, port: u16) -> u64 {
 fn whoever_is_not_heard_becomes_unhealthy_and_goes() {
     let mut naming = naming();
     let (one, other) = (register(&mut naming, 80), register(&mut naming, 81));
-    assert_eq!(register(&mut naming, 80), one, "the same instance keeps its number");
+    assert_eq!(register(&mut naming, 80), one, "re-registering keeps the heartbeat ID");
     let events = naming.events().len();
     pass(&mut naming, 10_000, &["g"], &other.to_string());
     assert_eq!((ports(&mut naming, "a").as_str(), naming.events().len()), ("80 81", events));
     pass(&mut naming, 5_000, &["g"], &other.to_string());
     assert_eq!(ports(&mut naming, "a"), "80u 81");
     pass(&mut naming, 5_000, &["g"], &format!("{one}-{other}"));
-    assert_eq!(ports(&mut naming, "a"), "80 81", "it was heard again");
+    assert_eq!(ports(&mut naming, "a"), "80 81", "a heartbeat makes the instance healthy again");
     pass(&mut naming, 30_000, &["g"], &other.to_string());
     assert_eq!(ports(&mut naming, "a"), "81");
     let alive = json!({ "alive": { "gateway": "g", "heard": one.to_string() } });
     assert_eq!(
         apply(&mut naming, &alive)["alive"]["unknown"],
         json!([one]),
-        "nobody has the number any more"
+        "the heartbeat ID no longer belongs to an instance"
     );
 }
 
@@ -119,7 +119,7 @@ fn silence_counts_only_while_the_gateway_that_heard_last_reports() {
     apply(&mut naming, &json!({ "alive": { "gateway": "h", "first": true } }));
     let number = register(&mut naming, 80);
     pass(&mut naming, 30_000, &["h"], "");
-    assert_eq!(ports(&mut naming, "a"), "80", "its gateway may have heard it");
+    assert_eq!(ports(&mut naming, "a"), "80", "the silent gateway may have received heartbeats");
     pass(&mut naming, 5_000, &["h"], &number.to_string());
     pass(&mut naming, 15_000, &["h"], "");
     assert_eq!(ports(&mut naming, "a"), "80u");
@@ -128,7 +128,7 @@ fn silence_counts_only_while_the_gateway_that_heard_last_reports() {
     assert_eq!(ports(&mut naming, "a"), "");
     pass(&mut naming, 70_000, &["h"], "");
     assert_eq!(service(&mut naming, "a")["exists"], json!(false));
-    assert_eq!(naming.pairs().len(), 2, "a clock and a gateway are left: {:?}", naming.pairs());
+    assert_eq!(naming.pairs().len(), 2, "only the clock and one lease should remain: {:?}", naming.pairs());
 }
 
 #[test]

@@ -107,7 +107,7 @@ proptest! {
             model.apply(step);
             let after = [model.seen("a"), model.seen("b")];
             prop_assert_eq!(&[seen(&mut naming, "a"), seen(&mut naming, "b")], &after, "{:?}", step);
-            prop_assert!(before == after || naming.events().len() == events + 1, "{:?} is not told", step);
+            prop_assert!(before == after || naming.events().len() == events + 1, "{:?} emitted no change event", step);
         }
         let Some(at_since) = at_since else { return Ok(()) };
         let changes = query(&mut naming, &json!({ "changes": { "since": since } }));

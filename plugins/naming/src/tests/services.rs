@@ -14,11 +14,11 @@ fn the_first_instance_decides_of_which_kind_a_service_is_until_it_goes() {
     assert_eq!(refusal(&mut naming, &register("a", 81)), "other-kind");
     publish(&mut naming, 1, "a", &[]);
     pass(&mut naming, 55_000, &["g"], "");
-    assert_eq!(refusal(&mut naming, &register("a", 81)), "other-kind", "it is kept for a minute");
+    assert_eq!(refusal(&mut naming, &register("a", 81)), "other-kind", "an empty service is retained for a minute");
     pass(&mut naming, 5_000, &["g"], "");
     assert_eq!(apply(&mut naming, &register("a", 81)), json!({ "registered": {} }));
     pass(&mut naming, 600_000, &["g"], "");
-    assert_eq!(ports(&mut naming, "a"), "81", "a persistent one stays");
+    assert_eq!(ports(&mut naming, "a"), "81", "a persistent instance does not expire");
     let stranger = json!({ "publish": { "gateway": "g", "connection": 1, "service": { "name": "a" },
         "instances": [{ "ip": "10.0.0.1", "port": 80 }] } });
     assert_eq!(refusal(&mut naming, &stranger), "other-kind");
@@ -49,7 +49,7 @@ fn what_operators_want_goes_before_what_an_instance_says_and_outlives_it_for_a_m
         "metadata": { "zone": "east" } } });
     assert_eq!(refusal(&mut naming, &off), "no-such-service");
     publish(&mut naming, 1, "a", &[81]);
-    assert_eq!(apply(&mut naming, &off), json!("done"), "the instance may come later");
+    assert_eq!(apply(&mut naming, &off), json!("done"), "an override may precede its instance");
     let mut publish_labelled = |version: &str| {
         let instance =
             json!({ "ip": "10.0.0.1", "port": 80, "metadata": { "version": version, "zone": "west" } });
@@ -68,11 +68,11 @@ fn what_operators_want_goes_before_what_an_instance_says_and_outlives_it_for_a_m
     publish(&mut naming, 2, "a", &[80]);
     assert_eq!(service(&mut naming, "a")["instances"][0]["enabled"], json!(false));
     pass(&mut naming, 60_000, &["g"], "");
-    assert_eq!(service(&mut naming, "a")["instances"][0]["enabled"], json!(false), "it is in use again");
+    assert_eq!(service(&mut naming, "a")["instances"][0]["enabled"], json!(false), "an override that is in use again does not expire");
     publish(&mut naming, 2, "a", &[]);
     pass(&mut naming, 60_000, &["g"], "");
     publish(&mut naming, 2, "a", &[80]);
-    assert!(service(&mut naming, "a")["instances"][0]["enabled"].is_null(), "it is forgotten");
+    assert!(service(&mut naming, "a")["instances"][0]["enabled"].is_null(), "the unused override has expired");
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn services_are_listed_by_pages() {
     let list = query(&mut naming, &json!({ "list": { "group": "DEFAULT_GROUP", "skip": 1, "limit": 1 } }));
     assert_eq!(list, json!({ "count": 3, "services": [{ "name": "b" }] }));
     let other = query(&mut naming, &json!({ "list": { "group": "DEFAULT", "limit": 9 } }));
-    assert_eq!(other["count"], json!(0), "the beginning of a group's name is another group");
+    assert_eq!(other["count"], json!(0), "a prefix of a group's name does not match the group");
 }
 
 #[test]
