@@ -1,4 +1,4 @@
-//! What groups cost that nobody uses.
+//! Benchmarks idle groups: creation time, CPU and memory while they hibernate, and wake-up latency.
 
 use crate::{
     figures::{line, milliseconds, percentile, ratio, say},
@@ -9,16 +9,16 @@ use quorate_client::{Client, ClientConfig};
 use quorate_end_to_end::Cluster;
 use std::time::{Duration, Instant};
 
-/// How long a client tries one request.
+/// The client's deadline for one request, including retries.
 const DEADLINE: Duration = Duration::from_secs(60);
-/// Groups whose first reply is measured, at most.
+/// The maximum number of groups whose wake-up latency is measured.
 const WOKEN: u64 = 300;
-/// The pause between two looks at who sleeps.
+/// The interval between polls of the replica counts.
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
-/// How long all may take to fall asleep.
+/// How long to wait for all replicas to start, or to hibernate.
 const SLEEP_PATIENCE: Duration = Duration::from_secs(120);
 
-/// A plugin of the repository.
+/// The kind of plugin that the groups run.
 #[derive(Clone, Copy, Default, ValueEnum)]
 enum Machine {
     /// A store machine, `kv`: holds no instance while it is idle
@@ -63,7 +63,7 @@ pub(crate) async fn run(arguments: &Arguments) {
     cluster.upload(machine.plugin()).await;
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
     let client = Client::lazy(cluster.addresses(), config).expect("addresses");
-    // One that is used, so that what the first group costs is not counted.
+    // Create and use one group first, so that one-time costs are part of the baseline.
     cluster.create("first", machine.plugin()).await;
     cluster.reply("first", machine.command()).await;
     let processes: Vec<u32> = cluster.nodes().iter().filter_map(quorate_end_to_end::Node::process).collect();
@@ -112,12 +112,12 @@ pub(crate) async fn run(arguments: &Arguments) {
     replies(&client, machine, arguments.groups).await;
 }
 
-/// How many cores that is.
+/// Formats the CPU time `used` during `elapsed` as a number of cores.
 fn cores(used: Duration, of: Duration) -> String {
     format!("{:.3}", ratio(used, of))
 }
 
-/// The fewest of any node.
+/// Replica counts, each the minimum over all nodes.
 pub(crate) struct Counts {
     running: usize,
     pub(crate) asleep: usize,
@@ -136,7 +136,7 @@ pub(crate) async fn counts(client: &Client, cluster: &Cluster) -> Counts {
     counts
 }
 
-/// Waits until that is so on all nodes. False when it is not within the patience.
+/// Polls the replica counts until `is_done` accepts them. Returns `false` after `WAIT_TIMEOUT`.
 async fn until(client: &Client, cluster: &Cluster, what: &str, is_done: impl Fn(&Counts) -> bool) -> bool {
     let begun = Instant::now();
     loop {
@@ -152,7 +152,7 @@ async fn until(client: &Client, cluster: &Cluster, what: &str, is_done: impl Fn(
     }
 }
 
-/// The first reply of groups that sleep, beside the second.
+/// Measures the latency of the first request to hibernating groups, and compares it with that of the second.
 async fn replies(client: &Client, machine: Machine, groups: u64) {
     let (mut first, mut second) = (Vec::new(), Vec::new());
     let step = groups.div_ceil(WOKEN).max(1);

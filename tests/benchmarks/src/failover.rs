@@ -1,4 +1,4 @@
-//! The pause when a node dies.
+//! Benchmarks failover: the time from killing a node to the next acknowledged command.
 
 use crate::figures::{line, percentile, ratio, say};
 use clap::Args;

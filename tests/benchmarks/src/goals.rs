@@ -1,4 +1,4 @@
-//! The goals of a benchmark.
+//! Checks a benchmark's results against its goals.
 
 use crate::figures::line;
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! What metrics cost: of each command, and of a node with many groups whenever somebody looks.
+//! Measures the overhead of metrics: CPU time per command, and the cost of scraping a node with many groups.
 
 use crate::{
     figures::{line, milliseconds, percentile, say, spread},
@@ -15,13 +15,13 @@ use std::{
 };
 use tokio::time::sleep;
 
-/// What every node does before it counts.
+/// The duration of the load on each node before the measurement.
 const WARM_UP: Duration = Duration::from_secs(2);
 const VALUE_BYTES: usize = 256;
-/// How long a client tries one request.
+/// The client's deadline for one request, including retries.
 const DEADLINE: Duration = Duration::from_secs(60);
 const SCRAPES: usize = 20;
-/// How long commands are timed without scrapes.
+/// How long command latency is measured without scrapes.
 const QUIET: Duration = Duration::from_secs(2);
 
 #[derive(Args)]
@@ -63,7 +63,7 @@ async fn commands(arguments: &Arguments) {
     for round in 0..arguments.rounds.max(1) {
         say(&format!("round {} of {}", round + 1, arguments.rounds));
         let mut used = [0.0; 2];
-        // Each is first as often as the other.
+        // Alternate which node goes first.
         for turn in 0..2 {
             let which = (round + turn) % 2;
             used[which] = nodes[which].run(Duration::from_secs(arguments.seconds.max(1))).await.nodes_us();
@@ -108,7 +108,7 @@ async fn scrapes(groups: usize) {
     line(&format!("p99 command latency: {beside:.1} ms during scrapes, {alone:.1} ms without"));
 }
 
-/// How long the commands of one caller take while something is done.
+/// Submits commands from one caller until `work` completes, and returns their latencies.
 async fn replies_during(client: &Client, work: impl Future<Output = ()>) -> Vec<Duration> {
     let is_done = Cell::new(false);
     let calls = async {

@@ -1,12 +1,12 @@
-//! What the system says of a process.
+//! Reads the CPU, memory and disk statistics of processes from `/proc`.
 
 pub(crate) use quorate_end_to_end::memory::{peak_bytes, resident_bytes};
 use std::{collections::BTreeMap, ffi::OsString, fs, path::Path, time::Duration};
 
-/// The kernel counts the time of processes in hundredths of a second.
+/// The kernel reports CPU time in hundredths of a second.
 const TICKS_PER_SECOND: u64 = 100;
 
-/// The time that it has used of all cores.
+/// Returns the CPU time that a process has used, over all cores.
 pub(crate) fn cpu_time(process: u32) -> Duration {
     named_time(&format!("/proc/{process}/stat")).expect("the process runs").1
 }
@@ -36,19 +36,21 @@ impl CpuTimer {
     }
 }
 
-/// For how long the host of this virtual machine has kept cores from it that it wanted.
+/// Returns the machine's total CPU steal: the time for which the hypervisor withheld cores that were ready to
+/// run.
 pub(crate) fn stolen_time() -> Duration {
     let stat = fs::read_to_string("/proc/stat").expect("the system says it");
-    // The eighth number of the line for all cores.
+    // Steal is the eighth number on the first line, which sums all cores.
     let ticks: u64 =
         stat.split_whitespace().nth(8).and_then(|ticks| ticks.parse().ok()).expect("a number of ticks");
     Duration::from_millis(ticks * 1000 / TICKS_PER_SECOND)
 }
 
-/// The name of a process or thread, and the time that it has used. None if it has ended.
+/// Returns the name and CPU time from the `stat` file of a process or thread, or `None` if it has exited.
 fn named_time(stat: &str) -> Option<(String, Duration)> {
     let stat = fs::read_to_string(stat).ok()?;
-    // Behind the name, which may hold spaces: the state is the first, user and system time the 12th and 13th.
+    // The name may contain spaces. After it, the state is the first field, and user and system time are the
+    // 12th and 13th.
     let (start, fields) = stat.rsplit_once(')')?;
     let (_, name) = start.split_once('(')?;
     let number = |field: &str| field.parse::<u64>().expect("a number of ticks");
@@ -56,19 +58,20 @@ fn named_time(stat: &str) -> Option<(String, Duration)> {
     Some((name.to_owned(), Duration::from_millis(ticks * 1000 / TICKS_PER_SECOND)))
 }
 
-/// What threads of one name have done together.
+/// The combined resource usage of the threads that share a name.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Used {
-    /// The time of all cores.
+    /// CPU time, over all cores.
     pub(crate) cpu: Duration,
-    /// How often one of them gave way to another thread.
+    /// Context switches, voluntary and involuntary.
     pub(crate) switches: u64,
 }
 
-/// What those threads of a process have done together that live no more.
+/// The name under which the CPU time of exited threads is reported.
 const ENDED: &str = "(ended)";
 
-/// What the threads of a process have done, by name. `apply-0` and `apply-1` are both `apply`.
+/// Returns the usage of a process's threads, by name without a numeric suffix: `apply-0` and `apply-1` are
+/// both `apply`.
 pub(crate) fn threads(process: u32) -> BTreeMap<String, Used> {
     let mut threads = BTreeMap::<String, Used>::new();
     let tasks = fs::read_dir(format!("/proc/{process}/task")).expect("the process runs");
@@ -84,14 +87,14 @@ pub(crate) fn threads(process: u32) -> BTreeMap<String, Used> {
     threads
 }
 
-/// How often this thread gave way to another.
+/// Returns a thread's voluntary and involuntary context switches.
 fn switches(task: &Path) -> Option<u64> {
     let status = fs::read_to_string(task.join("status")).ok()?;
     let counts = status.lines().filter(|line| line.contains("ctxt_switches"));
     counts.map(|line| line.rsplit('\t').next()?.parse::<u64>().ok()).sum()
 }
 
-/// Bytes that it has had written to disks.
+/// Returns the bytes that a process has caused to be written to storage.
 pub(crate) fn written_bytes(process: u32) -> u64 {
     let told = fs::read_to_string(format!("/proc/{process}/io")).expect("the process runs");
     let written = told.lines().find_map(|line| line.strip_prefix("write_bytes: ")).expect("a line of that");

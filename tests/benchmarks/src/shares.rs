@@ -1,4 +1,5 @@
-//! How two tenants divide nodes of which each wants all, by their weights, whatever either has at its hands.
+//! Measures whether two tenants that both saturate the nodes share them according to their weights,
+//! regardless of how many groups each has.
 
 use crate::figures::{line, say, spread};
 use clap::Args;
@@ -13,14 +14,14 @@ use std::{
 };
 use tokio::{task::JoinSet, time::sleep};
 
-/// How long a client tries one command.
+/// The client's deadline for one command, including retries.
 const DEADLINE: Duration = Duration::from_secs(60);
-/// The time until both have as much on their way as they can.
+/// The time for both tenants to reach their full load.
 const WARM_UP: Duration = Duration::from_secs(2);
-/// What each command burns: about a millisecond. Turns that last have threads of their own, and weights hold in
-/// general, not for each of them.
+/// The fuel that each command burns: about a millisecond. Longer turns would get their own threads, and
+/// weights hold for those only on average.
 const FUEL: u64 = 1_000_000;
-/// The weight of a tenant that nobody gave another.
+/// The default weight of a tenant.
 const WEIGHT: u32 = 100;
 
 #[derive(Args)]
@@ -96,10 +97,10 @@ pub(crate) async fn run(arguments: &Arguments) {
     callers.shutdown().await;
 }
 
-/// Burns all that a command may, again and again.
+/// Submits commands that use up their whole fuel budget, in a loop, and counts them in `completed`.
 async fn burn(client: Client, group: String, done: Arc<AtomicU64>) {
     loop {
-        // It traps, as it is to.
+        // The command traps by design, which is an outcome and not an error.
         if client.submit(&group, "spin").await.is_ok() {
             done.fetch_add(1, Ordering::Relaxed);
         }

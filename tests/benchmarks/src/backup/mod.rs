@@ -1,4 +1,5 @@
-//! The speed and memory of backups and restores, their effect on commands, and the lag of log archiving.
+//! Benchmarks the speed and memory use of backups and restores, their effect on commands, and the lag of log
+//! archiving.
 //!
 //! One node holds one store machine. The archive is an encrypted directory on the same disk.
 
@@ -98,7 +99,7 @@ pub(crate) async fn run(arguments: &Arguments) -> ExitCode {
     if report.table.print() == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// The median time of `cp` and a sync, for a file with the state's values.
+/// Returns the median time to `cp` and sync a file that contains the state's values.
 fn copy_time(setup: &Setup) -> Duration {
     say("copying the same bytes");
     let [from, to] = ["original", "copy"].map(|name| setup.cluster.folder().join(name));

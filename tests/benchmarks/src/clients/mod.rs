@@ -1,4 +1,5 @@
-//! The throughput of the client libraries, and what retained events and lagging watchers cost commands.
+//! Benchmarks the throughput of the client libraries, and the overhead of retained events and lagging
+//! watchers.
 
 mod drivers;
 mod retention;
@@ -65,7 +66,8 @@ pub(crate) async fn run(arguments: &Arguments) {
     }
 }
 
-/// The order of the variants in a round. Every other round is reversed, which cancels a drift in the machine's speed.
+/// Returns the order of the variants in a round. Every other round is reversed, which cancels a drift in the
+/// machine's speed.
 fn order(round: u16, variants: usize) -> impl Iterator<Item = usize> {
     (0..variants).map(move |turn| if round.is_multiple_of(2) { turn } else { variants - 1 - turn })
 }

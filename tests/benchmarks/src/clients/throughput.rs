@@ -1,4 +1,5 @@
-//! Each library increments the same counter on three nodes, in alternating turns.
+//! Measures the throughput of each client library. They take turns incrementing the same counter on three
+//! nodes.
 
 use super::{
     Arguments, CALLERS,

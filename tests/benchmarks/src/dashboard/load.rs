@@ -1,20 +1,20 @@
-//! A few groups that are used all the time.
+//! Generates continuous load on a few groups, so that the dashboard has data to show.
 
 use quorate_client::{Client, ClientConfig, Consistency};
 use quorate_end_to_end::Cluster;
 use std::time::Duration;
 use tokio::{task::JoinSet, time::sleep};
 
-/// Groups with their plugins, a command and a query that these understand, and how many callers they have.
+/// For each group: name, plugin, command, query and number of callers.
 const GROUPS: [(&str, &str, &str, &str, usize); 3] = [
     ("orders", "kv", "put latest 42", "get latest", 8),
     ("stock", "kv", "put tea 12", "get tea", 4),
     ("visits", "counter", "add 1", "get", 2),
 ];
-/// How long each caller waits between two requests: the machine has other things to do.
+/// Each caller's delay between rounds of requests, which keeps the load from saturating the machine.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// Begins. It ends when what is returned is dropped.
+/// Starts the load. Dropping the returned set stops it.
 pub(super) async fn start(cluster: &Cluster) -> JoinSet<()> {
     let client = cluster.client(ClientConfig::default()).expect("addresses of ours");
     for plugin in ["kv", "counter"] {
@@ -37,7 +37,7 @@ pub(super) async fn start(cluster: &Cluster) -> JoinSet<()> {
 
 async fn call(client: Client, group: String, command: &'static str, query: &'static str) {
     loop {
-        // What fails while a node dies is to be seen in the picture.
+        // Errors are expected while a node is down, and should show in the dashboard.
         let _ = client.submit(&group, command).await;
         let _ = client.query(&group, query, Consistency::Linearizable).await;
         sleep(PAUSE).await;

@@ -1,18 +1,18 @@
-//! The panels of a dashboard of Grafana, drawn without it.
+//! Draws the panels of a Grafana dashboard as SVG, without Grafana.
 
 use quorate_charts::{Axis, Chart, Curve, Place, Unit};
 use serde_json::Value;
 
-/// The size of a field of the grid on which Grafana puts panels, in pixels.
+/// The size of a cell in Grafana's layout grid, in pixels.
 const COLUMN_WIDTH: u32 = 50;
 const ROW_HEIGHT: u32 = 30;
-/// The time over which rates are taken: Grafana chooses four times that between two scrapes.
+/// The value of `$__rate_interval`. Grafana uses four times the scrape interval.
 const RATE_INTERVAL: &str = "4s";
-/// Seconds between two values of a series.
+/// The interval between two samples of a series.
 const STEP: f64 = 1.0;
 
-/// Draws the panels of a dashboard as they are between two times, in seconds since the Unix epoch. `ask` has the
-/// series of an expression.
+/// Draws a dashboard's panels for the period from `start` to `end`, in seconds since the Unix epoch. `query`
+/// returns the series of a PromQL expression.
 pub(super) fn draw(dashboard: &[u8], begun: u64, ended: u64, ask: impl Fn(&str) -> Vec<Value>) -> String {
     let dashboard: Value = serde_json::from_slice(dashboard).expect("a dashboard is JSON");
     let panels = dashboard["panels"].as_array().expect("it has panels").iter();
@@ -25,7 +25,7 @@ pub(super) fn draw(dashboard: &[u8], begun: u64, ended: u64, ask: impl Fn(&str) 
             curves: targets.flat_map(|target| curves(target, begun as f64, &ask)).collect(),
         }
     };
-    // Rows are headings, and leave a space.
+    // Rows are only headings, so their space stays empty.
     let charts = panels.filter(|panel| panel["type"] != "row").map(|panel| (place(panel), chart(panel)));
     quorate_charts::draw(&charts.collect::<Vec<_>>())
 }
@@ -75,8 +75,8 @@ fn curves(target: &Value, begun: f64, ask: &impl Fn(&str) -> Vec<Value>) -> Vec<
     series.iter().map(curve).collect()
 }
 
-/// The values of a series by the seconds since the beginning. Where some are missing, one that is no number stands
-/// for them.
+/// Converts a series to `(seconds since start, value)` points. Inserts a NaN point where samples are missing,
+/// to break the line.
 fn points(values: &Value, begun: f64) -> Vec<(f64, f64)> {
     let mut points: Vec<(f64, f64)> = Vec::new();
     for value in values.as_array().into_iter().flatten() {

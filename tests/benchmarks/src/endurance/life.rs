@@ -1,6 +1,8 @@
-//! The last blocks of rounds of a long life are held against the first ones of a new group, in turns, since the
-//! machine may be another one after half an hour: others use it, too. For the same reason the time is that of the
-//! node's process, and each figure a median.
+//! A soak test that checks that a long-running group neither slows down nor grows on disk.
+//!
+//! Rounds run in blocks. The group's last blocks alternate with the first blocks of a new group, and are
+//! compared with them, because the speed of a shared machine can change over half an hour. For the same
+//! reason, the measure is the node's CPU time, and each figure is a median.
 
 use crate::{
     figures::{line, percentile, ratio, say},
@@ -10,15 +12,16 @@ use clap::{Args, ValueEnum};
 use quorate_end_to_end::long_life::{Life, LongLife};
 use std::time::{Duration, Instant};
 
-/// Rounds between two looks.
+/// The number of rounds in one measured block.
 const BLOCK: u64 = 10_000;
-/// Blocks that are held against as many others.
+/// The number of the old group's last blocks that are compared with the new group's first blocks.
 const COMPARED: u64 = 5;
-/// The most that a block may cost at the end, and the folder may hold, in times of what it was at first.
+/// The largest allowed ratios of final to initial values, for the CPU time per block and for the size of the
+/// data directory.
 const TIME_MAX: f64 = 1.2;
 const FOLDER_MAX: f64 = 2.0;
-/// Tables that await a compaction have some MiB however little is stored, and count from here on. In a million
-/// rounds 16 bytes that each of them left behind would still show.
+/// Sizes below this are rounded up to it, because tables that await compaction take a few MiB however little
+/// is stored. A leak of 16 bytes per round still shows after a million rounds.
 const TABLES_BYTES: u64 = 8 << 20;
 
 #[derive(Args)]
@@ -42,25 +45,25 @@ enum Kind {
     Sessions,
 }
 
-/// What one block of rounds took.
+/// The time that one block of rounds took.
 #[derive(Clone, Copy, Debug)]
 struct Block {
     processor: Duration,
     clock: Duration,
 }
 
-/// What came of a group.
+/// The measurements of one workload.
 #[derive(Clone, Debug, Default)]
 struct Lived {
     rounds: u64,
-    /// The last blocks, and the first of a new group.
+    /// The last blocks of the old group. `first` has the first blocks of a new group.
     last: Vec<Block>,
     first: Vec<Block>,
-    /// What was stored after as many blocks at the beginning, and at the end.
+    /// The disk usage after the first `COMPARED_BLOCKS` blocks, and at the end.
     stored_bytes: [u64; 2],
 }
 
-/// False when a group has become slow or large.
+/// Returns `false` if a group has slowed down or grown too much.
 pub(super) async fn run(arguments: &Arguments) -> bool {
     let kinds = arguments.only.map_or(vec![Kind::Queue, Kind::Lock, Kind::Sessions], |kind| vec![kind]);
     let mut is_well = true;
@@ -114,7 +117,7 @@ fn mebibytes(bytes: u64) -> f64 {
     bytes as f64 / f64::from(1 << 20)
 }
 
-/// Says how the last blocks compare with the first of a new group, and whether that is well.
+/// Prints how the old group compares with a new one, and returns whether it is within the limits.
 fn judge(name: &str, lived: &Lived) -> bool {
     let Lived { rounds, last, first, stored_bytes: [early, late] } = lived;
     let median = |blocks: &[Block], of: fn(&Block) -> Duration| {
@@ -122,7 +125,7 @@ fn judge(name: &str, lived: &Lived) -> bool {
     };
     let times = |of: fn(&Block) -> Duration| ratio(median(last, of), median(first, of));
     let (processor, clock) = (times(|block| block.processor), times(|block| block.clock));
-    // A life that is shorter than what is compared has nothing to be compared with.
+    // A run that is too short has no early size to compare with.
     let [before, after] = [early, late].map(|bytes| TABLES_BYTES.max(*bytes) as f64);
     let folder = if *early == 0 { 1.0 } else { after / before };
     line(&format!("{name}, {rounds} rounds:"));
@@ -150,7 +153,7 @@ mod tests {
         Lived {
             rounds: 100 * BLOCK,
             first: vec![block(first); 5],
-            // One block in five may be slow.
+            // One outlier in five blocks must not affect the median.
             last: [vec![block(last); 4], vec![block(1000)]].concat(),
             stored_bytes: stored_bytes.map(|mebibytes| mebibytes << 20),
         }

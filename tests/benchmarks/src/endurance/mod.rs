@@ -1,4 +1,4 @@
-//! What only shows after a long time: `cargo xtask endurance power | life | mixed`, or all of them.
+//! Long-running endurance tests: `cargo xtask endurance power | life | mixed`, or all three.
 
 mod life;
 mod mixed;
@@ -29,7 +29,7 @@ enum Part {
     Mixed(mixed::Arguments),
 }
 
-/// Fails when a group has become slow or large, or the power cannot be cut here.
+/// Fails if a group has slowed down or grown too much, or if this machine cannot simulate power cuts.
 pub(crate) async fn run(arguments: &Arguments) -> ExitCode {
     let is_well = match &arguments.part {
         Some(Part::Power(power)) => power::run(power).await,

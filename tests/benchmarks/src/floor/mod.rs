@@ -1,6 +1,8 @@
-//! What no replicated log can do without: a message to the leader, one to each follower, a synced write on
-//! each of the three, and the messages back. Three processes do that and nothing else, in turns with a
-//! cluster that has as many callers.
+//! Compares Quorate with the minimum work of any replicated log: a message to the leader, one to each
+//! follower, a synced write on all three, and the replies.
+//!
+//! Three baseline processes do only that. Their rounds alternate with those of a real cluster that has the
+//! same number of callers.
 
 mod node;
 
@@ -16,7 +18,7 @@ use node::{Leader, Nodes};
 use quorate_end_to_end::binary;
 use std::time::{Duration, Instant};
 
-/// What a command has beside its value: its verb, its key, and what is around it in a log.
+/// The size of a command apart from its value: the verb, the key, and the log's framing.
 const COMMAND_FRAME_BYTES: usize = 40;
 const WARM_UP: Duration = Duration::from_secs(1);
 
@@ -36,11 +38,11 @@ pub(crate) struct Arguments {
     seconds: u64,
 }
 
-/// What came of one turn.
+/// The results of one round of one system.
 struct Turn {
     per_second: f64,
     median: Duration,
-    /// Processor time of the three processes for a command, in microseconds.
+    /// The three processes' CPU time per command, in microseconds.
     cpu: f64,
 }
 
@@ -71,7 +73,8 @@ pub(crate) async fn run(arguments: &Arguments) {
     line(&format!("Quorate reaches {:.2} of the baseline's throughput", quorate / floor));
 }
 
-/// Sends the commands of all callers in one message, and again when they are answered.
+/// Measures the baseline for `time`. Sends the commands of all callers as one message, and the next when it
+/// is acknowledged.
 fn alone(nodes: &Nodes, leader: &mut Leader, message: &[u8], callers: usize, time: Duration) -> Turn {
     let cpu = || nodes.processes().map(process::cpu_time).sum::<Duration>();
     let (before, begun, mut times) = (cpu(), Instant::now(), Vec::new());
@@ -88,7 +91,7 @@ fn alone(nodes: &Nodes, leader: &mut Leader, message: &[u8], callers: usize, tim
     }
 }
 
-/// Commands a second, in the median of all turns.
+/// Prints the medians over all rounds, and returns the median throughput in commands per second.
 fn report(what: &str, turns: &[Turn]) -> f64 {
     let median = |figure: fn(&Turn) -> f64| figures::median(&turns.iter().map(figure).collect::<Vec<_>>());
     let per_second = median(|turn| turn.per_second);

@@ -1,45 +1,44 @@
-//! What grows.
+//! Defines the parameters that the growth benchmark scales, and their values.
 
 use quorate_charts::Unit;
 
-/// States that a group has beforehand, in bytes. The last is measured only when it is asked for.
+/// The initial state sizes, in bytes. The last is measured only on request.
 const STATES: [u64; 4] = [10_000_000, 100_000_000, 1_000_000_000, 10_000_000_000];
-/// What everything has that does not grow.
+/// The values of the parameters that a dimension does not vary.
 const STEADY: Setting = Setting { nodes: 3, callers: 100, groups: 1, value_bytes: 250, state_bytes: 0 };
 
-/// A cluster and its load.
+/// The cluster size and workload of one measurement.
 #[derive(Clone, Copy)]
 pub(super) struct Setting {
-    /// Each holds a replica of every group.
+    /// The number of nodes. Each holds a replica of every group.
     pub(super) nodes: u64,
-    /// Each of them waits for its answer before it goes on.
+    /// The number of concurrent callers. Each waits for a reply before its next command.
     pub(super) callers: usize,
-    /// They share the callers.
+    /// The number of groups, among which the callers are divided.
     pub(super) groups: usize,
-    /// The size of a value.
     pub(super) value_bytes: usize,
-    /// What the first group holds beforehand.
+    /// The size to which the first group's state is filled before the measurement.
     pub(super) state_bytes: u64,
 }
 
-/// One thing that grows while the others stay.
+/// A parameter that is scaled while the others stay fixed.
 pub(super) struct Dimension {
     pub(super) title: String,
     pub(super) unit: Unit,
-    /// How much of it a setting has.
+    /// Returns the parameter's value in a setting.
     pub(super) of: fn(&Setting) -> f64,
-    /// Each has ten times as much of it as the one before.
+    /// The settings to measure. The parameter grows tenfold from each to the next.
     pub(super) settings: Vec<Setting>,
 }
 
 impl Dimension {
-    /// How much of it a setting has, for people.
+    /// Formats the parameter's value in `setting`, with its unit.
     pub(super) fn written(&self, setting: &Setting) -> String {
         self.unit.write((self.of)(setting))
     }
 }
 
-/// Up to the largest state, on so many nodes.
+/// Returns the state size dimension including the largest size, on `nodes` nodes.
 pub(super) fn largest_state(nodes: u64) -> Dimension {
     let title = if nodes == 1 { "State size, one node".into() } else { format!("State size, {nodes} nodes") };
     states(title, &STATES, nodes)
@@ -55,7 +54,7 @@ fn states(title: String, states: &[u64], nodes: u64) -> Dimension {
     }
 }
 
-/// Those that are always measured.
+/// Returns the dimensions that are always measured.
 pub(super) fn usual() -> [Dimension; 5] {
     [
         Dimension {
@@ -76,7 +75,7 @@ pub(super) fn usual() -> [Dimension; 5] {
             title: "Groups, 1,000 callers".into(),
             unit: Unit::Pieces,
             of: |setting| setting.groups as f64,
-            // So many callers keep all groups busy. Each group has a tenth of them at every step.
+            // 1,000 callers keep all groups busy. At each step, the callers per group drop to a tenth.
             settings: [1, 10, 100, 1_000].map(|groups| Setting { callers: 1_000, groups, ..STEADY }).to_vec(),
         },
         Dimension {

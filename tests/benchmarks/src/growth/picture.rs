@@ -1,4 +1,4 @@
-//! The curves, as a picture in the manual: a column for each thing that grows.
+//! Draws the growth benchmark's results for the manual, with one column of charts per dimension.
 
 use super::{Dimension, Figures};
 use crate::figures::median;
@@ -7,13 +7,13 @@ use quorate_charts::{Axis, Chart, Curve, Place, Unit};
 /// The size of a chart, in pixels.
 const WIDTH: i32 = 250;
 const HEIGHT: i32 = 210;
-/// More columns would be too small to read on a page: further ones begin below.
+/// More columns would be too small to read on a page, so further dimensions wrap to new rows.
 const COLUMNS_MAX: i32 = 3;
 
-/// The figure that a row shows.
+/// Extracts the value that a row of charts plots.
 type Shown = fn(&Figures) -> f64;
 
-/// Draws what came of each setting.
+/// Draws the throughput and memory of each setting, as SVG.
 pub(super) fn draw(measured: &[(Dimension, Vec<Figures>)]) -> String {
     let speed = Axis { name: "commands/s".to_owned(), is_logarithmic: true, ..Axis::default() };
     let memory = Axis { name: "memory".to_owned(), unit: Unit::Bytes, shows: vec![0.0], ..Axis::default() };
@@ -21,7 +21,7 @@ pub(super) fn draw(measured: &[(Dimension, Vec<Figures>)]) -> String {
         [(speed, |figures| median(&figures.per_second)), (memory, |figures| median(&figures.resident_bytes))];
     let mut charts = Vec::new();
     for (row, (mut y, of)) in (0..).zip(rows) {
-        // All charts of a figure have the same axis, so that they can be compared.
+        // All charts of a metric share the same y-axis, so that they can be compared.
         y.shows.extend(measured.iter().flat_map(|(_, figures)| figures).map(of));
         for (column, (dimension, figures)) in (0..).zip(measured) {
             let (left, top) = (column % COLUMNS_MAX * WIDTH, (column / COLUMNS_MAX * 2 + row) * HEIGHT);

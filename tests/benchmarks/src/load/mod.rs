@@ -1,8 +1,8 @@
-//! Small commands of many callers against three nodes: how many a second, how long they take, and what they
-//! cost client and nodes.
+//! Benchmarks small commands from many callers on three nodes: throughput, latency, and the CPU time of the
+//! client and the nodes.
 //!
-//! Rounds in which the commands of all callers travel together take turns with rounds in which each is a call
-//! of its own. On a machine that has other work, processor time tells more than throughput.
+//! Rounds in which the client batches all callers' commands alternate with rounds in which each command is a
+//! separate call. On a machine with other work, CPU time is more reliable than throughput.
 
 mod round;
 mod turns;
@@ -18,9 +18,9 @@ pub(crate) use round::{Loop, Round, Subject};
 use std::{fmt, fs, time::Duration};
 pub(crate) use turns::{Side, print_rounds, ratios, take_turns};
 
-/// How long a client tries one command.
+/// The client's deadline for one command, including retries.
 const DEADLINE: Duration = Duration::from_secs(60);
-/// Keys that each caller writes.
+/// The number of keys that each caller writes.
 const KEYS: u64 = 1_000;
 
 #[derive(Args)]
@@ -78,12 +78,12 @@ pub(crate) async fn run(arguments: &Arguments) {
     }
 }
 
-/// A cluster with its groups and clients.
+/// Starts a cluster, and creates the groups and clients that `shape` describes.
 pub(crate) async fn start(shape: &Shape, encrypted: bool) -> (Cluster, Subject) {
     start_with(shape, Settings { encrypted, ..Settings::default() }).await
 }
 
-/// The same of a cluster that differs from the default in other ways.
+/// Like `start`, but with custom cluster settings.
 pub(crate) async fn start_with(shape: &Shape, settings: Settings) -> (Cluster, Subject) {
     let cluster = Cluster::start_with(settings).await;
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };

@@ -1,21 +1,21 @@
-//! Two sides that bear the same load in turns, so that whatever else the machine does meets both.
+//! Runs the same load on two variants in alternating rounds, so that noise on the machine affects both.
 
 use super::round::{Loop, Round, Subject};
 use crate::figures::{line, milliseconds, say, spread};
 use std::time::Duration;
 
-/// The time of the rounds that nobody counts.
+/// The duration of the warm-up rounds, which are not measured.
 const WARM_UP: Duration = Duration::from_secs(1);
 
-/// One of the two that take turns.
+/// One of the two variants that are compared.
 pub(crate) struct Side<'a> {
     pub(crate) name: &'static str,
     pub(crate) subject: &'a Subject,
-    /// Whether the commands travel together.
+    /// Whether the client batches the commands.
     pub(crate) together: bool,
 }
 
-/// Has each side bear this load so often, for so long each time. Returns the rounds of both.
+/// Runs `rounds` rounds of duration `time` on each side, alternately. Returns the results of both sides.
 pub(crate) async fn take_turns(
     sides: &[Side<'_>; 2],
     kind: Loop,
@@ -28,7 +28,7 @@ pub(crate) async fn take_turns(
     }
     let mut taken = [Vec::new(), Vec::new()];
     for number in 0..rounds {
-        // Each is first as often as the other.
+        // Alternate which side goes first.
         for turn in 0..2 {
             let which = (number + turn) % 2;
             let side = &sides[which];
@@ -38,13 +38,13 @@ pub(crate) async fn take_turns(
     taken
 }
 
-/// A figure of the second side over that of the first, in each of the rounds.
+/// Returns, for each round, the second side's `metric` divided by the first side's.
 pub(crate) fn ratios(rounds: &[Vec<Round>; 2], of: fn(&Round) -> f64) -> Vec<f64> {
     let [first, second] = rounds;
     second.iter().zip(first).map(|(one, other)| of(one) / of(other)).collect()
 }
 
-/// Prints the figures of both sides.
+/// Prints the results of both sides.
 pub(crate) fn print_rounds(sides: &[Side<'_>; 2], rounds: &[Vec<Round>; 2]) {
     for (side, rounds) in sides.iter().zip(rounds) {
         print(side.name, rounds);

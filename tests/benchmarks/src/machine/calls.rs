@@ -1,4 +1,4 @@
-//! The cost of a command.
+//! Measures the time to apply a command with a component, compared with native code.
 
 use super::{
     Subjects,
@@ -7,11 +7,10 @@ use super::{
 use crate::table::{Goal, Table, microseconds, shown};
 use std::time::Duration;
 
-/// Commands that are applied at a time: in less than the system leaves a thread alone, as a rule.
+/// The commands per sample. A sample is usually short enough to run without preemption.
 const COMMANDS: usize = 500;
-/// In entries of one command, which are slower.
+/// The commands per sample when each entry holds one command, which is slower.
 const COMMANDS_ALONE: usize = 100;
-/// How often in a round.
 const TIMES: u32 = 50;
 
 pub(super) fn measure(subjects: &Subjects, rounds: u32) -> Table {

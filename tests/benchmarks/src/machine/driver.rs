@@ -1,5 +1,5 @@
-//! A replica that applies as fast as it can, on ports in memory: all that is on a command's way between the
-//! log and the disk.
+//! Drives a replica with in-memory storage as fast as possible, to measure a command's path between the log
+//! and the disk.
 
 use bytes::Bytes;
 use quorate_replica::{
@@ -13,7 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How many different keys the commands of a store machine begin with.
+/// The number of distinct keys in a store machine's commands.
 const KEYS: usize = 1_000;
 
 pub(super) struct Driver {
@@ -21,7 +21,7 @@ pub(super) struct Driver {
     next: u64,
 }
 
-/// The group of all drivers.
+/// Returns the group that all drivers use.
 pub(super) fn group() -> GroupInfo {
     GroupInfo { id: GroupId(7), name: "bench/machine".parse().expect("a name") }
 }
@@ -42,13 +42,13 @@ impl Driver {
         entry
     }
 
-    /// Applies an entry that the log holds: a memory machine that trapped is made again by it.
+    /// Applies an entry and keeps it in the log, from which a memory machine is rebuilt after a trap.
     pub(super) fn apply(&mut self, body: EntryBody) -> EntryResult {
         let entry = self.entry(body);
         self.memory.apply(&entry).expect("no fault")
     }
 
-    /// Applies so many entries of these commands, and says what one command took.
+    /// Applies `entries` entries that each contain `commands`, and returns the mean time per command.
     pub(super) fn per_command(&mut self, entries: usize, commands: &[Bytes]) -> Duration {
         let bodies = || EntryBody::commands(1_000, commands.to_vec());
         let entries: Vec<_> = (0..entries).map(|_| self.entry(bodies())).collect();
@@ -62,7 +62,7 @@ impl Driver {
     }
 }
 
-/// So many commands of so many bytes, each with a key of its own at its beginning.
+/// Returns `count` commands of `bytes` bytes, each starting with a key.
 pub(super) fn commands(count: usize, bytes: usize) -> Vec<Bytes> {
     let command = |number: usize| {
         let mut command = format!("k{:07}", number * 7 % KEYS).into_bytes();
@@ -72,7 +72,7 @@ pub(super) fn commands(count: usize, bytes: usize) -> Vec<Bytes> {
     (0..count).map(command).collect()
 }
 
-/// An entry of one command.
+/// Returns an entry body with a single command.
 pub(super) fn one(command: impl Into<Bytes>) -> EntryBody {
     EntryBody::commands(1_000, [command.into()])
 }

@@ -1,8 +1,10 @@
-//! The floor of a store machine: the calls of `tally-store` into and out of the sandbox, and nothing between them.
+//! The lower bound for a store machine: a component that makes the same host calls as `tally-store`, and does
+//! nothing else.
 
 use quorate_guests::Guest;
 
-/// Gets the value of the command's first eight bytes, puts the rest there, and replies with eight zeros.
+/// The body of `apply`. Uses the command's first eight bytes as the key: gets its value, puts the rest of the
+/// command, and replies with eight zero bytes.
 const APPLY: &str = "
     (if (i32.lt_u (local.get $len) (i32.const 8)) (then unreachable))
     (call $get (local.get $ptr) (i32.const 8) (i32.const 64))
@@ -10,7 +12,7 @@ const APPLY: &str = "
         (i32.add (local.get $ptr) (i32.const 8)) (i32.sub (local.get $len) (i32.const 8)))
     (call $ok (i32.const 128) (i32.const 8))";
 
-/// It frees nothing: these hold what the largest entry of small commands needs.
+/// The guest never frees memory, so these pages must hold the largest entry of small commands.
 const PAGES: u32 = 2;
 
 pub(super) fn component() -> Vec<u8> {

@@ -1,4 +1,4 @@
-//! The example `balance` in other languages, beside that in Rust.
+//! Compares the `balance` example in other languages with the Rust version.
 
 use super::{
     component, config,
@@ -11,14 +11,12 @@ use quorate_machine::Engine;
 use quorate_replica::ports::{GroupLimits, Plugin};
 use std::time::{Duration, Instant};
 
-/// Their names, and those of their folders, by which their plugins begin.
+/// Each language's display name and directory name. The latter is also the prefix of its plugins' names.
 pub(super) const LANGUAGES: [(&str, &str); 5] =
     [("Rust", "rust"), ("C", "c"), ("Go", "go"), ("JavaScript", "js"), ("Python", "python")];
-/// Commands of one entry.
 const IN_ENTRY: usize = 100;
-/// Entries in a round.
 const ENTRIES: usize = 20;
-/// Slow languages are measured less often.
+/// Limits the rounds, because some languages are slow.
 const ROUNDS_MAX: u32 = 5;
 
 pub(super) fn measure(rounds: u32) -> Table {
@@ -29,7 +27,7 @@ pub(super) fn measure(rounds: u32) -> Table {
     let mut rust = None;
     for (language, folder) in LANGUAGES {
         if is_there(&format!("{folder}.skipped")) {
-            // The file says why this machine cannot build it.
+            // The marker file records why this machine cannot build the language's plugins.
             table.row([language.into(), "skipped".into()]);
             continue;
         }

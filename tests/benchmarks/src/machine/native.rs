@@ -1,4 +1,4 @@
-//! The machines `tally-memory` and `tally-store` as native code.
+//! Native implementations of the `tally-memory` and `tally-store` machines.
 
 use bytes::Bytes;
 use quorate_replica::{
@@ -16,7 +16,7 @@ use std::{
 };
 use tally::{Cells, Tally};
 
-/// The plugin of a kind.
+/// Returns the native plugin of this kind.
 pub(super) fn plugin(kind: MachineKind) -> Arc<dyn Plugin> {
     Arc::new(Native(kind))
 }
@@ -87,7 +87,7 @@ impl Instance for NativeMemory {
 
 struct NativeStore;
 
-/// What a native machine sees of the overlay. The store of these benchmarks has no faults.
+/// Adapts the overlay to the `Cells` interface. Panics on a store fault, which these benchmarks never cause.
 struct OverlayCells(RefCell<Overlay>);
 
 impl Cells for OverlayCells {

@@ -1,4 +1,5 @@
-//! The fuel that typed methods consume in each language. Fuel is deterministic, so one round is enough.
+//! Measures the fuel that typed methods consume in each language. Fuel is deterministic, so one round is
+//! enough.
 
 use super::{component, config, languages::is_there};
 use crate::table::Table;

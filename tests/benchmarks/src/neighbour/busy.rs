@@ -1,5 +1,7 @@
-//! A tenant that does all it can. Its clients have threads of a lower priority: on the machine of the nodes
-//! they would take from the neighbour what nodes elsewhere would not.
+//! The noisy neighbor: a tenant that generates as much load as it can.
+//!
+//! Its clients run on low-priority threads. They share a machine with the nodes, and would otherwise take CPU
+//! time from the measured tenant that remote clients would not.
 
 use super::load::Load;
 use quorate_client::{Client, ClientConfig, CreateGroupRequest};
@@ -18,56 +20,56 @@ use tokio::{
     task::JoinSet,
 };
 
-/// How long a client tries one command.
+/// The client's deadline for one command, including retries.
 const DEADLINE: Duration = Duration::from_secs(60);
-/// The lower priority of its clients.
+/// The niceness added to the client threads.
 const NICENESS: i32 = 10;
-/// Callers of each group, each of which waits for its answer.
+/// The number of callers per group. Each waits for a reply before its next command.
 const CALLERS: usize = 4;
-/// Bytes of the values that it writes; snapshots are of states with so many of them.
+/// The size and the number of the values in each state that the snapshot workload writes.
 const VALUE_BYTES: usize = 32 << 10;
 const VALUES: usize = 64;
 const WATCHES: usize = 1_000;
 const MANAGEMENT_CONNECTIONS: usize = 32;
-/// Timers that a group has at a time.
+/// The maximum number of pending timers per group.
 const TIMERS: u64 = 64;
 
-/// Its groups, and the threads of its clients.
+/// The noisy neighbor's groups, and the runtime on which its clients run.
 pub(super) struct BusyTenant {
     runtime: Runtime,
     client: Client,
     addresses: Vec<String>,
-    /// Store machines, and those that trap, burn and have timers.
+    /// The names of the `kv` groups. `faulty` has the groups that trap, burn fuel and set timers.
     pairs: Arc<[String]>,
     faulty: Arc<[String]>,
     uploads: Arc<AtomicU64>,
 }
 
-/// What it is doing.
+/// A running workload.
 pub(super) struct Work {
     calls: JoinSet<()>,
     ended: Arc<AtomicU64>,
 }
 
 impl Work {
-    /// How many of its calls have ended.
+    /// Returns the number of calls completed so far.
     pub(super) fn ended(&self) -> u64 {
         self.ended.load(Ordering::Relaxed)
     }
 
-    /// Has it do no more.
+    /// Stops the workload.
     pub(super) async fn end(mut self) {
         self.calls.shutdown().await;
     }
 }
 
 impl BusyTenant {
-    /// Creates so many groups, half of either kind.
+    /// Creates `groups` groups, half with the `kv` plugin and half with `faulty`.
     pub(super) async fn start(addresses: Vec<String>, groups: usize) -> Self {
         let mut builder = Builder::new_multi_thread();
         let niceness = getpriority_process(None).unwrap_or_default();
         builder.worker_threads(2).enable_all().on_thread_start(move || {
-            // On Linux none stands for the thread that calls.
+            // On Linux, `None` selects the calling thread.
             setpriority_process(None, niceness + NICENESS).expect("a lower priority is always given");
         });
         let runtime = builder.build().expect("threads");
@@ -101,12 +103,12 @@ impl BusyTenant {
         busy
     }
 
-    /// Ends the threads.
+    /// Shuts down the client threads.
     pub(super) fn end(self) {
         self.runtime.shutdown_background();
     }
 
-    /// Begins to do one thing, as much of it as there is to be had.
+    /// Starts a workload, which runs as fast as the nodes allow.
     pub(super) async fn begin(&self, load: Load) -> Work {
         let mut work = Work { calls: JoinSet::new(), ended: Arc::default() };
         match load {
@@ -139,7 +141,7 @@ impl BusyTenant {
         work
     }
 
-    /// Waits until its groups have nothing to do any more.
+    /// Waits until the `faulty` groups have worked off their backlog.
     pub(super) async fn settle(&self) {
         self.settle_with("time").await;
     }
@@ -149,7 +151,7 @@ impl BusyTenant {
         for group in self.faulty.iter() {
             let (client, group) = (self.client.clone(), group.clone());
             let settle = async move {
-                // Behind all that it still has to burn.
+                // The reply comes only after all queued commands have been applied.
                 while client.submit(&group, command).await.is_err() {}
             };
             settling.spawn_on(settle, self.runtime.handle());
@@ -157,7 +159,7 @@ impl BusyTenant {
         settling.join_all().await;
     }
 
-    /// Does something to each group again and again, by so many callers.
+    /// Spawns `callers` tasks per group, each of which runs `call` in a loop.
     fn each<F: Future<Output = ()> + Send + 'static>(
         &self,
         work: &mut Work,
@@ -183,13 +185,13 @@ impl BusyTenant {
         groups: &[String],
         command: impl Fn(usize) -> String + Copy + Send + Sync + 'static,
     ) {
-        // What is refused for overload is tried again by the client, and all else by this.
+        // The client retries on overload. Other errors are ignored, and the loop continues.
         self.each(work, groups, CALLERS, move |client, group, number| async move {
             drop(client.submit(&group, command(number)).await);
         });
     }
 
-    /// Uploads a plugin that nobody has compiled yet, again and again.
+    /// Uploads plugins in a loop. Each has a new digest, so that the node must compile it.
     fn upload(&self, work: &mut Work) {
         let plugin = fs::read(component("kv")).expect("the component can be read");
         for _ in 0..CALLERS {
@@ -243,7 +245,7 @@ impl BusyTenant {
     }
 }
 
-/// A section of WebAssembly without a meaning, by which two files with the same code differ.
+/// Returns a WebAssembly custom section that gives the same code a distinct digest.
 fn section(number: u64) -> Vec<u8> {
     const NAME: &[u8] = b"copy";
     let content = [&[4], NAME, &number.to_le_bytes()].concat();

@@ -1,5 +1,6 @@
-//! What one tenant feels of another: the p99 of its steady commands beside each thing that many groups of the
-//! other can do to the same nodes, and beside a program that is no node and uses as much of the machine.
+//! Measures how a noisy neighbor with many groups affects the p99 latency of a tenant with a steady load.
+//! Each workload is compared with an idle cluster, and with an unrelated process that uses as much CPU and
+//! disk.
 
 mod busy;
 mod load;
@@ -16,9 +17,9 @@ use std::time::{Duration, Instant};
 use steady::{Pace, Round, SteadyTenant};
 use tokio::time::sleep;
 
-/// The time that a load has to become all that it can be.
+/// The time that a workload gets to reach full speed.
 const WARM_UP: Duration = Duration::from_secs(1);
-/// The time behind which the other tenant gives way no longer.
+/// How long after the measured tenant stops until the noisy neighbor is no longer throttled.
 const GIVES_WAY_FOR: Duration = Duration::from_millis(3_500);
 
 #[derive(Args)]
@@ -127,14 +128,15 @@ fn report(load: Load, all @ [alone, beside, program]: [&[Round]; 3], kept: f64) 
     }
 }
 
-/// What comes of this, and how many calls of the other tenant end in a second meanwhile.
+/// Awaits `work`, and returns its result and the noisy neighbor's completed calls per second during that
+/// time.
 async fn calls_meanwhile<T>(other: &Work, work: impl Future<Output = T>) -> (T, f64) {
     let (begun, before) = (Instant::now(), other.ended());
     let done = work.await;
     (done, (other.ended() - before).max(1) as f64 / begun.elapsed().as_secs_f64())
 }
 
-/// What comes of this, and what the nodes use meanwhile.
+/// Awaits `work`, and returns its result and the nodes' resource usage per second during that time.
 async fn used_meanwhile<T>(cluster: &Cluster, work: impl Future<Output = T>) -> (T, Rate) {
     let before = Used::now(cluster).await;
     let done = work.await;

@@ -1,4 +1,4 @@
-//! The tenant that is measured.
+//! The measured tenant, which submits commands at a steady rate and records their latency.
 
 use crate::{figures::percentile, process::stolen_time};
 use quorate_client::{Client, ClientConfig};
@@ -10,45 +10,45 @@ use tokio::{
 };
 
 const GROUP: &str = "test/steady";
-/// How long a client tries one command.
+/// The client's deadline for one command, including retries.
 const DEADLINE: Duration = Duration::from_secs(60);
-/// How often commands are submitted that are due.
+/// The interval at which the commands that are due are submitted.
 const TICK: Duration = Duration::from_millis(1);
 const KEYS: u32 = 1_000;
-/// A second is disturbed if the host of a virtual machine has kept its cores from it for longer, which is the least
-/// that the system counts: a p99 would then be that of the host.
+/// A second with more CPU steal than this counts as disturbed, because its p99 would reflect the hypervisor.
+/// The kernel counts steal in units of this size.
 const STOLEN_MAX: Duration = Duration::from_millis(10);
 
-/// How long and how much it submits.
+/// The rate and duration of one round.
 #[derive(Clone, Copy)]
 pub(super) struct Pace {
-    /// Commands a second.
+    /// Commands per second.
     pub(super) rate: u32,
-    /// The seconds that count.
+    /// The number of seconds to measure.
     pub(super) seconds: usize,
-    /// The most seconds that are added in place of disturbed ones.
+    /// The maximum number of extra seconds that replace disturbed ones.
     pub(super) spare_seconds: usize,
 }
 
-/// What came of one round.
+/// The results of one round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Round {
     pub(super) median: Duration,
     pub(super) p99: Duration,
-    /// Disturbed seconds that do not count.
+    /// The number of disturbed seconds that were excluded.
     pub(super) left_out: usize,
-    /// Those that do, since no others were to be had.
+    /// The number of disturbed seconds that were included, because the spare seconds ran out.
     pub(super) disturbed: usize,
 }
 
 struct Second {
     stolen: Duration,
-    /// Of the commands that were due in it.
+    /// The latencies of the commands that were due in this second.
     times: Vec<Duration>,
 }
 
-/// Its client stands for one elsewhere, which has a core as soon as an answer comes, whatever the nodes do: so its
-/// threads take short turns.
+/// The measured tenant's client. It stands in for a remote client, which gets a core as soon as a reply
+/// arrives however busy the nodes are, so its threads use short scheduler time slices.
 pub(super) struct SteadyTenant {
     runtime: Runtime,
     client: Client,
@@ -70,14 +70,14 @@ impl SteadyTenant {
         least_disturbed(measuring.await.expect("it does not panic"), pace.seconds)
     }
 
-    /// Ends the threads.
+    /// Shuts down the client threads.
     pub(super) fn end(self) {
         self.runtime.shutdown_background();
     }
 }
 
-/// Submits commands, whether or not others are answered, until it has enough seconds. One that is late because others
-/// take long counts from when it was due.
+/// Submits commands in an open loop until there are enough undisturbed seconds, or the spare seconds run out.
+/// Latency counts from the time a command was due, which avoids coordinated omission.
 async fn submit(client: Client, pace: Pace) -> Vec<Second> {
     let (begun, mut stolen_before) = (Instant::now(), stolen_time());
     let (mut seconds, mut undisturbed, mut number) = (Vec::new(), 0, 0);
@@ -108,7 +108,7 @@ async fn submit(client: Client, pace: Pace) -> Vec<Second> {
     ended
 }
 
-/// What so many seconds come to. They are chosen by what the host has taken alone, never by their times.
+/// Summarizes the `count` seconds with the least CPU steal. Latency never affects the selection.
 fn least_disturbed(mut seconds: Vec<Second>, count: usize) -> Round {
     seconds.sort_by_key(|second| second.stolen);
     let left_out = seconds.len().saturating_sub(count);

@@ -1,4 +1,4 @@
-//! Losing a node or a zone under load.
+//! Measures the effect of losing a node or a zone under load.
 
 use super::{
     Arguments, Goals,
@@ -14,7 +14,7 @@ use std::{
 use tokio::time::sleep;
 
 pub(super) const ZONES: [&str; 3] = ["a", "b", "c"];
-/// A node in the spare's zone.
+/// The node that is killed and replaced. It is in the spare node's zone.
 const REPLACED: u64 = SPARE - ZONES.len() as u64;
 /// The time for elections after a zone has failed.
 const FAILOVER: Duration = Duration::from_secs(5);

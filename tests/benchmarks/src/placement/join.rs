@@ -1,4 +1,5 @@
-//! Balancing after a node joins. The nodes have no zones, because a single node could only relieve its own zone.
+//! Measures balancing after a node joins. The nodes have no zones, because a single node could only relieve
+//! its own zone.
 
 use super::{
     Arguments, Goals,
@@ -48,7 +49,8 @@ fn replicas(groups: &[Group]) -> Vec<usize> {
     (1..=SPARE).map(on).collect()
 }
 
-/// Asks the nodes themselves, so that the result does not depend on the driver's view.
+/// Counts the leaders on each node by querying the nodes themselves, so that the result does not depend on
+/// the driver's view.
 async fn leaders(fleet: &Fleet) -> Vec<usize> {
     let mut counts = Vec::new();
     for id in 1..=SPARE {
@@ -60,7 +62,7 @@ async fn leaders(fleet: &Fleet) -> Vec<usize> {
     counts
 }
 
-/// The fewest moves that bring every node within the tolerance.
+/// Returns the fewest moves that bring every node within the tolerance.
 fn fewest_moves(counts: &[usize]) -> usize {
     let (total, divisor) = (counts.iter().sum::<usize>(), counts.len() * 100);
     let (min, max) =

@@ -1,4 +1,4 @@
-//! The placement driver at scale. `README.md` describes the method.
+//! Benchmarks the placement driver at scale. `README.md` describes the method.
 
 mod creation;
 mod failures;

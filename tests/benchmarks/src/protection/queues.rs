@@ -1,4 +1,4 @@
-//! What a turn costs in a fair queue beyond one in a plain queue.
+//! Measures the additional cost per item of a fair queue over a plain queue.
 
 use crate::table::microseconds;
 use quorate_types::shares::FairQueue;
@@ -9,17 +9,16 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How many tenants wait, each for its next turn.
+/// The number of tenants, each of which always has one item queued.
 pub(super) const TENANTS: usize = 100;
-/// How many turns a tenant may have at a time.
+/// The maximum number of a tenant's items that may run concurrently.
 const TURNS_AT_A_TIME: usize = 2;
-/// Turns that are timed together: in less than the system leaves a thread alone, as a rule.
+/// The items per timed sample. A sample is usually short enough to run without preemption.
 const TURNS: u32 = 5_000;
-/// How often they are timed.
 const TIMES: usize = 100;
 
-/// The time that a turn takes longer in a fair queue, in microseconds. The best times of both queues count: others
-/// are those of whatever else the machine does.
+/// Returns the additional time per item in a fair queue, in microseconds. Uses each queue's best sample,
+/// because the others include noise from the machine.
 pub(super) fn added_us() -> f64 {
     let (mut fair, mut plain) = (FairQueue::default(), VecDeque::new());
     for work in 0..TENANTS {
@@ -36,10 +35,11 @@ pub(super) fn added_us() -> f64 {
     (fair - plain) / f64::from(TURNS)
 }
 
-/// Does what the threads that apply commands do with their queue: before and after a turn is taken they look whether
-/// another thread has one to take, and in the end the tenant is charged for it.
+/// Times the queue operations of an apply thread: before and after taking an item, it checks whether another
+/// thread has work, and afterwards it charges the tenant.
 fn fair_turns(queue: &mut FairQueue<usize>) -> Duration {
-    // Whose turns it is on other threads: every tenant is looked for there before it has another one.
+    // The tenants that are running on other threads. Each tenant is checked against them before it gets
+    // another turn.
     let others: [usize; 2] = black_box([0, 1]);
     let may = |tenant: usize| others.iter().filter(|other| **other == tenant).count() < TURNS_AT_A_TIME;
     let begun = Instant::now();
@@ -55,7 +55,7 @@ fn fair_turns(queue: &mut FairQueue<usize>) -> Duration {
     begun.elapsed()
 }
 
-/// Does the same with a queue that knows no tenants.
+/// Times the equivalent operations on a plain FIFO queue.
 fn plain_turns(queue: &mut VecDeque<usize>) -> Duration {
     let begun = Instant::now();
     for _ in 0..TURNS {

@@ -1,4 +1,5 @@
-//! Sharded groups: a split under load, the cost of routing, and scaling. `README.md` describes the method.
+//! Benchmarks sharded groups: a split under load, the cost of routing, and scaling. `README.md` describes the
+//! method.
 
 mod routing;
 mod scaling;
@@ -121,7 +122,7 @@ impl Nodes {
     }
 }
 
-/// Ranges that the driver neither splits nor merges, with borders at these key numbers.
+/// Returns a sharding whose ranges the driver neither splits nor merges, with borders at these key numbers.
 fn fixed(partitioning: Partitioning, borders: impl IntoIterator<Item = u64>) -> Option<ShardingOptions> {
     Some(ShardingOptions {
         partitioning: partitioning.into(),
@@ -131,7 +132,7 @@ fn fixed(partitioning: Partitioning, borders: impl IntoIterator<Item = u64>) -> 
     })
 }
 
-/// A key of 16 bytes. Keys are in the order of their numbers.
+/// Returns a key of 16 bytes. Keys sort in the order of their numbers.
 fn key(number: u64) -> Bytes {
     format!("key-{number:012}").into()
 }

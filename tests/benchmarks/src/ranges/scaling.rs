@@ -1,4 +1,4 @@
-//! The busiest node's CPU time per command, with the same ranges on 3, 6 and 9 nodes.
+//! Measures the busiest node's CPU time per command, with the same ranges on 3, 6 and 9 nodes.
 
 use super::{Arguments, DEADLINE, Nodes, fixed, put};
 use crate::{
@@ -55,7 +55,7 @@ pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
     measure(&mut samples, "the same load per node", rates, arguments, goals).await;
 }
 
-/// `rates` are the commands per second of each cluster.
+/// Measures and reports all clusters. `rates` are the commands per second of each cluster.
 async fn measure(
     samples: &mut [Sample],
     load: &str,
@@ -91,7 +91,7 @@ async fn measure(
 }
 
 impl Sample {
-    /// The replicas and leaders on each node.
+    /// Returns the number of replicas and leaders on each node.
     async fn shares(&self) -> Vec<(usize, usize)> {
         let ranges = self.nodes.client.list_ranges(self.group.name(), true).await.expect("the ranges").ranges;
         let share = |node| {

@@ -1,4 +1,4 @@
-//! Published plugins outlive the nodes that received their upload.
+//! Tests that published plugins outlive the nodes that received their upload.
 
 use crate::retained_events::json;
 use quorate_end_to_end::{Cluster, Settings};

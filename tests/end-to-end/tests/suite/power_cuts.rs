@@ -1,4 +1,4 @@
-//! The power of all nodes is cut, again and again.
+//! Tests of repeated, simultaneous power failures on all nodes.
 
 use quorate_end_to_end::{
     power_cuts::{self, PoweredCluster},
@@ -7,10 +7,11 @@ use quorate_end_to_end::{
 use quorate_volatile_disk::Loss;
 use std::io;
 
-/// More of them are `cargo xtask endurance power`.
+/// The number of power failures per test. `cargo xtask endurance power` runs more.
 const CUTS: u64 = 8;
 
-/// None when this machine cannot lose its power, which is then said.
+/// Returns `None`, and reports the test as skipped, if this machine cannot mount the file system that
+/// simulates power failures.
 fn mounted<T>(done: io::Result<T>) -> Option<T> {
     done.inspect_err(|error| say_skipped("power cuts", &error.to_string())).ok()
 }

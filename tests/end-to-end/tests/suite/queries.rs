@@ -1,4 +1,4 @@
-//! Queries choose how fresh the state must be that they see.
+//! Tests of the consistency levels of queries.
 
 use quorate_end_to_end::{Cluster, quorate, wait};
 
@@ -32,7 +32,7 @@ async fn a_query_says_how_fresh_the_state_must_be() {
             cluster.node_mut(node).kill();
         }
     }
-    // A lease ends while the first of them is waited for.
+    // The leader lease expires while the test waits for the first of these queries.
     for consistency in [
         &["--consistency", "linearizable"][..],
         &["--consistency", "lease"],
@@ -41,7 +41,7 @@ async fn a_query_says_how_fresh_the_state_must_be() {
         wait::until("the node says that it finds no majority", || async {
             let output = asked(&cluster, leader, "4s", consistency);
             assert_ne!(output.code, 0, "{output:?}");
-            // What it says at the end of that time may come too late.
+            // The node sends this error near the deadline, so the client may time out first.
             if output.stderr.contains("NO_QUORUM") { Ok(()) } else { Err(format!("{output:?}")) }
         })
         .await;

@@ -1,4 +1,5 @@
-//! `quorate group set`, `quorate plugin remove`, `quorate node wait` and `quorate cluster version` on a new cluster.
+//! Tests of `quorate group set`, `quorate plugin remove`, `quorate node wait` and `quorate cluster version`
+//! on a new cluster.
 
 use quorate_end_to_end::{Cluster, Output, Settings, component, plain_http, wait};
 use quorate_proto::v1::{ReplicaState, outcome};
@@ -43,7 +44,8 @@ async fn settings_change_on_all_replicas_and_survive_crashes() {
     cluster.submit("group", "set kept").await;
     assert_eq!(executions(&cluster).await, [2, 2, 2], "a new cluster starts groups on the newest version");
 
-    // Node 3 misses both changes, and must replay each command under the settings of its time.
+    // Node 3 misses both changes, and must replay each command under the settings that were in effect at its
+    // index.
     cluster.node_mut(3).kill();
     assert!(!traps(&cluster, "huge-reply 2000").await);
     let set = json_of(&cluster, "group set test/group --execution 1 --limit reply_bytes_max=1024");

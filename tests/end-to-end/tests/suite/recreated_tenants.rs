@@ -1,4 +1,4 @@
-//! A tenant shares nothing with a deleted tenant of the same name.
+//! Tests that a tenant shares nothing with a deleted tenant of the same name.
 
 use quorate_end_to_end::{Cluster, Settings, ask::reason_of};
 use quorate_proto::{

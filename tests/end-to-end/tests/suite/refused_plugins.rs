@@ -1,10 +1,10 @@
-//! Uploads that are no plugins.
+//! Tests of plugin uploads that the node must refuse.
 
 use quorate_end_to_end::{Cluster, Settings, ask::reason_of, component};
 use quorate_proto::reason;
 use std::fs;
 
-/// A component, or module, in the text format.
+/// Assembles a component or module from the WebAssembly text format.
 fn compiled(text: &str) -> Vec<u8> {
     wat::parse_str(text).expect("valid text")
 }

@@ -1,4 +1,4 @@
-//! Nodes that are gone for good, and machines that come back under another number.
+//! Tests of permanently removed nodes, and of machines that rejoin under a new node ID.
 
 use quorate_end_to_end::{Cluster, Output, Settings, quorate, wait};
 use std::fs;
@@ -7,7 +7,7 @@ fn node(cluster: &Cluster, arguments: &[&str]) -> Output {
     cluster.quorate(&[&["node"], arguments].concat())
 }
 
-/// Waits until the node says itself that it was removed.
+/// Waits until the node itself reports that it was removed.
 async fn hears_of_it(cluster: &Cluster, id: u64) {
     wait::until("the node hears that it was removed", || async {
         let listed = quorate(cluster.node(id).address(), &["node", "list"], "");
@@ -46,12 +46,12 @@ async fn a_node_is_removed_for_good_and_its_machine_comes_back_under_another_num
     })
     .await;
 
-    // Nor does it come back with an empty disk.
+    // The node cannot rejoin with an empty disk either.
     fs::remove_dir_all(cluster.node(4).data()).expect("its folder");
     cluster.node_mut(4).start();
     hears_of_it(&cluster, 4).await;
 
-    // At the same address.
+    // Rejoin at the same address, as node 5.
     cluster.node_mut(4).kill();
     fs::remove_dir_all(cluster.node(4).data()).expect("its folder");
     cluster.node(4).reconfigure("node = 4\n", "node = 5\n");

@@ -1,4 +1,4 @@
-//! Retained events and consumers, through the command line and the Rust client.
+//! Tests of retained events and consumers, through the command line and the Rust client.
 
 use quorate_client::{ClientConfig, FollowItem, GroupHandle, Outcome};
 use quorate_end_to_end::{
@@ -13,7 +13,7 @@ use tokio::time::timeout;
 /// A memory machine and a store machine. Each group is named after its plugin.
 const PLUGINS: [&str; 2] = ["counter", "kv"];
 
-/// Frequent snapshots, so that restarts load one.
+/// Starts a cluster that takes frequent snapshots, so that restarts load one.
 pub(crate) async fn cluster(nodes: u64) -> Cluster {
     let configuration = "[snapshots]\nentries = 20\nlog_margin_entries = 5\n".to_owned();
     let cluster = Cluster::start_with(Settings { nodes, configuration, ..Settings::default() }).await;
@@ -49,7 +49,8 @@ pub(crate) async fn crash(cluster: &mut Cluster) {
     cluster.ready().await;
 }
 
-/// The command that emits an event with the payload `number`, if numbers are used in order.
+/// Returns the command that emits an event with the payload `number`, provided that numbers are used in
+/// order.
 fn command(plugin: &str, number: u64) -> String {
     if plugin == "kv" { format!("put {number} x") } else { "add 1".to_owned() }
 }

@@ -1,13 +1,14 @@
-//! A version is tried in a copy of a group before the group runs it.
+//! Tests of upgrade verification, which runs a new plugin version on a copy of the group before the group
+//! switches to it.
 
 use quorate_end_to_end::{Cluster, Output, Settings, component};
 use std::fs;
 
 const REFERENCE: &str = "test/next@1";
 
-/// A group whose next version is published.
+/// Starts a cluster with a group that runs `plugin`, and publishes `next` as `NEXT_PLUGIN`.
 async fn group(plugin: &str, next: &str) -> Cluster {
-    // Only the leader takes the snapshots that are asked for: on a busy machine, too, it is to stay the leader.
+    // Only the leader takes requested snapshots, so it must stay the leader even on a busy machine.
     let configuration = "[timeouts]\nelection_ms = 5000\n".to_owned();
     let cluster = Cluster::start_with(Settings { configuration, ..Settings::default() }).await;
     cluster.upload(plugin).await;
@@ -22,7 +23,7 @@ fn asked(cluster: &Cluster, more: &[&str]) -> Output {
     cluster.quorate(&[&asked, more].concat())
 }
 
-/// What the group runs.
+/// Returns the plugin version that the group currently runs.
 fn runs(cluster: &Cluster) -> String {
     let history = cluster.quorate(&["group", "history", "test/group", "--output", "json"]).json();
     history["plugin"].as_str().expect("a name").to_owned()
@@ -56,7 +57,7 @@ async fn a_version_that_answers_the_same_is_verified_and_taken() {
         assert_eq!(runs(&cluster), REFERENCE);
         cluster.replicas_are_equal("group").await;
         if plugin == "kv" {
-            // What it did since its newest snapshot was done by two versions.
+            // The entries since the newest snapshot were applied by two different versions.
             let mixed = asked(&cluster, &["--verify-only"]);
             assert_eq!(mixed.code, 1, "{mixed:?}");
             assert!(mixed.stderr.contains("UPGRADE_UNVERIFIED"), "{mixed:?}");
@@ -68,7 +69,7 @@ async fn a_version_that_answers_the_same_is_verified_and_taken() {
 async fn a_version_that_answers_otherwise_is_not_taken_unless_that_is_wanted() {
     let cluster = group("counter", "second-counter").await;
     cluster.submit("group", "add 1").await;
-    // The second version rejects it in other words.
+    // The second version rejects this command with a different message.
     cluster.submit("group", "subtract 5").await;
     let differs = asked(&cluster, &["--verify", "--output", "json"]);
     assert_eq!(differs.code, 1, "{differs:?}");

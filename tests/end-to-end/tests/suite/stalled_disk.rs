@@ -1,4 +1,4 @@
-//! A disk that answers nobody, and fails nothing either.
+//! Tests of a disk that hangs without returning errors, and of a failed sync.
 
 use crate::broken_states::Report;
 use quorate_end_to_end::{Cluster, Settings, plain_http, say_skipped, wait};
@@ -7,7 +7,7 @@ use quorate_volatile_disk::{SyncFault, VolatileDisk};
 
 const VICTIM: u64 = 3;
 
-/// Why the node takes no part, as another one says.
+/// Returns the victim's failure reason as another node reports it, or an empty string if there is none.
 async fn told_of(cluster: &Cluster) -> String {
     let (_, client) = &cluster.client_each()[0];
     let nodes = client.list_nodes().await.map(|listed| listed.nodes).unwrap_or_default();
@@ -43,7 +43,7 @@ async fn a_leader_whose_disk_stalls_hands_over_and_comes_back_by_itself() {
     }
 
     let frozen = disk.freeze();
-    // It is committed by the others, and nobody learns that.
+    // The followers commit this command, but the client gets no reply.
     let lost = cluster.submit_to(VICTIM, "busy", "add 1").await;
     assert!(lost.is_err(), "{lost:?}");
     wait::until("others lead both groups", async || {
@@ -59,7 +59,7 @@ async fn a_leader_whose_disk_stalls_hands_over_and_comes_back_by_itself() {
     })
     .await;
     assert_eq!(readiness(&cluster).await, 503);
-    // As often as it has threads that answer, and more.
+    // Send more requests than the node has threads to serve them, to show that none blocks on the disk.
     for _ in 0..8 {
         wait::until("the node describes its replica", async || cluster.replica(VICTIM, "busy").await).await;
     }

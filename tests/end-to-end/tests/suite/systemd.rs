@@ -1,4 +1,4 @@
-//! The notifications that a node and a gateway send to systemd, received on a mock socket.
+//! Tests of the notifications that a node and a gateway send to systemd, received on a mock socket.
 
 use quorate_end_to_end::{Cluster, Settings, binary, wait};
 use std::{

@@ -1,4 +1,4 @@
-//! Teams that share a cluster, and a cluster that goes from serving everybody to asking for tokens.
+//! Tests of tenants, tokens and quotas, and of enabling authentication on a running cluster.
 
 use crate::load::{Load, patient, takes_part};
 use futures::future::join_all;
@@ -22,15 +22,15 @@ use std::{
 use tonic::Status;
 use tonic_types::StatusExt;
 
-/// How often rights change while clients are at work.
+/// The number of times that permissions change under load.
 const ROUNDS: u64 = 3;
 
-/// The file with a token, in the folder of the cluster.
+/// Returns the path of the named token's file, in the cluster's directory.
 fn file(cluster: &Cluster, name: &str) -> PathBuf {
     cluster.folder().join(format!("{name}.token"))
 }
 
-/// Runs `quorate` against these servers with the token of this name.
+/// Runs `quorate` against `servers`, authenticated with the named token.
 fn run_at(cluster: &Cluster, servers: &str, token: &str, arguments: &[&str]) -> Output {
     let file = file(cluster, token);
     let file = ["--token-file", file.to_str().expect("a path of ours")];
@@ -41,19 +41,19 @@ fn run(cluster: &Cluster, token: &str, arguments: &[&str]) -> Output {
     run_at(cluster, &cluster.addresses().join(","), token, arguments)
 }
 
-/// The text of a token.
+/// Reads the named token's secret from its file.
 fn text(cluster: &Cluster, name: &str) -> String {
     fs::read_to_string(file(cluster, name)).expect("it was made")
 }
 
-/// A client of these nodes that shows the token of this name.
+/// Returns a client for these nodes that authenticates with the named token.
 fn client(cluster: &Cluster, nodes: &[u64], token: &str) -> Client {
     let client = patient(nodes.iter().map(|id| cluster.node(*id).address()));
     client.replace_token(&text(cluster, token)).expect("a token");
     client
 }
 
-/// Kills a node while clients are at work, and starts it again.
+/// Kills and restarts a node, and checks that the load makes progress after each step.
 async fn kill_and_start(cluster: &mut Cluster, id: u64, load: &Load) {
     cluster.node_mut(id).kill();
     load.goes_on().await;
@@ -62,7 +62,8 @@ async fn kill_and_start(cluster: &mut Cluster, id: u64, load: &Load) {
     load.goes_on().await;
 }
 
-/// Waits until a node refuses whoever shows no token. Until then it may answer nobody.
+/// Waits until a node refuses requests without a token. Panics if the node serves such a request in the
+/// meantime.
 async fn asks_for_a_token(cluster: &Cluster, id: u64) {
     wait::until(&format!("node {id} asks for a token"), || async {
         match cluster.query_at(id, "group", "get", Consistency::Local).await {
@@ -74,7 +75,7 @@ async fn asks_for_a_token(cluster: &Cluster, id: u64) {
     .await;
 }
 
-/// What `quorate audit list --follow` prints, line by line.
+/// A running `quorate audit list --follow`, with its output parsed line by line.
 struct Follow {
     process: Child,
     lines: mpsc::Receiver<Value>,
@@ -93,14 +94,14 @@ impl Follow {
         let output = BufReader::new(process.stdout.take().expect("it is piped"));
         thread::spawn(move || {
             for line in output.lines().map_while(Result::ok) {
-                // The test may be over.
+                // The test may have dropped the receiver.
                 let _ = told.send(serde_json::from_str(&line).expect("JSON"));
             }
         });
         Self { process, lines }
     }
 
-    /// The changes up to the first that says this.
+    /// Returns the changes up to and including the first that contains `last`.
     fn until(&self, last: &str) -> Vec<String> {
         let mut changes = Vec::new();
         while !changes.last().is_some_and(|change: &String| change.contains(last)) {
@@ -113,13 +114,14 @@ impl Follow {
 
 impl Drop for Follow {
     fn drop(&mut self) {
-        // It may have ended.
+        // The process may have exited already.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
 }
 
-/// Makes a token by the right of another one; without any: in an open cluster.
+/// Creates a token, writes it to its file, and returns its ID. Authenticates with the token `creator`, or not
+/// at all if that is `None`.
 fn make(cluster: &Cluster, by: Option<&str>, name: &str, arguments: &[&str]) -> u64 {
     let file = file(cluster, name);
     let create =
@@ -153,7 +155,7 @@ async fn a_token_works_on_every_node_at_once_and_what_it_does_is_done_by_its_rig
     let nodes: Vec<String> = cluster.addresses();
     for round in 0..4 {
         let name = format!("ada-{round}");
-        // In one round the node that is asked first has yet to hear of the token.
+        // In one round, the first node to receive a request has not yet applied the token's creation.
         let leader = cluster.status(1).await.expect("it runs").catalog_leader_node;
         let lags = (2..=3).find(|id| *id != leader && round == 1);
         if let Some(lags) = lags {
@@ -166,7 +168,7 @@ async fn a_token_works_on_every_node_at_once_and_what_it_does_is_done_by_its_rig
         let mut order: Vec<_> = nodes.iter().enumerate().collect();
         order.sort_by_key(|(_, node)| lags.is_none_or(|lags| *node != cluster.node(lags).address()));
         for (place, node) in order {
-            // Two of them pass it on to the node that leads the catalog.
+            // Two of the nodes forward the request to the catalog's leader.
             let group = format!("test/g-{round}-{place}");
             let create = ["group", "create", &group, "--plugin", "test/counter@1"];
             let created = run_at(&cluster, node, &name, &create);
@@ -184,7 +186,7 @@ async fn a_token_works_on_every_node_at_once_and_what_it_does_is_done_by_its_rig
             .await;
         }
     }
-    // Every node tells of each of them.
+    // Every node reports every change, but each must be printed only once.
     let followed = follow.until("(ada-3) revoked");
     let created = |change: &&String| change.starts_with("group test/g-");
     assert_eq!(followed.iter().filter(created).count(), 12, "{followed:?}");
@@ -197,12 +199,12 @@ async fn a_token_works_on_every_node_at_once_and_what_it_does_is_done_by_its_rig
     };
     let what = by_ada("done");
     assert!(what.len() == 3 && what.iter().all(|change| change.contains("test/g-0-")), "{records:?}");
-    // Each node tells what it has refused.
+    // Each node records the requests that it denied.
     assert_eq!(by_ada(reason::PERMISSION_DENIED), ["quorate.v1.Groups/Create on other/x"; 3]);
     assert!(
         records.iter().all(|record| record["from"].as_str().is_some_and(|from| from.starts_with("127.")))
     );
-    // Others run its plugins once it shares them.
+    // Other tenants can run a tenant's plugins only after it shares them.
     make(&cluster, Some("root"), "eve", &["--role", "publish", "--tenant", "other"]);
     let create = ["group", "create", "other/g", "--plugin", "test/counter@1"];
     assert_eq!(code(&run(&cluster, "eve", &create)), reason::PERMISSION_DENIED);
@@ -212,7 +214,8 @@ async fn a_token_works_on_every_node_at_once_and_what_it_does_is_done_by_its_rig
         if created.code == 0 { Ok(()) } else { Err(created.stderr) }
     })
     .await;
-    // A tenant that cannot be deleted keeps its groups: others run its plugins, or the caller may not.
+    // A refused deletion leaves the tenant's groups intact, whether its plugins are in use or the caller
+    // lacks permission.
     make(&cluster, Some("root"), "max", &["--role", "admin", "--tenant", "other"]);
     let groups = || -> Vec<Value> {
         let listed = run(&cluster, "root", &["group", "list", "--output", "json"]).json();
@@ -226,7 +229,7 @@ async fn a_token_works_on_every_node_at_once_and_what_it_does_is_done_by_its_rig
         assert_eq!(code(&refused), why, "{refused:?}");
     }
     assert_eq!(groups(), before);
-    // There is a second look before a tenant goes.
+    // Deleting a tenant requires confirmation with `--yes`.
     for (sure, code, left) in [(&[][..], 1, 2), (&["--yes"][..], 0, 1)] {
         let deleted = run(&cluster, "root", &[&["tenant", "delete", "other"], sure].concat());
         assert!(deleted.code == code && deleted.stdout.contains("other"), "{deleted:?}");
@@ -252,14 +255,15 @@ async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
     let root = Client::connect_with_token(cluster.addresses(), config, &text(&cluster, "root")).await;
     let root = root.expect("a node is there");
 
-    // A node that is down would serve everybody once it is back. It is waited for, or named.
+    // A node that is down would serve unauthenticated clients when it returns. The change therefore waits for
+    // it, unless the caller excludes it.
     cluster.node_mut(3).kill();
     let refused = root.with_deadline(Duration::from_secs(3)).set_security(SecurityStep::Required).await;
     refused.expect_err("node 3 has not heard of it");
     root.set_security_without(SecurityStep::Required, &[3]).await.expect("it was named");
     cluster.node_mut(3).start();
     asks_for_a_token(&cluster, 3).await;
-    // The command waits for the nodes that answer, and hardly for one that node 1 has yet to reach.
+    // The command waits for reachable nodes, but only briefly for a node that node 1 has not reached yet.
     takes_part(&client(&cluster, &[1], "root")).await;
     assert_eq!(run(&cluster, "root", &["cluster", "open"]).code, 0);
 
@@ -267,7 +271,7 @@ async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
     let mut ada = make(&cluster, Some("root"), "ada", &writes);
     let load = Load::start(client(&cluster, &[1, 2, 3], "ada"), "test/load").await;
 
-    // While somebody calls without a token it goes no further, and says who that is.
+    // While there are calls without a token, `cluster secure` does not proceed, and lists the callers.
     let secure = ["cluster", "secure", "--quiet", "1h", "--no-wait", "--output", "json"];
     assert_eq!(cluster.quorate(&secure).code, 1, "it would wait for itself");
     let told = root.security_at(cluster.node(1).address()).await.expect("it is told");
@@ -287,7 +291,7 @@ async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
     let submitted = run(&cluster, "root", &["submit", "test/group", "add 1"]);
     assert_eq!((submitted.code, submitted.stdout.trim()), (0, "3"), "{submitted:?}");
 
-    // A client that works is given another token, and goes on when the one before is revoked.
+    // A busy client switches to a new token, and is unaffected when its previous token is revoked.
     let other = client(&cluster, &[1, 2, 3], "ada");
     let mut watches = Vec::new();
     for client in [&load.client, &other] {
@@ -306,7 +310,8 @@ async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
             let watched = watches[0].next().await.expect("no end").expect("no error");
             assert!(matches!(watched, Watched::Event(_) | Watched::Missed(_)), "{watched:?}");
         }
-        // What else decides who may do what changes as well, and a node comes back that has yet to hear it.
+        // Change the role, the pause flag and the quotas too, and restart a node that may not have applied
+        // these changes yet.
         root.change_token(ada, TokenRole::Publish).await.expect("it is there");
         for paused in [true, false] {
             root.pause_group("test/load", paused).await.expect("it is there");
@@ -320,7 +325,7 @@ async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
     load.end().await;
     cluster.has_logged(1, "clients must authenticate, but nodes need not").await;
 
-    // A node with an empty folder answers nobody before it has reached the others.
+    // A node with an empty data directory serves no requests until it has reached its peers.
     (1..=3).for_each(|id| cluster.node(id).pause());
     cluster.node_mut(4).start();
     let stranger = patient([cluster.node(4).address()]).with_deadline(Duration::from_secs(1));
@@ -328,11 +333,11 @@ async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
     (1..=3).for_each(|id| cluster.node(id).resume());
     asks_for_a_token(&cluster, 4).await;
 
-    // Whoever has a token that a node knows goes on, though the catalog has no majority.
+    // A token that the node already knows keeps working while the catalog has no quorum.
     (2..=3).for_each(|id| cluster.node_mut(id).kill());
     client(&cluster, &[1], "root").submit("test/alone", "add 1").await.expect("it is applied");
 
-    // A node that starts alone knows it, though nobody tells it.
+    // A node that restarts without its peers still requires tokens.
     cluster.node_mut(1).kill();
     cluster.node_mut(1).start();
     let refused = cluster.query_at(1, "group", "get", Consistency::Local).await;
@@ -340,7 +345,7 @@ async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
     assert_eq!(refused, reason::TOKEN_MISSING);
     (2..=3).for_each(|id| cluster.node_mut(id).start());
 
-    // The lost token of the admin is replaced on a node's own machine.
+    // A lost admin token can be replaced locally, on a node's machine.
     let (folder, file) = (cluster.node(1).data(), file(&cluster, "found"));
     let recover = ["token", "recover", "--folder", folder.to_str().expect("a path"), "--out"];
     let recovered = wait::until("there is a majority", || async {
@@ -355,7 +360,7 @@ async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
     assert_eq!(opened.code, 0, "{opened:?}");
     assert_eq!(cluster.reply("group", "add 1").await, "4");
     cluster.replicas_are_equal_on("load", &[1, 2, 3]).await;
-    // No log has the text of a token.
+    // No log contains a token's secret.
     for node in cluster.nodes() {
         let log = node.log();
         let told = (1..=9).find(|token| log.contains(&format!("quorate_{token}_")));
@@ -392,17 +397,18 @@ async fn the_timers_of_a_paused_group_wait_until_it_goes_on() {
     .await;
 }
 
-/// What the tenant `test` has and may have.
+/// Returns the usage and quotas of the tenant `test`.
 fn described(cluster: &Cluster) -> Value {
     cluster.quorate(&["tenant", "describe", "test", "--output", "json"]).json()
 }
 
-/// The quota that is used up, of a command that was refused for it.
+/// Returns the name of the exceeded quota, if the error has one.
 fn used_up(refused: &Status) -> Option<String> {
     refused.get_details_error_info()?.metadata.get(reason::metadata::QUOTA).cloned()
 }
 
-/// Each replica of a memory machine has its own snapshot, of the same bytes.
+/// Checks that the tenant is charged for one snapshot of a memory machine, although each of the three
+/// replicas stores its own copy.
 async fn three_replicas_store_what_one_does(cluster: &Cluster) {
     cluster.reply("group", "add 1").await;
     assert_eq!(cluster.quorate(&["group", "snapshot", "test/group"]).code, 0);
@@ -427,12 +433,13 @@ async fn three_replicas_store_what_one_does(cluster: &Cluster) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_uses_up_a_rate_is_told_when_to_come_again_and_keeps_its_sessions_and_timers() {
-    /// More at once than a second allows.
+    /// A number of concurrent commands that exceeds the rate limit.
     const MANY: usize = 16;
-    /// The shortest that a session may have.
+    /// The shortest allowed session timeout.
     const TIMEOUT: Duration = Duration::from_secs(1);
     const TIMEOUTS: u32 = 10;
-    /// How often the session is kept, and more is wanted than there is.
+    /// The interval between keep-alives. Each is sent with a command, which keeps the tenant above its rate
+    /// limit.
     const TICK: Duration = Duration::from_millis(50);
     let cluster = Cluster::start().await;
     for (group, plugin) in [("group", "counter"), ("locks", "lock")] {
@@ -449,7 +456,7 @@ async fn who_uses_up_a_rate_is_told_when_to_come_again_and_keeps_its_sessions_an
         let leader = cluster.leader("group").await;
         let many = (0..MANY).map(|_| cluster.submit_to(leader, "group", "add 1"));
         let mut refused = join_all(many).await.into_iter().filter_map(Result::err);
-        // Clients of the first release wait when they are told so.
+        // The reason is `OVERLOADED`, so that clients of the first release back off too.
         let refused = refused.find(|status| reason_of(status) == reason::OVERLOADED);
         refused.ok_or_else(|| "all are taken".to_owned())
     })
@@ -459,7 +466,7 @@ async fn who_uses_up_a_rate_is_told_when_to_come_again_and_keeps_its_sessions_an
     assert_eq!(told.metadata[reason::metadata::QUOTA_MAX], "1");
     assert!(told.metadata[reason::metadata::RETRY_AFTER_MS].parse::<u64>().is_ok_and(|ms| ms > 0));
 
-    // What a tenant may use in a second goes to a lock, whose lease ends by a timer, and to a session.
+    // Spend the tenant's rate on a lock, whose lease is ended by a timer, and on a session.
     assert!(cluster.reply("locks", "acquire backup ada 1000").await.starts_with("held "));
     let group = || "test/group".to_owned();
     let (leader, client, mut kept, session) = wait::until("there is a session", || async {
@@ -473,15 +480,15 @@ async fn who_uses_up_a_rate_is_told_when_to_come_again_and_keeps_its_sessions_an
     let (begun, mut ticks) = (Instant::now(), tokio::time::interval(TICK));
     while begun.elapsed() < TIMEOUT * TIMEOUTS {
         ticks.tick().await;
-        // It is of no interest which of them are taken.
+        // It does not matter which of these commands are accepted.
         drop(cluster.submit_to(leader, "group", "add 1").await);
         let (asked, keep) =
             (Instant::now(), KeepSessionRequest { group: group(), session, answered_below: 0 });
         match client.clone().keep_session(keep).await {
             Ok(_) => kept = asked,
-            // This machine has stood still for so long.
+            // The test machine stalled for longer than the session timeout.
             Err(_) if kept.elapsed() >= TIMEOUT => break,
-            // Another node leads, or is about to.
+            // The leadership has moved, or is moving.
             Err(refused)
                 if [reason::NOT_LEADER, reason::OUTCOME_UNKNOWN].contains(&reason_of(&refused).as_str()) =>
             {
@@ -518,7 +525,8 @@ async fn who_uses_up_a_rate_is_told_when_to_come_again_and_keeps_its_sessions_an
     })
     .await;
 
-    // Fuel is known only afterwards: who has burnt too much is refused until that is paid off.
+    // Fuel use is known only after a command has run, so a tenant that overspends is refused until it has
+    // paid off the debt.
     assert_eq!(cluster.quorate(&["tenant", "quota", "test", "--fuel-per-second", "1"]).code, 0);
     wait::until("the quota of fuel holds", || async {
         let leader = cluster.leader("group").await;
@@ -528,16 +536,17 @@ async fn who_uses_up_a_rate_is_told_when_to_come_again_and_keeps_its_sessions_an
     })
     .await;
 
-    // Memory is what plugins have at the moment. Who has too much goes on, and gets no further group that keeps some.
+    // The memory quota applies to the plugins' current memory. A tenant above it keeps running, but cannot
+    // create another memory machine.
     assert_eq!(cluster.quorate(&["tenant", "quota", "test", "--plugin-memory-bytes", "1"]).code, 0);
     let refused = wait::until("the quota of memory holds", || async {
-        // A group that sleeps has none.
+        // Wake the group, because a hibernating group uses no memory.
         cluster.reply("group", "add 1").await;
         let created = cluster.quorate(&["group", "create", "test/more", "--plugin", "test/counter@1"]);
         if created.code != 0 && code(&created) == reason::QUOTA_EXCEEDED {
             return Ok(created);
         }
-        // What the groups have was not known yet.
+        // The memory usage was not known yet, so undo the creation.
         drop(cluster.quorate(&["group", "delete", "test/more"]));
         Err(format!("{created:?}"))
     })
@@ -573,12 +582,13 @@ async fn a_queue_of_a_tenant_that_has_stored_too_much_is_emptied_and_takes_messa
     assert_eq!(reason_of(&refused), reason::QUOTA_EXCEEDED, "{refused:?}");
     assert!(refused.message().contains("1 for stored_bytes"), "{refused:?}");
     assert_eq!(quota_that_stops_growth(&cluster).await, "stored_bytes");
-    // That is no reason to start the node again.
+    // An exceeded quota must not fail the liveness probe.
     let address = cluster.node(1).address();
     let alive = ask(address, "GET /healthz", "", b"").await;
     assert_eq!(alive.status, 200, "{alive:?}");
 
-    // What is there stays, and each message is written once more before it goes.
+    // The queue keeps its messages and can be drained, although `dequeue` rewrites each message before `ack`
+    // deletes it.
     let mut got = 0;
     loop {
         let message = cluster.reply("work", "dequeue mails 3600000").await;

@@ -1,4 +1,4 @@
-//! A trace collector that rejects spans and throttles the node.
+//! Tests of trace export to a collector that rejects spans and throttles the node.
 
 use quorate_end_to_end::{Cluster, Settings, plain_http::ask, wait};
 use quorate_proto::traces::{
@@ -14,7 +14,7 @@ use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Code, Request, Response, Status, transport::Server};
 use tonic_types::{ErrorDetails, StatusExt};
 
-/// Longer than the node's own first backoff.
+/// The retry delay that the collector requests. It is longer than the node's own initial backoff.
 const THROTTLE: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Default)]

@@ -1,4 +1,4 @@
-//! The leadership of groups is handed from node to node.
+//! Tests of leadership transfers and leader priorities.
 
 use quorate_end_to_end::{Cluster, wait};
 
@@ -8,12 +8,12 @@ async fn a_leadership_is_handed_to_the_node_that_is_named_and_no_command_is_lost
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
     let mut count = 0;
-    // Round and round: every node leads several times.
+    // Make every node the leader several times.
     for _ in 0..3 {
         for node in [1, 2, 3] {
             count += 1;
             assert_eq!(cluster.reply("count", "add 1").await, count.to_string());
-            // The node that is asked who leads may hear of it later than the one that led before.
+            // The node that reports the leader may learn of the transfer later than the previous leader.
             wait::until("the others know who leads", || async {
                 cluster.hand_to("count", node).await;
                 match cluster.leader("count").await {
@@ -37,7 +37,7 @@ async fn without_a_name_the_leadership_goes_to_one_of_the_others() {
         let before = cluster.leader("pairs").await;
         let moved = cluster.transfer(&["test/pairs"]).await;
         assert_ne!(moved["leader_node"], moved["from_node"], "{moved}");
-        // An election may have come between the two.
+        // An election may have happened between the lookup and the transfer.
         if moved["from_node"] == before {
             Ok(moved["leader_node"].to_string())
         } else {
@@ -45,7 +45,7 @@ async fn without_a_name_the_leadership_goes_to_one_of_the_others() {
         }
     })
     .await;
-    // It is given back if another node has taken over meanwhile.
+    // If another node has taken over meanwhile, the first attempt transfers the leadership back.
     wait::until("it leads already", || async {
         let output = cluster.quorate(&["group", "transfer", "test/pairs", "--to", &leader]);
         if output.stdout.contains("already") { Ok(()) } else { Err(format!("{output:?}")) }
@@ -90,7 +90,7 @@ async fn the_node_of_the_highest_priority_leads_whenever_it_lives() {
     assert!(output.code == 1 && output.stderr.contains("MEMBER_NOT_FOUND"), "{output:?}");
 }
 
-/// The node that leads the catalog, once one does.
+/// Waits until the catalog has a leader, and returns its node ID.
 async fn catalog_leader(cluster: &Cluster) -> u64 {
     wait::until("the catalog has a leader", || async {
         match cluster.status(1).await?.catalog_leader_node {
@@ -151,7 +151,7 @@ async fn a_leadership_stays_when_it_cannot_be_handed_over() {
     let leader = cluster.leader("count").await;
     let gone = if leader == 3 { 2 } else { 3 };
     cluster.node_mut(gone).kill();
-    // As long as it passes for alive it is tried, and given up.
+    // While the dead node still counts as live, the transfer is attempted and then abandoned.
     assert_eq!(refused(gone, &cluster), "TRANSFER_FAILED");
     assert_eq!(cluster.reply("count", "add 1").await, "2");
 }

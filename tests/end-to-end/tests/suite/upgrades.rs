@@ -1,4 +1,4 @@
-//! Groups change the version of their plugin while clients submit.
+//! Tests of plugin upgrades, rollbacks and migrations, while clients submit commands.
 
 use quorate_client::{Client, ClientConfig};
 use quorate_end_to_end::{Cluster, Settings, ask::reason_of, component, wait};
@@ -13,31 +13,31 @@ use std::{
 use tokio::task::JoinHandle;
 
 const CLIENTS: u64 = 3;
-/// Commands that are acknowledged between one change and the next.
+/// The number of commands to acknowledge between two version changes.
 const PHASE: u64 = 30;
 
-/// Another version that does the same: a custom section makes the bytes others.
+/// Returns the plugin with a custom section appended: the same behavior, but a different digest.
 fn same_but_other_bytes(plugin: &str, tag: u8) -> Vec<u8> {
     let mut bytes = fs::read(component(plugin)).expect("the component can be read");
-    // Id 0, the length of the section, the length of its name, its name, its content.
+    // Section ID 0 (custom), section length, name length, name, content.
     bytes.extend([0, 4, 2, b'n', b'o', tag]);
     bytes
 }
 
-/// Clients that submit until they are stopped, each of which owns a key of its own. No error may reach them but that
-/// nobody knows the outcome of a command: it was with a leader that leads no more.
+/// Clients that submit commands until they are stopped, each with its own keys. The only permitted error is
+/// an unknown outcome, which a leader change can cause.
 struct Load {
     stop: Arc<AtomicBool>,
     answered: Arc<AtomicU64>,
     clients: Vec<JoinHandle<Told>>,
 }
 
-/// What a client was told.
+/// The outcomes of one client's commands.
 #[derive(Clone, Copy, Debug, Default)]
 struct Told {
     applied: u64,
     unknown: u64,
-    /// The number of the last command that was acknowledged.
+    /// The sequence number of the last acknowledged command.
     last: Option<u64>,
 }
 
@@ -74,7 +74,7 @@ impl Load {
         Self { stop, answered, clients }
     }
 
-    /// Waits until so many more commands are answered.
+    /// Waits until `PHASE_COMMANDS` more commands are acknowledged.
     async fn phase(&self) {
         let count = self.answered.load(Ordering::Relaxed) + PHASE;
         wait::until("clients make progress", || async {
@@ -84,7 +84,7 @@ impl Load {
         .await;
     }
 
-    /// What each client was told.
+    /// Stops the clients, and returns the outcomes of each.
     async fn end(self) -> Vec<Told> {
         self.stop.store(true, Ordering::Relaxed);
         let mut all = Vec::new();
@@ -102,7 +102,7 @@ fn command(plugin: &str, number: u64, count: u64) -> String {
     }
 }
 
-/// What was acknowledged is there, once. Returns how much there is.
+/// Checks that every acknowledged command was applied exactly once. Returns the number of applied commands.
 async fn nothing_is_lost_or_doubled(cluster: &Cluster, plugin: &str, all: &[Told]) -> u64 {
     if plugin == "kv" {
         for (number, last) in (0..).zip(all).filter_map(|(number, told)| Some((number, told.last?))) {
@@ -119,7 +119,7 @@ async fn nothing_is_lost_or_doubled(cluster: &Cluster, plugin: &str, all: &[Told
     held
 }
 
-/// The term in which a group is led.
+/// Returns the current term of the group's leader.
 async fn term(cluster: &Cluster) -> u64 {
     let leader = cluster.leader("group").await;
     cluster.replica(leader, "group").await.expect("it holds one").term
@@ -130,7 +130,7 @@ fn upgrade(cluster: &Cluster, reference: &str) {
     assert_eq!(done.code, 0, "{done:?}");
 }
 
-/// The next version of a plugin, whose state is another one, as `test/PLUGIN@2`.
+/// Publishes the plugin's second version, which has a different state format, as `test/PLUGIN@2`.
 async fn upload_second(cluster: &Cluster, plugin: &str) -> String {
     let reference = format!("test/{plugin}@2");
     let bytes = fs::read(component(&format!("second-{plugin}"))).expect("the component can be read");
@@ -183,7 +183,7 @@ async fn upgraded_and_rolled_back_under_load(plugin: &'static str) {
     assert_eq!(Some(digests[0].as_str()), outcomes[0]["digest"].as_str(), "the second version runs");
 }
 
-/// The digest of the plugin that each replica runs.
+/// Returns the digest of the plugin that each replica runs.
 async fn versions(cluster: &Cluster) -> Vec<String> {
     let mut versions = Vec::new();
     for node in 1..=3 {
@@ -221,7 +221,7 @@ async fn a_replica_that_was_away_and_one_that_is_new_run_the_right_version() {
         }
         cluster.node_mut(3).kill();
         cluster.upload_bytes(2, &second, &same_but_other_bytes(plugin, 2)).await.expect("uploaded");
-        // The node that is away is waited for, and then is not.
+        // The upgrade waits a while for the node that is down, and then proceeds without it.
         upgrade(&cluster, &second);
         for number in 10..15 {
             cluster.submit("group", &command(number)).await;
@@ -256,12 +256,12 @@ async fn migrated_under_load_while_leaders_die(plugin: &'static str) {
     load.phase().await;
     let asked = cluster.quorate(&["group", "upgrade", "test/group", &second, "--no-wait"]);
     assert_eq!(asked.code, 0, "{asked:?}");
-    // Somewhere on the way.
+    // Kill the leader at an arbitrary point of the upgrade.
     let leader = cluster.leader("group").await;
     cluster.node_mut(leader).kill();
     load.phase().await;
     cluster.node_mut(leader).start();
-    // Asked once more, which changes nothing, to wait for it.
+    // Repeating the request changes nothing, but waits for the upgrade to finish.
     upgrade(&cluster, &second);
     load.phase().await;
     let all = load.end().await;
@@ -273,7 +273,7 @@ async fn migrated_under_load_while_leaders_die(plugin: &'static str) {
     }
     let held = nothing_is_lost_or_doubled(&cluster, plugin, &all).await;
 
-    // There is no way back: the first version knows nothing of the state of the second.
+    // A rollback is impossible, because the first version cannot read the second version's state.
     let back = cluster.quorate(&["group", "rollback", "test/group", "--timeout", "60s"]);
     assert_ne!(back.code, 0, "{back:?}");
     assert!(back.stderr.contains("UPGRADE_FAILED") && back.stderr.contains("does not export"), "{back:?}");
@@ -353,7 +353,7 @@ async fn a_group_freezes_after_traps_and_is_unfrozen_by_an_operator_or_an_upgrad
         let refused = wait::until("the leader refuses a command", || async {
             let leader = cluster.leader("group").await;
             let refused = cluster.submit_to(leader, "group", "add 1").await.expect_err("it is frozen");
-            // The node that was asked who leads may have yet to hear of an election.
+            // The node that reported the leader may not have learned of an election yet.
             if reason_of(&refused) == "NOT_LEADER" { Err(refused.to_string()) } else { Ok(refused) }
         })
         .await;

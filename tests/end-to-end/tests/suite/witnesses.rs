@@ -1,14 +1,14 @@
-//! Groups with a witness: a member that votes and holds no data.
+//! Tests of groups with a witness: a member that votes but stores no commands or state.
 
 use quorate_end_to_end::{Cluster, Settings, damage, wait};
 use quorate_proto::v1::{NodeStatusRequest, ReplicaRole, nodes_client::NodesClient};
 use serde_json::Value;
 use std::fs;
 
-/// A command of which nothing may be found on the disk of a witness.
+/// A command whose content must never reach a witness's disk.
 const SECRET: &str = "put where-the-treasure-is under-the-old-oak";
 
-/// The nodes of a group's members of this role, as its leader tells.
+/// Returns the nodes of the members with this role in a `group members` report.
 fn nodes_of(report: &Value, role: &str) -> Vec<u64> {
     let members = report["members"].as_array().expect("members").iter();
     members.filter(|one| one["role"] == role).map(|one| one["node"].as_u64().expect("a node")).collect()
@@ -28,7 +28,7 @@ fn create(cluster: &Cluster, plugin: &str, arguments: &[&str]) -> quorate_end_to
     cluster.quorate(&all)
 }
 
-/// Data on nodes 1 and 2, a witness on node 3.
+/// Starts a cluster whose group has data replicas on nodes 1 and 2, and a witness on node 3.
 async fn with_witness() -> Cluster {
     let cluster = Cluster::start().await;
     cluster.upload("kv").await;
@@ -38,7 +38,7 @@ async fn with_witness() -> Cluster {
     cluster
 }
 
-/// Which files of a node's data folder hold these bytes.
+/// Returns the files in a node's data directory that contain `needle`.
 fn files_with(cluster: &Cluster, node: u64, needle: &str) -> Vec<String> {
     let files = damage::files(&cluster.node(node).data(), "");
     let holds = |path: &std::path::PathBuf| {
@@ -48,7 +48,7 @@ fn files_with(cluster: &Cluster, node: u64, needle: &str) -> Vec<String> {
     files.into_iter().filter(holds).map(|path| path.display().to_string()).collect()
 }
 
-/// Waits until the witness on a node has as long a log as the leader.
+/// Waits until the witness on `node` has stored and committed as many entries as the longest log.
 async fn witness_has_all(cluster: &Cluster, node: u64) {
     wait::until("the witness has all entries", || async {
         let mut longest = 0;
@@ -78,8 +78,8 @@ async fn a_witness_holds_no_command_and_a_data_node_may_be_lost() {
     let report = members(&cluster, &["list", "test/group"]);
     assert_eq!((nodes_of(&report, "voter"), nodes_of(&report, "witness")), (vec![1, 2], vec![3]));
 
-    // Either of the data nodes, once the other keeps step: before, what is acknowledged may be on one disk
-    // alone.
+    // Kill each data node, but only after the other has caught up. Before that, an acknowledged command may
+    // be on a single disk.
     for gone in [1, 2] {
         cluster.replicas_are_equal_on("group", &[1, 2]).await;
         cluster.node_mut(gone).kill();
@@ -103,7 +103,7 @@ async fn a_witness_may_be_lost_and_restarts() {
     cluster.ready().await;
     witness_has_all(&cluster, 3).await;
     cluster.replicas_are_equal_on("group", &[1, 2]).await;
-    // And it counts again.
+    // The restarted witness counts towards the quorum again.
     cluster.node_mut(2).kill();
     cluster.submit("group", "put with-the-witness 1").await;
     assert_eq!(cluster.answer("group", "get with-the-witness").await, "1");
@@ -112,7 +112,7 @@ async fn a_witness_may_be_lost_and_restarts() {
 #[tokio::test]
 async fn a_witness_names_the_leader_and_never_leads() {
     let cluster = with_witness().await;
-    // Asked first, it sends to the leader whoever asks.
+    // A client that contacts only the witness is redirected to the leader.
     let witness = cluster.node(3).address().to_owned();
     for arguments in [["submit", "test/group", "put asked 3"], ["query", "test/group", "get before"]] {
         let output = quorate_end_to_end::quorate(&witness, &arguments, "");
@@ -148,7 +148,7 @@ async fn a_witness_is_added_to_a_group_and_removed() {
     }
     let report = members(&cluster, &["add", "test/group", "--node", "3", "--witness"]);
     assert_eq!((nodes_of(&report, "voter"), nodes_of(&report, "witness")), (vec![1, 2], vec![3]));
-    // More than one would be too many, and it is never made into something else.
+    // A second witness is refused, and so is promoting a witness.
     for arguments in [["add", "--witness"], ["promote", ""]] {
         let node = if arguments[0] == "add" { "4" } else { "3" };
         let all = ["group", "members", arguments[0], "test/group", "--node", node, arguments[1]];
@@ -162,7 +162,7 @@ async fn a_witness_is_added_to_a_group_and_removed() {
     assert_eq!(cluster.reply("group", "add 1").await, "4");
     cluster.node_mut(1).start();
     cluster.ready().await;
-    // All in one: the witness goes elsewhere, and where it was comes a voter with data.
+    // A single change adds a witness on node 4, and a data voter on the former witness's node.
     members(&cluster, &["remove", "test/group", "--node", "3"]);
     let report = members(&cluster, &["set", "test/group", "--voters", "1,2,3", "--witnesses", "4"]);
     assert_eq!((nodes_of(&report, "voter"), nodes_of(&report, "witness")), (vec![1, 2, 3], vec![4]));

@@ -1,4 +1,4 @@
-//! Balancing, and the restarts and disk limits that restrain it.
+//! Tests of balancing, and of how restarts and disk limits restrict it.
 
 use super::{Fixture, LARGE_DISK, SMALL_DISK, has, is_idle, node, numbers, rests_at, settings, texts};
 use quorate_end_to_end::Settings;

@@ -1,4 +1,4 @@
-//! A drain is a request in the catalog, which any driver continues.
+//! Tests of draining a node. A drain is recorded in the catalog, so any placement driver can continue it.
 
 use super::{Fixture, LARGE_DISK, SMALL_DISK, list, node, settings, texts};
 use quorate_end_to_end::{Background, Settings, binary};

@@ -1,4 +1,4 @@
-//! Which failures cause a repair, in what order, and how it is recorded.
+//! Tests of repairs: which failures trigger them, their order, and how they are recorded.
 
 use super::{Fixture, has, list, node, numbers, rests_at, settings, texts};
 use quorate_end_to_end::{Proxy, Settings, plain_http, wait};
@@ -64,7 +64,7 @@ async fn repair_waits_for_a_pause_starts_with_the_most_endangered_group_and_outr
     }
 }
 
-/// The sum of a metric's series with this label, over all running nodes.
+/// Returns the sum of a metric's series with this label, over all running nodes.
 async fn metric_sum(fixture: &Fixture, name: &str, label: &str) -> f64 {
     let mut sum = 0.0;
     for node in fixture.cluster.nodes().iter().filter(|node| node.is_running()) {

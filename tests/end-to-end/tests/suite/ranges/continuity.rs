@@ -1,4 +1,4 @@
-//! Sessions, idempotency keys and timers, when their keys move.
+//! Tests that sessions, idempotency keys and timers keep working when their keys move to another range.
 
 use super::*;
 

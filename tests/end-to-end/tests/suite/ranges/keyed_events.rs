@@ -1,11 +1,11 @@
-//! The IDs and routing keys of events.
+//! Tests of the IDs and routing keys of events.
 
 use super::*;
 use quorate_client::{Event, EventStream, Outcome, WatchItem, WatchOptions};
 use quorate_end_to_end::skipped;
 use std::collections::BTreeSet;
 
-/// The ID and the routing key of the first `count` retained events.
+/// Returns the IDs and routing keys of the first `count` retained events.
 fn retained(cluster: &Cluster, options: &str, count: usize) -> BTreeSet<(String, String)> {
     let output =
         run(cluster, &format!("watch test/rooms --count {count} --for 1min --output json {options}"));

@@ -1,4 +1,4 @@
-//! The command line on the name of a sharded group.
+//! Tests of the CLI commands that take the name of a sharded group.
 
 use super::*;
 use quorate_client::ClientConfig;

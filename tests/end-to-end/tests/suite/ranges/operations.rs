@@ -1,4 +1,4 @@
-//! Splits and merges together with upgrades, quotas, the placement driver, crashes and recoveries.
+//! Tests of splits and merges combined with upgrades, quotas, the placement driver, crashes and recoveries.
 
 use super::*;
 use crate::{recovery::recovered, retained_events::crash};
@@ -17,7 +17,7 @@ async fn create_ledger(cluster: &Cluster, name: &str, options: &str) {
     }
 }
 
-/// The totals of all keys, concatenated. The ledger adds a slice that it adopts twice.
+/// Returns the totals of all keys, concatenated. A slice that was adopted twice shows as a doubled total.
 async fn totals(cluster: &Cluster, name: &str) -> String {
     let (group, mut totals) = (handle(cluster, name), String::new());
     for key in KEYS {
@@ -28,7 +28,7 @@ async fn totals(cluster: &Cluster, name: &str) -> String {
     totals
 }
 
-/// Waits until no resharding is in flight, and the map has this many ranges.
+/// Waits until no resharding is in flight, and the group has this many ranges.
 async fn settles_at(cluster: &Cluster, name: &str, ranges: u32) {
     let client = cluster.client(Default::default()).expect("valid addresses");
     wait::until(&format!("{name} has {ranges} ranges"), async || {

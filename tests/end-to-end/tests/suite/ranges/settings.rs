@@ -1,4 +1,4 @@
-//! Sharded groups where they meet changed limits, quotas, replica counts and the other settings of a group.
+//! Tests of how sharded groups interact with changed limits, quotas, replica counts and other group settings.
 
 use super::*;
 use quorate_client::{Consistency, Outcome};
@@ -89,7 +89,7 @@ async fn writers_are_throttled_when_a_range_has_twice_its_threshold() {
     const VALUE_BYTES: usize = 80_000;
     let cluster = acting(1).await;
     json(&cluster, "tenant create test");
-    // The quota holds up the split, so the range is certain to reach the limit.
+    // The quota blocks the split, so the range is certain to reach the limit.
     json(&cluster, "tenant quota test --groups 1");
     create_kv(&cluster, "flood", &format!("--ordered --split-size {SPLIT_BYTES}B"));
     let value = "x".repeat(VALUE_BYTES);

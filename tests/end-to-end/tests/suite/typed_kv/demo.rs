@@ -72,7 +72,8 @@ fn key(number: usize) -> String {
     format!("item-{number:04}")
 }
 
-/// Draws from a sequence in the middle of the keys, which both splits and merges move.
+/// Allocates numbers until stopped, from a sequence whose key is in the middle of the key space, so that both
+/// splits and merges move it.
 async fn count(kv: Kv, mut stopped: oneshot::Receiver<()>) -> u64 {
     let mut last = 0;
     loop {

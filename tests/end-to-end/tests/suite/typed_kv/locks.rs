@@ -1,3 +1,5 @@
+//! Test cases for the typed lock client: reentry, waiting, lease renewal and lease loss.
+
 use super::{Fixture, HOUR};
 use quorate_client::{
     GroupHandle,
@@ -28,7 +30,7 @@ pub(super) async fn reentry_and_waiting(fixture: &Fixture, group: &GroupHandle) 
     assert_eq!(ada.holder().await.unwrap(), None);
 }
 
-/// Kills the node.
+/// Checks lease renewal and loss. Kills the fixture's node, so it must be the last case.
 pub(super) async fn renewal_and_loss(fixture: &mut Fixture, group: &GroupHandle) {
     let mut lock = Lock::new(group, "renewed", Duration::from_secs(4));
     let guard = lock.try_acquire().await.unwrap().unwrap();
