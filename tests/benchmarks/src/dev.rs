@@ -1,6 +1,6 @@
-//! The time from saving a source file to the first answer of the new code in `quorate dev`.
+//! Measures the time from saving a source file to the first answer of the new code in `quorate dev`.
 //!
-//! All measured work runs in the program that `QUORATE_BINARY` names, so this one may be a debug build.
+//! All measured work runs in the program that `QUORATE_BINARY` names, so this benchmark may be a debug build.
 
 use crate::{
     figures::{percentile, say},
@@ -30,7 +30,7 @@ pub(crate) struct Arguments {
     saves: u16,
 }
 
-/// The total, each of [`PHASES`], and the remainder.
+/// The durations of one save: the total, each of [`PHASES`], and the remainder.
 type Sample = [Duration; 5];
 
 pub(crate) async fn run(arguments: &Arguments) {

@@ -1,4 +1,4 @@
-//! Durations in order, and lines for people.
+//! Statistics and output helpers that the benchmarks share.
 
 use std::time::Duration;
 
@@ -8,13 +8,13 @@ pub(crate) fn line(text: &str) {
     println!("{text}");
 }
 
-/// Tells whoever waits what happens now.
+/// Prints a progress message to stderr.
 #[expect(clippy::print_stderr, reason = "this program speaks to the person who started it")]
 pub(crate) fn say(text: &str) {
     eprintln!("bench: {text}");
 }
 
-/// The duration that so many of a hundred do not exceed; zero when there are none.
+/// Returns the nearest-rank percentile, or zero for an empty slice.
 pub(crate) fn percentile(durations: &[Duration], percent: usize) -> Duration {
     let mut sorted = durations.to_vec();
     sorted.sort_unstable();
@@ -22,27 +22,26 @@ pub(crate) fn percentile(durations: &[Duration], percent: usize) -> Duration {
     sorted.get(rank - 1).copied().unwrap_or_default()
 }
 
-/// How many times the second is in the first.
+/// Returns `numerator / denominator`. A zero denominator is replaced with the smallest positive number.
 pub(crate) fn ratio(of: Duration, to: Duration) -> f64 {
     of.as_secs_f64() / to.as_secs_f64().max(f64::MIN_POSITIVE)
 }
 
-/// In milliseconds.
 pub(crate) fn milliseconds(duration: Duration) -> f64 {
     duration.as_secs_f64() * 1000.0
 }
 
-/// The one in the middle; zero when there are none.
+/// Returns the median, or zero for an empty slice.
 pub(crate) fn median(values: &[f64]) -> f64 {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
     let at = |place: usize| sorted.get(place).copied().unwrap_or_default();
     let last = sorted.len().saturating_sub(1);
-    // Of an even number, two are in the middle.
+    // For an even count, average the two middle values.
     (at(last / 2) + at(last.div_ceil(2))) / 2.0
 }
 
-/// The median, with the least and the most.
+/// Formats the values as `median (min to max)`, with `digits` decimal places.
 pub(crate) fn spread(values: &[f64], digits: usize) -> String {
     let end = |of: fn(f64, f64) -> f64| values.iter().copied().reduce(of).unwrap_or_default();
     let (median, least, most) = (median(values), end(f64::min), end(f64::max));

@@ -1,12 +1,12 @@
-//! Groups by the hundred.
+//! Creates groups in bulk.
 
 use futures::{StreamExt, stream};
 use quorate_client::{Client, CreateGroupRequest};
 
-/// Groups that are being created at a time.
+/// The number of concurrent creation requests.
 const IN_FLIGHT: usize = 32;
 
-/// Creates groups of these names that run this plugin, with a replica on every node.
+/// Creates the named groups, which run `plugin` and have the default placement.
 pub(crate) async fn create(client: &Client, plugin: &str, names: impl IntoIterator<Item = String>) {
     let create = |name: String| async move {
         let request = CreateGroupRequest { name, plugin: plugin.to_owned(), ..CreateGroupRequest::default() };

@@ -1,14 +1,13 @@
-//! A state as large as one likes.
+//! Fills a `kv` group with a state of a given size.
 
 use futures::{StreamExt, stream};
 use quorate_client::Client;
 
-/// The size of a value.
 pub(crate) const VALUE_BYTES: u64 = 256 * 1024;
-/// Commands that are under way while the state is made.
+/// The number of concurrent commands while the state is filled.
 const PUTS_IN_FLIGHT: usize = 8;
 
-/// Has a group that runs the plugin `kv` hold so many bytes.
+/// Writes `bytes` bytes of values to a group that runs the `kv` plugin.
 pub(crate) async fn make(client: &Client, group: &str, bytes: u64) {
     let put = |(key, value): (usize, String)| async move {
         client.submit(group, format!("put key-{key:08} {value}")).await.expect("acknowledged");
@@ -16,12 +15,12 @@ pub(crate) async fn make(client: &Client, group: &str, bytes: u64) {
     stream::iter(values(bytes).enumerate()).map(put).buffer_unordered(PUTS_IN_FLIGHT).collect::<()>().await;
 }
 
-/// The values that such a state has.
+/// Returns the values that `fill` writes for a state of this size.
 pub(crate) fn values(bytes: u64) -> impl Iterator<Item = String> {
     (0..bytes / VALUE_BYTES).map(value)
 }
 
-/// Bytes that do not compress, as letters.
+/// Returns pseudorandom hex digits, seeded by `key`, so that the value compresses poorly.
 fn value(key: u64) -> String {
     let mut number = key.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
     let mut text = String::with_capacity(usize::try_from(VALUE_BYTES).unwrap_or(0));

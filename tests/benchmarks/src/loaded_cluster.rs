@@ -1,4 +1,5 @@
-//! Commands of many callers to one group of a cluster of three nodes.
+//! Runs load from many callers against one `kv` group on three nodes, and measures latency and CPU time per
+//! thread.
 
 use crate::process::{self, Used};
 use futures::{StreamExt, stream::FuturesUnordered};
@@ -14,43 +15,43 @@ use std::{
 
 const GROUP: &str = "bench/pairs";
 const PLUGIN: &str = "bench/kv@1";
-/// What the threads of this program are called.
+/// The name under which this program's own threads are reported.
 const CLIENT: &str = "(client)";
-/// How many keys there are.
+/// The number of distinct keys that the load writes.
 const KEYS: usize = 10_000;
-/// How long a client tries one request.
+/// The client's deadline for one request, including retries.
 const DEADLINE: Duration = Duration::from_secs(60);
-/// Bytes of a pipeline on their way: more than any load here has.
+/// The limit on a pipeline's bytes in flight. It is high enough that no load reaches it.
 const PIPELINE_BYTES_MAX: usize = 256 << 20;
 
 /// How commands are sent.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Callers {
-    /// So many callers, each of which waits for a reply before its next command.
+    /// This many callers, each of which waits for a reply before its next command.
     Waiting(usize),
-    /// One caller with so many commands on their way.
+    /// One caller with this many commands in flight.
     Pipeline(usize),
 }
 
-/// A cluster that runs the plugin `kv`, whose commands are counted.
+/// A cluster with one `kv` group, and the client that puts load on it.
 pub(crate) struct Loaded {
     cluster: Cluster,
     client: Client,
     callers: Callers,
     value: String,
-    /// The next key.
+    /// The index of the last key that the pipeline wrote.
     next: usize,
 }
 
-/// What came of a load.
+/// The measurements of one run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Measured {
     pub(crate) took: Duration,
-    /// How long each command took.
+    /// The latency of each command.
     pub(crate) replies: Vec<Duration>,
-    /// The entries of the log that they are in.
+    /// The number of log entries applied during the run.
     pub(crate) entries: u64,
-    /// What the threads of all nodes did, by name, and under `(client)` those of this program.
+    /// The resource usage of all nodes' threads, by thread name. This program's threads are under `(client)`.
     pub(crate) threads: BTreeMap<String, Used>,
 }
 
@@ -59,7 +60,7 @@ impl Measured {
         self.replies.len() as f64 / self.took.as_secs_f64().max(f64::MIN_POSITIVE)
     }
 
-    /// Processor time of the nodes for each command, in microseconds.
+    /// Returns the nodes' CPU time per command, in microseconds.
     pub(crate) fn nodes_us(&self) -> f64 {
         let nodes = self.threads.iter().filter(|(name, _)| *name != CLIENT);
         let used: Duration = nodes.map(|(_, used)| used.cpu).sum();
@@ -113,7 +114,7 @@ impl Loaded {
         Self { cluster, client, callers, value: "v".repeat(value_bytes), next: 0 }
     }
 
-    /// Loads the group for a while.
+    /// Runs the load for `time`, and returns its measurements.
     pub(crate) async fn run(&mut self, time: Duration) -> Measured {
         let (entries, before, begun) = (self.applied().await, self.threads(), Instant::now());
         let replies = match self.callers {
@@ -180,7 +181,7 @@ impl Loaded {
         times
     }
 
-    /// How far any node has applied the group.
+    /// Returns the group's highest applied index on any node.
     async fn applied(&self) -> u64 {
         let mut applied = 0;
         for address in self.cluster.addresses() {

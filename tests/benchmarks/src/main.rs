@@ -1,9 +1,10 @@
-//! What is measured: `cargo xtask bench load | clients | failover | density | placement | growth | snapshot | backup | threads |
-//! metrics | protection | floor | nacos | neighbour | shares | dev | ranges` and `cargo xtask endurance` on real processes, `machine`
-//! within this one. `cargo xtask dashboard` draws instead.
+//! The benchmark program. `cargo xtask bench load | clients | failover | density | placement | growth |
+//! snapshot | backup | threads | metrics | protection | floor | nacos | neighbour | shares | dev |
+//! ranges` and `cargo xtask endurance` run real node processes, while `machine` runs in this process. `cargo
+//! xtask dashboard` draws a picture for the manual.
 //!
-//! Every figure is a ratio to another of the same run, or stands beside one: absolute times are those of a
-//! machine.
+//! Every result is a ratio to another from the same run, or is printed next to one, because absolute times
+//! depend on the machine.
 
 mod backup;
 mod clients;
@@ -70,7 +71,7 @@ enum Command {
     NeighbourProgram(neighbour::program::Arguments),
     /// Measure how two tenants share saturated nodes
     Shares(shares::Arguments),
-    /// Consume many messages from one queue, and compare the cost of the last with that of the first
+    /// Run the endurance tests: power cuts, a soak test, and all features under random faults
     Endurance(endurance::Arguments),
     /// Add a replica to a group with a large state, and measure the snapshot transfer
     Snapshot(snapshot::Arguments),

@@ -1,4 +1,5 @@
-//! How soon subscribers hear of instances, as clients of Nacos do. A server of Nacos is measured by the same.
+//! Measures the time from registering an instance to its push to subscribers, over the Nacos protocol. It can
+//! also measure a real Nacos server.
 
 use crate::figures::{line, milliseconds, percentile, say};
 use clap::Args;
@@ -11,11 +12,11 @@ use std::{
 };
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
-/// Instances of the load are at ports below this one, those that are measured from here on.
+/// Measured instances use ports from this one up. Preloaded instances use lower ports.
 const FIRST_MEASURED: u16 = 20_000;
-/// Registrations that are on their way at a time before the measurement.
+/// The number of concurrent registrations while preloading.
 const IN_FLIGHT: usize = 64;
-/// How long the last pushes may take.
+/// How long to wait for pushes after the last registration.
 const LAST_PUSHES: Duration = Duration::from_secs(10);
 
 #[derive(Args)]
@@ -50,7 +51,7 @@ fn address(text: &str) -> Result<(String, u16), String> {
         .ok_or_else(|| format!("invalid address {text:?}: expected a value such as 127.0.0.1:8848"))
 }
 
-/// When each measured instance was registered, and after how long subscribers heard of it.
+/// The registration time of each measured instance, and the latency of each push to a subscriber.
 #[derive(Default)]
 struct Measured {
     registered: Mutex<Vec<Instant>>,
@@ -62,7 +63,7 @@ fn service(number: usize) -> String {
 }
 
 impl Measured {
-    /// The port of the next instance to register.
+    /// Records the start of a registration, and returns the new instance's port.
     fn next_port(&self) -> u16 {
         let mut registered = self.registered.lock().expect("nobody panicked");
         registered.push(Instant::now());
@@ -75,7 +76,7 @@ impl Measured {
     }
 }
 
-/// Listens for as long as the server serves.
+/// Receives pushes forever, and records the latency of the first push that contains each measured instance.
 async fn listen(mut client: Client, measured: Arc<Measured>) {
     let mut known = BTreeSet::new();
     loop {
@@ -101,7 +102,7 @@ pub(crate) async fn run(arguments: &Arguments) {
 
     say(&format!("registering {} instances", services * usize::from(instances)));
     let begun = Instant::now();
-    // A client has one entry in each service.
+    // A client can register only one instance per service, so each port needs its own client.
     let mut owners = Vec::new();
     for port in 1..=instances {
         let owner = connect().await;

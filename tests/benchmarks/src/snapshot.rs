@@ -1,8 +1,8 @@
-//! How fast a new replica gets a large state, and how long commands take meanwhile.
+//! Measures how fast a new replica receives a large state, and the latency of commands during the transfer.
 //!
-//! What the machine allows is measured beside it: how long commands take while the same bytes are only
-//! copied, and in each case how long a small synced write of this program's own takes on the same disk, and
-//! how late a thread of its own wakes.
+//! To show the machine's own limits, it also measures command latency during a plain copy of the same bytes.
+//! In each phase, it samples the time of a small synced write on the same disk, and the wake-up delay of a
+//! thread.
 
 pub(crate) mod load;
 
@@ -22,13 +22,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How long a client tries one command.
+/// The client's deadline for one command, including retries.
 const DEADLINE: Duration = Duration::from_secs(60);
-/// How long commands are measured before the replica is added.
+/// How long command latency is measured before the replica is added.
 const BEFORE: Duration = Duration::from_secs(5);
-/// How often the same bytes are copied. The median counts.
+/// The number of timed copies of the same bytes. The median is used.
 const COPIES: usize = 3;
-/// The node that gets the replica.
+/// The node that receives the new replica.
 const NEWCOMER: u64 = 4;
 const MEBIBYTE: u64 = 1024 * 1024;
 
@@ -131,7 +131,7 @@ fn median(mut times: Vec<Duration>) -> Duration {
     times.get(times.len() / 2).copied().unwrap_or_default()
 }
 
-/// The values of the state as a file, on the disk of the cluster.
+/// Writes the state's values to a file and syncs it, as the source for timed copies.
 pub(crate) fn write_original(path: &Path, state_bytes: u64) {
     let mut file = File::create(path).expect("a file of the bench's own");
     for value in large_state::values(state_bytes) {
@@ -140,7 +140,7 @@ pub(crate) fn write_original(path: &Path, state_bytes: u64) {
     file.sync_all().expect("synced");
 }
 
-/// How long it takes to copy this file, with a sync.
+/// Returns the time to copy this file and sync the copy.
 fn copy(from: &Path) -> Duration {
     let to = from.with_extension("copy");
     let begun = Instant::now();

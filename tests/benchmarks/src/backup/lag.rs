@@ -1,4 +1,4 @@
-//! The lag of log archiving, measured by comparing acknowledged commands with `backup list`.
+//! Measures the lag of log archiving, by comparing acknowledged commands with `backup list`.
 
 use super::setup::{GROUP, Setup};
 use crate::figures::say;
@@ -22,7 +22,8 @@ pub(super) struct Lag {
 }
 
 pub(super) async fn measure(setup: &Setup) -> Lag {
-    // A base backup falls into the measurement, because it must not delay the log.
+    // The interval makes a base backup run during the measurement, to check that it does not delay log
+    // archiving.
     let arguments = format!("run archive {GROUP} --continuous --every 15s");
     say(&format!("quorate backup {arguments}"));
     let mut run = setup.spawn(&arguments);
@@ -51,6 +52,6 @@ pub(super) async fn measure(setup: &Setup) -> Lag {
         }
     };
     tokio::join!(write, observe);
-    // The end of a range may be a base.
+    // The last index of a range may be that of a base, which needs no replay.
     Lag { worst, client_bytes: memory::peak_bytes(run.id()), archived_index: archived - 1 }
 }

@@ -1,4 +1,4 @@
-//! The node, its state and the archive, and measured runs of `quorate backup`.
+//! Sets up the node, its state and the archive, and runs and measures `quorate backup`.
 
 use crate::{figures::say, large_state, process};
 use futures::{StreamExt, stream};
@@ -26,7 +26,7 @@ pub(super) enum RateLimit {
     Off,
 }
 
-/// The cost of one command.
+/// The time and memory that one `quorate backup` command used.
 pub(super) struct Usage {
     pub(super) time: Duration,
     /// The largest sampled growth of the node's resident memory.

@@ -1,4 +1,5 @@
-//! The nodes' CPU time per command on two clusters, of which one retains events and is already removing old ones.
+//! Compares the nodes' CPU time per command on two clusters: one without retention, and one that retains
+//! events and is already removing old ones.
 
 use super::{
     Arguments, CALLERS,

@@ -1,4 +1,4 @@
-//! Command latency at a fixed rate, while a watcher on the leader is far behind.
+//! Measures command latency at a fixed rate, while a watcher on the leader is far behind.
 
 use super::{Arguments, CALLERS, order, ratios, retained};
 use crate::{

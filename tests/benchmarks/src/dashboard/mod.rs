@@ -1,4 +1,5 @@
-//! What the dashboard shows while a node dies and comes back, as a picture in the manual.
+//! Renders the manual's picture of the dashboard, from the metrics of a cluster in which a node is killed and
+//! restarted.
 
 mod load;
 mod panels;
@@ -16,7 +17,7 @@ use tokio::time::sleep;
 
 const DASHBOARD: &str = "observability/dashboard.json";
 const PICTURE: &str = "docs/operate/dashboard.svg";
-/// How long there are all nodes, then one less, then all again.
+/// The duration of each phase: all nodes up, one node down, and all nodes up again.
 const PART: Duration = Duration::from_secs(40);
 const KILLED: u64 = 2;
 
@@ -48,7 +49,7 @@ pub(crate) async fn run() {
     line(&format!("wrote {PICTURE} from {DASHBOARD}"));
 }
 
-/// Seconds since the Unix epoch.
+/// Returns the seconds since the Unix epoch.
 fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).expect("it is after 1970").as_secs()
 }

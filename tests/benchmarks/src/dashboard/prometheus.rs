@@ -1,3 +1,5 @@
+//! Runs a local Prometheus server that scrapes a test cluster, and queries it with `promtool`.
+
 use quorate_cluster::Ports;
 use quorate_end_to_end::Cluster;
 use serde_json::Value;
@@ -6,8 +8,8 @@ use std::{
     process::{Child, Command},
 };
 
-/// A Prometheus that asks the nodes of a cluster every second, and is reached on this machine alone. It ends with
-/// this.
+/// A Prometheus process that scrapes the cluster's nodes every second, and listens only on localhost. It is
+/// killed on drop.
 pub(super) struct Prometheus {
     process: Child,
     address: String,
@@ -46,7 +48,8 @@ impl Prometheus {
         Self { process: process.expect("it has run before"), address, _ports: ports }
     }
 
-    /// The series of an expression between two times, in seconds since the Unix epoch: a value for each second.
+    /// Evaluates an expression from `from` to `until`, in seconds since the Unix epoch. Each series has one
+    /// sample per second.
     pub(super) fn query(&self, expression: &str, from: u64, until: u64) -> Result<Vec<Value>, String> {
         let output = program("promtool")
             .args(["query", "--format=json", "range", "--step=1s"])
@@ -63,7 +66,7 @@ impl Prometheus {
 
 impl Drop for Prometheus {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }

@@ -1,3 +1,6 @@
+//! Runs the mixed workload, which checks all features against a model under random faults, for a range of
+//! seeds.
+
 use crate::figures::line;
 use clap::Args;
 use quorate_end_to_end::mixed;

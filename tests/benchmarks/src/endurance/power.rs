@@ -1,9 +1,11 @@
+//! Simulates many power cuts under load, and checks that no acknowledged command is lost.
+
 use crate::figures::{line, say};
 use clap::Args;
 use quorate_end_to_end::power_cuts;
 use std::time::Instant;
 
-/// Cuts between two lines.
+/// The number of power cuts between two progress lines.
 const CUTS_PER_LINE: u64 = 50;
 
 #[derive(Args)]
@@ -17,7 +19,7 @@ pub(super) struct Arguments {
     seed: u64,
 }
 
-/// False when the power cannot be cut here.
+/// Returns `false` if this machine cannot simulate power cuts.
 pub(super) async fn run(arguments: &Arguments) -> bool {
     for (nodes, cuts) in [(1, arguments.cuts.div_ceil(2)), (3, arguments.cuts / 2)] {
         let begun = Instant::now();

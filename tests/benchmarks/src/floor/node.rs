@@ -1,7 +1,9 @@
-//! The three processes. Each writes what it gets over zeros in a file, as a node does, and syncs it. The leader sends
-//! it to the others first, and answers when one of them has done so, too: then it is on two disks of three.
+//! The three baseline processes. Each writes a received message into a zero-filled file, as a real node does,
+//! and syncs it. The leader first forwards the message to the followers, and replies once one of them has
+//! synced it too, so that it is on two of three disks.
 //!
-//! Followers answer by datagrams: the leader waits for whichever comes first, with one call.
+//! Followers acknowledge over UDP, so that the leader can wait for the first acknowledgment with a single
+//! call.
 
 use crate::figures::line;
 use clap::Args;
@@ -16,9 +18,10 @@ use std::{
 };
 use tempfile::TempDir;
 
-/// How long a message may be on its way on this machine.
+/// How long the leader waits for a follower's acknowledgment.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// The zeros of a file, which is written from its beginning again when they are used up, and the pieces in which they are.
+/// The size of the zero-filled file, and of the writes that fill it. Writing wraps around at the end of the
+/// file.
 const FILE_BYTES: usize = 8 << 20;
 const PIECE_BYTES: usize = 16 << 10;
 
@@ -32,7 +35,7 @@ pub(crate) struct NodeArguments {
     follower: Vec<SocketAddr>,
 }
 
-/// Takes messages of one connection until that ends.
+/// Runs a baseline process, which serves a single connection until it closes.
 pub(crate) fn node(arguments: &NodeArguments) {
     let mut file = File::create(&arguments.file).expect("a file of the bench's own");
     (0..FILE_BYTES / PIECE_BYTES).try_for_each(|_| file.write_all(&[0; PIECE_BYTES])).expect("room");
@@ -63,7 +66,7 @@ pub(crate) fn node(arguments: &NodeArguments) {
             continue;
         }
         let mut number = [0; 8];
-        // The slower follower's answers to earlier messages come, too.
+        // Skip the slower follower's acknowledgments of earlier messages.
         while u64::from_le_bytes(number) != header.number {
             acknowledged.recv(&mut number).expect("a follower that answers");
         }
@@ -77,11 +80,11 @@ fn connect(address: &SocketAddr) -> TcpStream {
     stream
 }
 
-/// What stands before a message.
+/// The header that follows the length prefix of each message.
 #[derive(Clone, Copy)]
 struct Header {
     number: u64,
-    /// The port of the leader.
+    /// The leader's UDP port, to which followers send acknowledgments.
     answer_to: u16,
 }
 
@@ -91,7 +94,7 @@ fn write(to: &mut TcpStream, header: Header, message: &[u8]) {
     to.write_all(&[&head.concat(), message].concat()).expect("the process runs");
 }
 
-/// None at the end of the connection.
+/// Reads one message into `message`, and returns its header. Returns `None` when the connection closes.
 fn read(from: &mut TcpStream, message: &mut Vec<u8>) -> Option<Header> {
     let (mut bytes, mut number, mut answer_to) = ([0; 4], [0; 8], [0; 2]);
     from.read_exact(&mut bytes).ok()?;
@@ -102,7 +105,8 @@ fn read(from: &mut TcpStream, message: &mut Vec<u8>) -> Option<Header> {
     Some(Header { number: u64::from_le_bytes(number), answer_to: u16::from_le_bytes(answer_to) })
 }
 
-/// The processes, the leader last. They end with their connections, which end with this program.
+/// The three processes, with the leader last. Each exits when its connection closes, so none outlives this
+/// program.
 pub(super) struct Nodes {
     nodes: Vec<(Child, SocketAddr)>,
     _folder: TempDir,
@@ -140,7 +144,7 @@ impl Nodes {
 impl Drop for Nodes {
     fn drop(&mut self) {
         for (node, _) in &mut self.nodes {
-            // It may have ended by itself.
+            // The process may have exited already.
             let _ = node.kill();
             let _ = node.wait();
         }

@@ -1,7 +1,7 @@
-//! How many commands a second a cluster takes, and how much memory the node that leads holds, while one thing
-//! grows tenfold again and again and the others stay: a table, and a picture in the manual.
+//! Measures a cluster's throughput and its leader's memory while one parameter at a time grows in steps of
+//! ten. Prints tables, and draws the manual's picture.
 //!
-//! Each setting has a cluster of its own: a node keeps memory that it needed before.
+//! Each setting gets a new cluster, because a node keeps memory that it needed earlier.
 
 mod dimension;
 mod picture;
@@ -21,13 +21,14 @@ use std::{env, fs, path::Path, process::ExitCode, time::Duration};
 use tokio::time::sleep;
 
 const PICTURE: &str = "docs/growth.svg";
-/// Nodes are idle that together use no more processor time in a second. They have so long to become so.
+/// The nodes count as idle when together they use at most this much CPU time per second.
+/// `SETTLING_SECONDS_MAX` limits the wait for that.
 const IDLE_TIME_MAX: Duration = Duration::from_millis(50);
 const SETTLING_SECONDS_MAX: u32 = 900;
-/// The time of a round that the curves leave out.
+/// The duration of the warm-up round, which is not plotted.
 const WARM_UP: Duration = Duration::from_secs(1);
-/// How much of the disk a node may take, in states: it has one, a snapshot that is being written, the snapshots before
-/// that one, and the log since those.
+/// A node's disk usage as a multiple of the state size: the state, a snapshot being written, the earlier
+/// snapshots, and the log since those.
 const STATES_ON_DISK: u64 = 4;
 
 #[derive(Args)]
@@ -44,17 +45,17 @@ pub(crate) struct Arguments {
     largest_state: Option<u64>,
 }
 
-/// What came of a setting.
+/// The measurements of one setting.
 struct Figures {
-    /// Commands in the first round, right after the state was filled.
+    /// Commands per second in the warm-up round, right after the state was filled.
     at_first: f64,
-    /// Commands, in each round.
+    /// Commands per second, in each round.
     per_second: Vec<f64>,
-    /// Commands in an entry of the log, in each round.
+    /// Commands per log entry, in each round.
     per_entry: Vec<f64>,
-    /// Memory of the node that leads, at the end of each round.
+    /// The leader's resident memory at the end of each round.
     resident_bytes: Vec<f64>,
-    /// The most that it held since its start.
+    /// The leader's peak resident memory since it started.
     peak_bytes: f64,
 }
 
@@ -71,7 +72,7 @@ pub(crate) async fn run(arguments: &Arguments) -> ExitCode {
         for setting in &dimension.settings {
             say(&format!("{}: {}", dimension.title, dimension.written(setting)));
             figures.push(measure(setting, arguments).await);
-            // What one cluster wrote must not slow the next.
+            // Flush dirty pages, so that one cluster's writes do not slow down the next.
             sync();
         }
         print(&dimension, &figures);
@@ -83,7 +84,7 @@ pub(crate) async fn run(arguments: &Arguments) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Says what to do when the largest state does not fit on the disk where clusters are.
+/// Returns an error with a remedy if the largest state does not fit in the temporary directory.
 fn check_room(dimensions: &[Dimension]) -> Result<(), String> {
     let settings = dimensions.iter().flat_map(|dimension| &dimension.settings);
     let states = settings.map(|setting| setting.nodes * setting.state_bytes);
@@ -108,7 +109,7 @@ async fn measure(setting: &Setting, arguments: &Arguments) -> Figures {
     let shape = Shape { clients: 1, groups: setting.groups, value_bytes: setting.value_bytes };
     let (cluster, mut subject) =
         load::start_with(&shape, Settings { nodes: setting.nodes, ..Settings::default() }).await;
-    // Commands write the same keys over and over: the state does not grow with them.
+    // Each caller overwrites a single key, so that the load does not grow the state.
     subject.keys = 1;
     let first = &subject.groups[0];
     large_state::make(&subject.clients[0], first, setting.state_bytes).await;
@@ -137,7 +138,7 @@ async fn measure(setting: &Setting, arguments: &Arguments) -> Figures {
     }
 }
 
-/// Waits until these nodes have done the compactions and snapshots that filling a state as fast as possible has left.
+/// Waits until these processes have finished the compactions and snapshots that filling the state caused.
 async fn settle(nodes: &[u32]) {
     let used = || nodes.iter().map(|node| process::cpu_time(*node)).sum::<Duration>();
     for _ in 0..SETTLING_SECONDS_MAX {

@@ -1,3 +1,5 @@
+//! Runs one round of closed-loop or open-loop load, and measures its throughput, latency and CPU time.
+
 use crate::process;
 use hdrhistogram::Histogram;
 use quorate_client::{Client, ClientConfig, Outcome};
@@ -8,17 +10,17 @@ use std::{
 };
 use tokio::task::JoinSet;
 
-/// Digits of a latency that are kept.
+/// The significant digits of the latency histogram.
 const DIGITS: u8 = 3;
-/// How often commands of an open loop are submitted that are due.
+/// The interval at which an open loop submits the commands that are due.
 const TICK: Duration = Duration::from_millis(1);
 
-/// How commands come.
+/// How load is generated.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Loop {
-    /// From so many callers, each of which waits for its answer.
+    /// Each caller waits for a reply before its next command.
     Closed { callers: usize },
-    /// So many a second, whether or not others are answered.
+    /// `rate` commands per second are submitted, without waiting for replies.
     Open { rate: u32 },
 }
 
@@ -32,31 +34,31 @@ impl fmt::Display for Loop {
     }
 }
 
-/// What is measured.
+/// The system under test: the clients, groups and nodes that a round uses.
 pub(crate) struct Subject {
     pub(crate) clients: Vec<Client>,
     pub(crate) groups: Vec<String>,
-    /// Keys that each caller writes, one after the other.
+    /// The number of keys that each caller cycles through.
     pub(crate) keys: u64,
     pub(crate) value: String,
-    /// The processes of the nodes.
+    /// The nodes' process IDs.
     pub(crate) nodes: Vec<u32>,
 }
 
-/// The figures of a round.
+/// The results of one round.
 pub(crate) struct Round {
     pub(crate) per_second: f64,
     pub(crate) p50: Duration,
     pub(crate) p99: Duration,
-    /// Processor time of a command, in microseconds.
+    /// CPU time per command, in microseconds.
     pub(crate) client_us: f64,
     pub(crate) nodes_us: f64,
-    /// Commands in an entry of the log.
+    /// Commands per log entry.
     pub(crate) per_entry: f64,
 }
 
 impl Round {
-    /// The round that these parts of the same length make up. Its reply times are the means of theirs.
+    /// Combines parts of equal duration into one round. Its latency percentiles are the means of theirs.
     pub(crate) fn of_parts(parts: &[Self]) -> Self {
         let count = parts.len() as f64;
         let sum = |of: &dyn Fn(&Self) -> f64| parts.iter().map(of).sum::<f64>();
@@ -72,10 +74,10 @@ impl Round {
     }
 }
 
-/// What callers were told.
+/// The latencies and log indexes of acknowledged commands.
 struct Told {
     microseconds: Histogram<u64>,
-    /// The first and the last index of each group.
+    /// The lowest and highest log index seen in each group.
     entries: BTreeMap<String, (u64, u64)>,
 }
 
@@ -151,7 +153,7 @@ impl Subject {
         all(running).await
     }
 
-    /// A command that is late because others take long counts from when it was due.
+    /// Measures each command's latency from the time it was due, which avoids coordinated omission.
     async fn open(&self, clients: &[Client], rate: u32, time: Duration) -> Told {
         let (begun, mut running) = (Instant::now(), JoinSet::new());
         let mut told = Told::new();

@@ -1,4 +1,5 @@
-//! The cost of counted call depth: the same commands on execution versions 1 and 2, in every language.
+//! Measures the cost of counting call depth, by running the same commands on execution versions 1 and 2 in
+//! every language.
 
 use super::{
     component, config,
@@ -17,7 +18,7 @@ use std::time::Duration;
 /// The examples that exist in every language, a memory machine and a store machine, with a command for each.
 const WORKLOADS: [(&str, &str); 2] = [("balance", "add 1"), ("dictionary", "put colour green")];
 const COMMANDS_PER_ENTRY: usize = 100;
-/// The versions alternate after every entry, so that both meet the same noise.
+/// The versions alternate after every entry, so that noise affects both equally.
 const ENTRIES_PER_ROUND: u32 = 20;
 const GOAL: Goal = Goal::RatioAtMost(1.1);
 

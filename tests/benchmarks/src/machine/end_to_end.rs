@@ -1,5 +1,5 @@
-//! Commands from a client through a group of one node, with its log on disk: one node runs the component,
-//! another one the same logic as native code.
+//! Measures throughput from a client through a one-node group with its log on disk. One node runs the
+//! component, and another runs the same logic as native code.
 
 use super::{Subject, Subjects, driver::commands};
 use crate::table::{Goal, Table};
@@ -17,20 +17,20 @@ use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// Commands on their way at a time.
+/// The number of commands in flight.
 const IN_FLIGHT: usize = 512;
 const COMMAND_BYTES: usize = 64;
-/// How long a client tries one request.
+/// The client's deadline for one request, including retries.
 const DEADLINE: Duration = Duration::from_secs(60);
 const PATIENCE: Duration = Duration::from_secs(10);
-/// For so many rounds of one measurement elsewhere there are two: what a busy machine does to one hardly
-/// touches the median.
+/// This measurement runs twice as many rounds as the others, so that a disturbed round hardly affects the
+/// median.
 const ROUNDS_PER_ROUND: usize = 2;
 const ROUNDS_MAX: usize = 40;
-/// The first rounds, in which the nodes warm up, do not count.
+/// The initial rounds, which are not counted.
 const ROUNDS_FIRST: usize = 2;
 
-/// Runs native code in the place of the plugins.
+/// Loads native code in place of each plugin, by digest.
 struct NativeLoader(Vec<(PluginDigest, Arc<dyn Plugin>)>);
 
 impl PluginLoader for NativeLoader {
@@ -41,7 +41,7 @@ impl PluginLoader for NativeLoader {
     }
 }
 
-/// A node in this process, served on a port.
+/// An in-process node that serves the API on a local port, with a client for it.
 struct Served {
     client: Client,
     stop: CancellationToken,
@@ -78,7 +78,7 @@ impl Served {
         self.client.create_group(request).await.expect("a group");
     }
 
-    /// Commands that are answered in a second.
+    /// Pipelines commands for `time`, and returns the replies per second.
     async fn throughput(&self, subject: &Subject, time: Duration) -> f64 {
         let commands = commands(1_000, COMMAND_BYTES);
         let mut next = commands.iter().cycle();
@@ -114,7 +114,7 @@ impl Served {
     }
 }
 
-/// Of its plugin and its group.
+/// Returns the name of the subject's plugin and group.
 fn name(subject: &Subject) -> String {
     format!("bench/{}", subject.name.replace(' ', "-"))
 }
@@ -139,7 +139,7 @@ pub(super) async fn measure(subjects: &Subjects, rounds: u32, load_ms: u64) -> T
         let mut best = [0.0_f64; 2];
         for number in 0..ROUNDS_FIRST + (rounds as usize * ROUNDS_PER_ROUND).clamp(1, ROUNDS_MAX) {
             let mut round = [0.0; 2];
-            // In turns, each first as often as the other.
+            // Alternate which node goes first.
             for turn in 0..2 {
                 let which = (number + turn) % 2;
                 round[which] = nodes[which].throughput(subject, Duration::from_millis(load_ms)).await;

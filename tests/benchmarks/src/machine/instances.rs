@@ -1,4 +1,4 @@
-//! What instances and compiled code cost.
+//! Measures instantiation, recovery from a trap, compilation, and loading compiled code.
 
 use super::{
     Subject, Subjects, component, config_with_cache,
@@ -9,9 +9,9 @@ use quorate_machine::{CodeOrigin, Engine};
 use quorate_replica::ports::{GroupLimits, Outcome, Plugin};
 use std::time::{Duration, Instant};
 
-/// Instances that are made in a round.
+/// The number of instances created per round.
 const INSTANCES: u32 = 500;
-/// Commands that a memory machine does again after a trap.
+/// The number of commands since the checkpoint, which a memory machine replays after a trap.
 const BEHIND_CHECKPOINT: usize = 1_000;
 
 pub(super) fn measure(subjects: &Subjects, rounds: u32) -> Table {
@@ -52,8 +52,8 @@ fn fresh(subject: &Subject) -> Duration {
     begun.elapsed() / INSTANCES
 }
 
-/// What it takes until the command behind one that traps is answered: a memory machine is made again from its
-/// checkpoint.
+/// Returns the time to apply a trapping command and the next command. For a memory machine, this includes the
+/// rebuild from its checkpoint.
 fn trap_and_next(subject: &Subject, behind_checkpoint: usize) -> Duration {
     let mut driver = Driver::new(subject.component.clone());
     driver.apply(quorate_replica::EntryBody::Checkpoint { time_ms: 1_000 });
@@ -68,7 +68,7 @@ fn trap_and_next(subject: &Subject, behind_checkpoint: usize) -> Duration {
     took
 }
 
-/// How long compiling a component takes, and loading what was compiled of it.
+/// Returns the best times to compile a component, and to load it from the code cache.
 pub(super) fn compile_and_load(bytes: &[u8], rounds: u32) -> (Duration, Duration) {
     let (mut compiled, mut loaded) = (Duration::MAX, Duration::MAX);
     for _ in 0..rounds {

@@ -1,4 +1,5 @@
-//! What it costs that a machine is a plugin: the same logic as a component and as native code, side by side.
+//! Measures the overhead of running a state machine as a plugin, by comparing the same logic as a component
+//! and as native code.
 
 mod calls;
 mod depth;
@@ -23,7 +24,7 @@ use quorate_replica::ports::Plugin;
 use quorate_types::{ExecutionVersion, MachineKind};
 use std::{fs, sync::Arc};
 
-/// Instances that the engines of this program have room for.
+/// The instance pool size of this program's engines.
 const INSTANCES: u32 = 64;
 
 #[derive(Args)]
@@ -53,7 +54,7 @@ enum Part {
     EndToEnd,
 }
 
-/// The plugins, each as a component and as native code.
+/// The plugins under test, each as a component and as native code.
 struct Subjects {
     memory: Subject,
     store: Subject,
@@ -61,7 +62,7 @@ struct Subjects {
 }
 
 struct Subject {
-    /// What tables call it.
+    /// The label in result tables.
     name: &'static str,
     kind: MachineKind,
     bytes: Vec<u8>,
@@ -87,7 +88,7 @@ fn config() -> EngineConfig {
     EngineConfig { instances_max: INSTANCES, ..EngineConfig::default() }
 }
 
-/// As [`config`], with code kept in this folder.
+/// Like [`config`], but caches compiled code in this directory.
 fn config_with_cache(folder: &std::path::Path) -> EngineConfig {
     EngineConfig { code_cache: Some(CodeCacheConfig::shared(folder)), ..config() }
 }
@@ -106,7 +107,7 @@ pub(crate) async fn run(arguments: &Arguments) {
     let wanted = |part| arguments.only.is_none_or(|only| only == part);
     let mut missed = 0;
     let mut print = |table: Table| missed += table.print();
-    // As on a node's apply threads, which have room for a plugin's stack.
+    // Run on a stack that is large enough for a plugin, as a node's apply threads do.
     on_plugin_stack(|| {
         if wanted(Part::Calls) {
             say("commands");

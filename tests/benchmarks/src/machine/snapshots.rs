@@ -1,4 +1,4 @@
-//! Saving and loading a large state.
+//! Measures how fast a memory machine saves and loads a large state.
 
 use super::{Subjects, driver::group};
 use crate::table::Table;
@@ -15,7 +15,7 @@ use std::{
 };
 
 const MEBIBYTE: usize = 1 << 20;
-/// Larger states take long, and vary little.
+/// Limits the rounds, because large states are slow to measure and their results vary little.
 const ROUNDS_MAX: u32 = 5;
 
 pub(super) fn measure(subjects: &Subjects, mebibytes: usize, rounds: u32) -> Table {
@@ -36,7 +36,7 @@ pub(super) fn measure(subjects: &Subjects, mebibytes: usize, rounds: u32) -> Tab
     table
 }
 
-/// The best of saving, and the best of loading.
+/// Returns the best save time and the best load time.
 fn best(plugin: &dyn Plugin, mebibytes: usize, value_bytes: usize, rounds: u32) -> (Duration, Duration) {
     let limits = GroupLimits { memory_bytes_max: 1 << 30, ..GroupLimits::default() };
     let at = Position { index: 10, ..Position::default() };

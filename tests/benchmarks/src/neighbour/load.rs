@@ -1,3 +1,5 @@
+//! The workloads that the noisy neighbor can run.
+
 use clap::ValueEnum;
 use std::fmt;
 

@@ -1,5 +1,5 @@
-//! A program that is no node, and uses as much of the machine as the nodes do for a busy tenant: what a neighbour
-//! feels of that, no node can spare it.
+//! A control process that uses as much CPU and disk as the nodes do for the noisy neighbor. Its effect on the
+//! measured tenant is a lower bound, which no scheduling within a node can avoid.
 
 use crate::process::{cpu_time, written_bytes};
 use clap::Args;
@@ -14,11 +14,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The series that counts how often a node has synced its log.
+/// The metric series that counts a node's log syncs.
 const SYNCS: &str = "quorate_hop_duration_seconds_count{hop=\"disk\"}";
-/// The file is written anew from there on.
+/// The file size at which writing wraps around to the start.
 const FILE_BYTES_MAX: u64 = 256 << 20;
-/// How often the processor is used and let go.
+/// The period of the cycle of spinning and sleeping.
 const PERIOD: Duration = Duration::from_millis(5);
 
 #[derive(Args)]
@@ -37,7 +37,7 @@ pub(crate) struct Arguments {
     bytes: usize,
 }
 
-/// What all nodes of a cluster have used since they were started.
+/// The cumulative resource usage of all nodes of a cluster since they started.
 pub(super) struct Used {
     at: Instant,
     cpu: Duration,
@@ -45,7 +45,7 @@ pub(super) struct Used {
     bytes: u64,
 }
 
-/// What they use in a second.
+/// Resource usage per second.
 #[derive(Clone, Copy)]
 pub(super) struct Rate {
     cores: f64,
@@ -70,7 +70,7 @@ impl Used {
         }
     }
 
-    /// What was used in a second since then.
+    /// Returns the usage per second between `before` and this sample.
     pub(super) fn since(&self, before: &Self) -> Rate {
         let seconds = (self.at - before.at).as_secs_f64();
         Rate {
@@ -82,7 +82,7 @@ impl Used {
 }
 
 impl Rate {
-    /// What is used beyond this.
+    /// Returns the usage in excess of `baseline`, clamped at zero.
     pub(super) fn beyond(self, quiet: Self) -> Self {
         Self {
             cores: (self.cores - quiet.cores).max(0.0),
@@ -91,10 +91,10 @@ impl Rate {
         }
     }
 
-    /// Starts as many programs as there are nodes, which use that together.
+    /// Spawns one process per node. Together they consume resources at this rate.
     pub(super) fn use_as_much(self, cluster: &Cluster) -> Vec<Child> {
         let nodes = cluster.nodes().len();
-        // One that syncs nothing writes little, too.
+        // Sync at least once per second. Nodes that never sync write little anyway.
         let syncs = (self.syncs / nodes as f64).max(1.0);
         let bytes = self.bytes / nodes as f64 / syncs;
         let start = |number: usize| {
@@ -109,7 +109,7 @@ impl Rate {
     }
 }
 
-/// Uses so much until it is killed.
+/// Consumes CPU and disk at the given rates until the process is killed.
 pub(crate) fn run(arguments: &Arguments) {
     let cores = arguments.cores;
     thread::spawn(move || {

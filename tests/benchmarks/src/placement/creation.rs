@@ -1,4 +1,5 @@
-//! Creating many groups as `bench density` does, and the cost of the driver's reports once they hibernate.
+//! Measures the creation of many groups, as `bench density` does, and the cost of the driver's reports once
+//! they hibernate.
 
 use super::{Arguments, Goals};
 use crate::{

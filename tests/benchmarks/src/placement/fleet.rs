@@ -1,4 +1,5 @@
-//! Six nodes with an acting driver and many groups, and a spare node that is not started yet.
+//! A test cluster of six nodes with an active placement driver and many groups, and a spare node that is not
+//! started yet.
 
 use super::{Arguments, load::Load};
 use crate::{figures::say, groups};
@@ -73,7 +74,7 @@ impl Fleet {
         load
     }
 
-    /// The time in which the load sends one command to each group.
+    /// Returns the time in which the load sends one command to each group.
     pub(super) fn round(&self) -> Duration {
         Duration::from_secs_f64(self.names.len() as f64 / f64::from(self.rate))
     }

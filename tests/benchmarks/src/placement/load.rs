@@ -15,7 +15,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// The groups that are verified at a time.
+/// The number of groups that are verified concurrently.
 const READS_IN_FLIGHT: usize = 64;
 
 /// A command that appends its number to a value.
@@ -82,7 +82,7 @@ async fn send(
     commands.join_all().await
 }
 
-/// The numbers of the commands in a group's state. Empty if it cannot be read.
+/// Returns the numbers of the commands in a group's state, or an empty set if it cannot be read.
 async fn stored(client: &Client, name: &str, key: &str) -> BTreeSet<usize> {
     let queried = client.query(name, format!("get {key}"), Consistency::Linearizable).await;
     let Ok(quorate_client::Outcome::Reply(value)) = queried.map(|queried| queried.outcome) else {

@@ -1,4 +1,4 @@
-//! The planner on the simulator's model of a large cluster, and on one of a tenth of the size.
+//! Times the planner on the simulator's model of a large cluster, and on a model a tenth of that size.
 
 use super::{Arguments, Goals};
 use crate::figures::{line, milliseconds, ratio};

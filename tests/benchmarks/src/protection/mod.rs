@@ -1,7 +1,7 @@
-//! What protects commands, and how much of their processor time it takes: TLS, checks of rights and fair queues.
+//! Measures the CPU overhead per command of TLS, authorization and fair queuing.
 //!
-//! A cluster over TLS takes turns with one without, and a cluster that asks for tokens with one that is open to
-//! everybody. Nodes always have fair queues: such a queue takes turns with a plain one in this process.
+//! A cluster with TLS alternates with one without, and a cluster that requires tokens alternates with an open
+//! one. Nodes always use fair queuing, so a fair queue is compared with a plain queue inside this process.
 
 mod queues;
 mod tokens;
@@ -13,14 +13,14 @@ use crate::{
 use clap::{Args, value_parser};
 use std::time::Duration;
 
-/// What TLS may add to the nodes' processor time of a command, in percent.
+/// The goal for the overhead of TLS on the nodes' CPU time per command, in percent.
 const TLS_PERCENT_MAX: u32 = 10;
-/// The same for checks of rights.
+/// The goal for the overhead of authorization, in percent.
 const RIGHTS_PERCENT_MAX: u32 = 2;
-/// The same for fair queues.
+/// The goal for the overhead of fair queuing, in percent.
 const QUEUES_PERCENT_MAX: u32 = 2;
-/// The clusters change places so often in a second of a round: a machine's speed changes by more than is to be measured
-/// from one second to the next.
+/// How often per second of a round the clusters alternate. From one second to the next, a machine's speed
+/// varies by more than the measured effect.
 const TURNS_PER_SECOND: u16 = 5;
 
 #[derive(Args)]
@@ -59,8 +59,8 @@ async fn tls(arguments: &Arguments) {
     report("TLS adds", &rounds, TLS_PERCENT_MAX);
 }
 
-/// Returns the processor time that a node of the open cluster used for a command, on average of all nodes, in
-/// microseconds: in each round.
+/// Measures the overhead of authorization. Returns, for each round, the open cluster's mean CPU time per
+/// command per node, in microseconds.
 async fn rights(arguments: &Arguments) -> Vec<f64> {
     say("starting three nodes without authentication, and three with it");
     let (_open_cluster, open) = load::start(&arguments.shape, false).await;
@@ -91,7 +91,7 @@ impl Arguments {
     }
 }
 
-/// Says by how much the processor time of a command is more on the second side than on the first.
+/// Prints the percentage by which the second side's CPU time per command exceeds the first side's.
 fn report(what: &str, rounds: &[Vec<Round>; 2], percent_max: u32) {
     let added = |of: fn(&Round) -> f64| {
         let percent = load::ratios(rounds, of).into_iter().map(|ratio| (ratio - 1.0) * 100.0);
@@ -105,8 +105,8 @@ fn report(what: &str, rounds: &[Vec<Round>; 2], percent_max: u32) {
     ));
 }
 
-/// Says what part of a command's processor time fair queues are, given that time on one node in some rounds. Each
-/// command counts as a turn of its own on every node, though those of an entry have one together.
+/// Prints the overhead of fair queuing relative to `node_us`, one node's CPU time per command in each round.
+/// This is an upper bound: it counts one queue item per command, although the commands of an entry share one.
 fn fair_queues(node_us: &[f64]) {
     say("comparing a fair queue with a plain one");
     let added_us: Vec<f64> = node_us.iter().map(|_| queues::added_us()).collect();

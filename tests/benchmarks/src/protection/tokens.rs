@@ -1,15 +1,15 @@
-//! A cluster that asks for tokens, and clients that show one.
+//! Enables token authentication on a benchmark cluster and its clients.
 
 use quorate_client::{Client, ClientConfig, CreateTokenRequest, SecurityStep, TokenRole};
 use quorate_end_to_end::{Cluster, wait};
 use std::time::Duration;
 
-/// How long a client tries one request.
+/// The client's deadline for one request, including retries.
 const DEADLINE: Duration = Duration::from_secs(60);
-/// Whose the groups are that commands go to.
+/// The tenant that owns the benchmark's groups.
 const TENANT: &str = "test";
 
-/// Has every node refuse whoever shows no token, and these clients show one that may submit commands.
+/// Makes every node require tokens, and gives `clients` a token that may submit commands.
 pub(super) async fn ask_for_tokens(cluster: &Cluster, clients: &[Client]) {
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
     let admin = cluster.client(config).expect("addresses");
@@ -18,7 +18,7 @@ pub(super) async fn ask_for_tokens(cluster: &Cluster, clients: &[Client]) {
     for client in clients {
         client.replace_token(&writer).expect("a token");
     }
-    // Who shows no token may not have others asked for one.
+    // Only an authenticated client may enable authentication.
     let own = token(&admin, "", TokenRole::Admin).await;
     admin.replace_token(&own).expect("a token");
     admin.set_security(SecurityStep::Required).await.expect("all nodes can be asked for it");
@@ -34,7 +34,7 @@ pub(super) async fn ask_for_tokens(cluster: &Cluster, clients: &[Client]) {
     }
 }
 
-/// Makes a token of a tenant, or of the cluster if none is named. Returns its text.
+/// Creates a token for `tenant`, or for the whole cluster if `tenant` is empty. Returns its secret.
 async fn token(admin: &Client, tenant: &str, role: TokenRole) -> String {
     let request = CreateTokenRequest {
         name: "bench".to_owned(),

@@ -1,4 +1,5 @@
-//! The CPU time of routed and unrouted commands, in turns so short that all variants meet the same machine speed.
+//! Compares the CPU time of routed and unrouted commands. The variants alternate in turns so short that
+//! changes in machine speed affect all equally.
 
 use super::{Arguments, Nodes, fixed, key, put};
 use crate::{

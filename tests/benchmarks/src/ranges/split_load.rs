@@ -1,4 +1,4 @@
-//! The data of the split, and callers that check every value that they read.
+//! Generates the data of the split benchmark, and runs callers that verify every value that they read.
 
 use super::key;
 use crate::figures::say;
@@ -27,7 +27,7 @@ fn mix(first: u64, second: u64) -> u64 {
     BuildHasherDefault::<DefaultHasher>::new().hash_one((first, second))
 }
 
-/// A pseudorandom value with 7 bits of entropy per byte, which needs no quoting.
+/// Returns a pseudorandom value with 7 bits of entropy per byte, which needs no quoting.
 fn value(number: u64, version: u64) -> Vec<u8> {
     let (mut state, mut value) = (mix(number, version) | 1, Vec::with_capacity(VALUE_BYTES));
     while value.len() < VALUE_BYTES {

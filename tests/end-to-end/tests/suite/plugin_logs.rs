@@ -1,4 +1,4 @@
-//! What plugins log.
+//! Tests of the log output of plugins.
 
 use quorate_end_to_end::{Cluster, Settings, binary, component, quorate, wait};
 use std::{
@@ -15,7 +15,7 @@ async fn lines_past_so_many_a_second_are_dropped_told_and_counted() {
     cluster.reply("loud", "log 60").await;
     let described = cluster.quorate(&["group", "describe", "test/loud", "--output", "json"]).json();
     let dropped = described["replicas"][0]["log_lines_dropped"].as_u64().expect("a number");
-    // Ten lines at once, and one for each second that has passed.
+    // The limit allows a burst of ten lines, plus one for each elapsed second.
     assert!((1..60).contains(&dropped), "{described}");
     for line in ["log rate limit of 1 lines per second", "line 0 tenant=test group=test/loud index="] {
         cluster.has_logged(1, line).await;
@@ -36,19 +36,19 @@ async fn what_a_plugin_says_while_it_is_saved_is_in_the_log() {
     cluster.has_logged(1, &format!("{WORDS} tenant=test group=test/shut index=")).await;
 }
 
-/// A node of `quorate dev`, killed with the test.
+/// A `quorate dev` process, which is killed on drop.
 struct Dev(Child);
 
 impl Drop for Dev {
     fn drop(&mut self) {
-        // The test is over, well or not.
+        // The process may have exited already, and a drop must not panic.
         let _ = self.0.kill().and_then(|()| self.0.wait());
     }
 }
 
 #[tokio::test]
 async fn whoever_develops_a_plugin_reads_its_words_in_the_terminal_and_in_the_answer() {
-    // For an address that nobody else has.
+    // The cluster is never started. It only reserves an unused address.
     let cluster = Cluster::prepare(&Settings { nodes: 1, ..Settings::default() });
     let (address, terminal) = (cluster.node(1).address(), cluster.folder().join("terminal"));
     let mut dev = Command::new(binary());

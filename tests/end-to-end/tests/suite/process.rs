@@ -1,5 +1,4 @@
-//! The process of a node and the system around it: its outputs, its input, signals, and what it may have of
-//! the machine.
+//! Tests of a node as an OS process: standard streams, signals and resource limits.
 
 use quorate_end_to_end::{Cluster, Settings, binary, component, damage, memory, wait};
 use quorate_proto::v1::{NodeStatusRequest, nodes_client::NodesClient};
@@ -11,24 +10,24 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How long a node may take to end that has nothing to do: less than the ten seconds after which it is cut
-/// off.
+/// The time that an idle node may take to exit. It is less than the ten seconds after which shutdown is
+/// forced.
 const END_MAX: Duration = Duration::from_secs(8);
 
-/// A node that is started by a test itself, and killed with it.
+/// A node process that the test spawns itself. It is killed on drop.
 struct Started {
     cluster: Cluster,
     process: Child,
 }
 
 impl Started {
-    /// The node of a cluster of one, run as this says, by a shell: `{quorate}` stands for the binary,
-    /// `{serve}` for its arguments.
+    /// Starts a single-node cluster by running `line` in a shell. In `line`, `{quorate}` stands for the
+    /// binary, and `{serve}` for its arguments.
     fn by(line: &str, input: Stdio, errors: Stdio) -> Self {
         Self::configured("", line, input, errors)
     }
 
-    /// The same with more in its configuration.
+    /// Like `spawn`, but adds `configuration` to the node's configuration file.
     fn configured(configuration: &str, line: &str, input: Stdio, errors: Stdio) -> Self {
         let configuration = configuration.to_owned();
         let cluster = Cluster::prepare(&Settings { nodes: 1, configuration, ..Settings::default() });
@@ -51,7 +50,7 @@ impl Started {
         .await;
     }
 
-    /// Has a group apply a command, as soon as it takes one.
+    /// Submits a command to a group, retrying until it is applied.
     async fn applies(&self, group: &str, command: &str) {
         wait::until("the command is applied", || async {
             let submitted = self.cluster.submit_to(1, group, command).await;
@@ -65,7 +64,7 @@ impl Started {
         assert!(sent.is_ok_and(|status| status.success()), "the node runs");
     }
 
-    /// Waits until it has ended by itself, and how.
+    /// Waits for the process to exit, and returns its exit code, or -1 if a signal killed it.
     async fn ended(&mut self) -> i32 {
         let process = &mut self.process;
         let ended = async {
@@ -82,7 +81,7 @@ impl Started {
 
 impl Drop for Started {
     fn drop(&mut self) {
-        // It may have ended.
+        // The process may have exited already.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
@@ -103,7 +102,7 @@ async fn a_node_goes_on_when_whoever_reads_its_log_is_gone() {
 async fn a_node_goes_on_when_nobody_reads_its_log_and_when_its_disk_is_full() {
     let full = File::options().write(true).open("/dev/full").expect("Linux has it");
     for errors in [Stdio::piped(), Stdio::from(full)] {
-        // Far more than a pipe holds.
+        // Trace logging writes far more than a pipe can buffer.
         let mut node = Started::by("{quorate} --log trace {serve}", Stdio::null(), errors);
         node.answers().await;
         node.signal("TERM");
@@ -121,7 +120,7 @@ async fn a_node_goes_on_whose_outputs_are_closed() {
 
 #[tokio::test]
 async fn the_end_of_a_session_stops_a_node_in_good_order_unless_it_is_to_ignore_that() {
-    // The tests themselves may have been started with `nohup`, which is inherited.
+    // The tests may run under `nohup`, and the node would inherit the ignored signal.
     let line = "env --default-signal=HUP {quorate} {serve}";
     let mut node = Started::by(line, Stdio::null(), Stdio::piped());
     node.answers().await;
@@ -158,14 +157,14 @@ async fn clients_and_the_disk_get_on_beside_more_silent_connections_than_there_m
     node.cluster.upload("kv").await;
     node.cluster.create("pairs", "kv").await;
     let address = node.cluster.node(1).address();
-    // Those that have to make room, or are refused, are kept here all the same.
+    // The test keeps its sockets open, even those that the node evicts or refuses.
     let silent: Vec<_> = (0..400).map(|_| TcpStream::connect(address)).collect();
     node.answers().await;
 
     let log_files = || damage::files(&node.cluster.node(1).data().join("raft"), ".segment");
     let before = log_files();
     let large = format!("put large {}", "x".repeat(1_000_000));
-    // Until the disk has needed another file.
+    // Write until the log needs a new segment file.
     while log_files() == before {
         node.applies("pairs", &large).await;
     }
@@ -176,7 +175,7 @@ async fn clients_and_the_disk_get_on_beside_more_silent_connections_than_there_m
 #[tokio::test]
 async fn the_memory_that_compiling_a_plugin_took_is_given_back() {
     let mut cluster = Cluster::prepare(&Settings { nodes: 1, ..Settings::default() });
-    // Not the code that other tests have compiled.
+    // Use an empty compilation cache, not the one that other tests have filled.
     let compiled = cluster.node(1).folder().join("compiled");
     cluster.node_mut(1).set_environment([("QUORATE_COMPILED", compiled.into())]);
     cluster.node_mut(1).start();
@@ -191,17 +190,17 @@ async fn the_memory_that_compiling_a_plugin_took_is_given_back() {
     .await;
 }
 
-/// The time that a process has used of all cores.
+/// Returns the CPU time that a process has used, over all cores.
 fn processor_time(process: u32) -> Duration {
     let stat = fs::read_to_string(format!("/proc/{process}/stat")).expect("it runs");
-    // Behind the name, which may hold spaces: user and system time are the 12th and 13th.
+    // The process name may contain spaces. User and system time are the 12th and 13th fields after it.
     let (_, fields) = stat.rsplit_once(')').expect("a name in brackets");
     let ticks = fields.split_whitespace().skip(11).take(2);
     let hundredths: u64 = ticks.map(|ticks| ticks.parse::<u64>().expect("a number")).sum();
     Duration::from_millis(10 * hundredths)
 }
 
-/// Has a process that runs have at most so many files from now on; those that are open stay.
+/// Sets the soft limit on open files of a running node. Files that are already open stay open.
 fn limit_files(node: &quorate_end_to_end::Node, files: &str) {
     let process = node.process().expect("it runs").to_string();
     let limited = Command::new("prlimit").args(["--pid", &process, &format!("--nofile={files}:")]).status();
@@ -220,7 +219,7 @@ async fn a_node_that_can_take_no_client_hands_over_what_it_leads_and_comes_back(
     limit_files(cluster.node(leader), "16");
     let process = cluster.node(leader).process().expect("it runs");
     let (begun, used_before) = (Instant::now(), processor_time(process));
-    // Its port is open, and nobody answers.
+    // The port is still open, but the node cannot accept the connection.
     let client = TcpStream::connect(cluster.node(leader).address()).expect("it listens");
     wait::until("another node leads", || async {
         let replica = cluster.replica(other, "count").await?;
@@ -230,7 +229,7 @@ async fn a_node_that_can_take_no_client_hands_over_what_it_leads_and_comes_back(
     .await;
     cluster.has_logged(leader, "client connections are being refused").await;
     let (elapsed, used) = (begun.elapsed(), processor_time(process) - used_before);
-    // Taking a connection that cannot be had, again and again, keeps a core busy.
+    // Retrying a failing `accept` in a tight loop would keep a core busy.
     assert!(used < elapsed / 2, "it used {used:?} of a core in {elapsed:?}");
     wait::until("the group goes on", || async {
         let leads = cluster.replica(other, "count").await?.leader_node;

@@ -1,13 +1,13 @@
-//! Leaderships are spread over the nodes.
+//! Tests of `quorate group rebalance`, which spreads leaders over the nodes.
 
 use quorate_end_to_end::{Cluster, Settings};
 use serde_json::Value;
 
 const GROUPS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
-/// So patient that no leadership moves but by what the tests do, also on a busy machine.
+/// A long election timeout, so that leaders move only when a test moves them, even on a busy machine.
 const CONFIGURATION: &str = "[timeouts]\nelection_ms = 5000\n";
 
-/// Three nodes and six groups, all led by the first.
+/// Starts three nodes with six groups, all led by node 1.
 async fn all_led_by_one() -> Cluster {
     let settings = Settings { configuration: CONFIGURATION.to_owned(), ..Settings::default() };
     let cluster = Cluster::start_with(settings).await;

@@ -1,4 +1,4 @@
-//! Groups that have lost a majority of their voters for good.
+//! Tests of recovering groups that have permanently lost a majority of their voters.
 
 use quorate_end_to_end::{Cluster, Settings, ask, damage, quorate, wait};
 use quorate_proto::v1::{Consistency, ReplicaState};
@@ -9,7 +9,8 @@ fn arguments<'a>(group: &'a str, survivors: &'a str) -> [&'a str; 6] {
     ["group", "recover", group, "--survivors", survivors, SURE]
 }
 
-/// Tries until the survivors are sure that the others are gone.
+/// Runs `quorate group recover`, and retries until the survivors have detected that the other voters are
+/// gone.
 pub(crate) async fn recovered(cluster: &Cluster, node: u64, group: &str, survivors: &str) {
     wait::until(&format!("{group} is recovered"), || async {
         let output = quorate(cluster.node(node).address(), &arguments(group, survivors), "");
@@ -56,7 +57,8 @@ async fn a_node_that_is_left_alone_goes_on_and_the_others_cannot_come_back_as_th
     }
     let output = quorate(cluster.node(1).address(), &["submit", "test/count", "add 1"], "");
     assert_eq!((output.code, output.stdout.trim()), (0, "5"), "{output:?}");
-    // A node that has waited in vain for the catalog starts its groups, whose replicas are then told the same.
+    // A node that times out waiting for the catalog starts its groups anyway. Their replicas then learn that
+    // they were excluded too.
     wait::until("what it held is of no use any more", || async {
         let query = ["query", "test/count", "get", "--consistency", "local"];
         let output = quorate(cluster.node(2).address(), &query, "");
@@ -65,7 +67,7 @@ async fn a_node_that_is_left_alone_goes_on_and_the_others_cannot_come_back_as_th
     .await;
 }
 
-/// Waits until the replicas on nodes 3 and 4 hold the same.
+/// Waits until the replicas on nodes 3 and 4 have the same applied index and digest.
 async fn equal(cluster: &Cluster) {
     wait::until("both replicas have caught up", || async {
         let (one, other) = (cluster.replica(3, "count").await?, cluster.replica(4, "count").await?);
@@ -92,14 +94,14 @@ async fn what_is_lost_of_a_recovered_group_is_destroyed_when_its_node_comes_back
     wait::until("its replica is destroyed", || async {
         let status = cluster.status(4).await?;
         let held = status.replicas.iter().any(|replica| replica.group_name == "test/count");
-        // Without a name it is held and no longer placed here.
+        // A replica that still exists but is no longer placed here has no group name, so check the count too.
         if held || status.replicas.len() != 1 { Err(format!("{status:?}")) } else { Ok(()) }
     })
     .await;
     wait::until("as another replica it is welcome", || async {
         let add = ["group", "members", "add", "test/count", "--node", "4", "--timeout", "60s"];
         let output = cluster.quorate(&add);
-        // The others may not have heard yet that it is back.
+        // The other nodes may not have noticed yet that node 4 is back.
         let early = output.stderr.contains("NOT_ENOUGH_NODES");
         assert!(output.code == 0 || early, "{output:?}");
         if early { Err(output.stderr) } else { Ok(()) }
@@ -118,7 +120,8 @@ async fn a_group_is_recovered_from_replicas_that_are_damaged_on_nodes_that_live(
     cluster.upload("counter").await;
     cluster.create("pairs", "kv").await;
     cluster.create("count", "counter").await;
-    // Long enough not to be in the same block of the log as entries of the other group.
+    // The values are padded with noise, so that the marker shares no log block with entries of the other
+    // group.
     let marker = "<this-entry-is-to-be-damaged>";
     let noise = |seed: u64| {
         let mut number = seed;

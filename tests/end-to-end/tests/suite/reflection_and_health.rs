@@ -1,4 +1,4 @@
-//! What tools that know nothing of us see.
+//! Tests of gRPC server reflection and health checks, which generic tools rely on.
 
 use quorate_end_to_end::{Cluster, Settings, wait};
 use tonic_health::pb::{

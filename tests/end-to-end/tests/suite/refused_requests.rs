@@ -1,4 +1,4 @@
-//! Requests that cannot be.
+//! Tests of invalid requests and the reasons with which they are refused.
 
 use quorate_end_to_end::{Cluster, ask::reason_of, wait};
 use quorate_proto::{
@@ -46,7 +46,7 @@ async fn what_is_unknown_or_taken_is_named_by_a_reason() {
     assert_eq!(cluster.reply("count", "add 1").await, "1", "nothing of this touched the group");
 }
 
-/// The most that a group may be given of `command_bytes_max`.
+/// The highest allowed value of a group's `command_bytes_max`.
 const LARGEST: u64 = 16 << 20;
 
 #[tokio::test]

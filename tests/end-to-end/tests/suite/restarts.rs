@@ -1,4 +1,4 @@
-//! Nodes end and come back.
+//! Tests of nodes that stop or crash, and then restart.
 
 use quorate_end_to_end::{Cluster, wait};
 

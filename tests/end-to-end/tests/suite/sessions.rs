@@ -1,4 +1,4 @@
-//! Commands of sessions: applied once, whatever becomes of nodes and answers.
+//! Tests that commands in sessions are applied exactly once, despite node failures and lost responses.
 
 use quorate_client::{Client, ClientConfig, Outcome, Session};
 use quorate_end_to_end::{Cluster, Settings, ask::reason_of, wait};
@@ -18,14 +18,15 @@ use std::{
 };
 use tonic::Status;
 
-/// A memory machine, a store machine, what adds one to each, and what tells the sum.
+/// A memory machine and a store machine: group name, plugin, the command that adds one, and the query that
+/// returns the sum.
 const GROUPS: [[&str; 4]; 2] =
     [["count", "counter", "add 1", "get"], ["pairs", "kv", "allocate n 1", "sequence n"]];
 
-/// What a node says that does not lead, or lost the leadership before it had an answer.
+/// The reasons that a node returns if it is not the leader, or lost leadership before it had an outcome.
 const PASSING: [&str; 3] = [reason::NOT_LEADER, reason::GROUP_NOT_READY, reason::OUTCOME_UNKNOWN];
 
-/// Snapshots so often that a node that comes back meets them.
+/// Starts a cluster that takes snapshots often enough for a restarted node to need one.
 async fn cluster() -> Cluster {
     let cluster = Cluster::start_with(Settings {
         configuration: "[snapshots]\nentries = 20\nlog_margin_entries = 5\n".to_owned(),
@@ -44,7 +45,7 @@ fn client(cluster: &Cluster) -> Client {
     Client::lazy(cluster.addresses(), config).expect("addresses")
 }
 
-/// Submits a command until somebody says what became of it.
+/// Retries a command until its outcome is known, and counts deduplicated responses in `repeated`.
 async fn add(session: &Session, command: &'static str, repeated: &AtomicU64) {
     let mut once = session.command(command).await;
     loop {
@@ -122,8 +123,8 @@ async fn every_command_is_applied_once_while_leaders_are_killed() {
     }
 }
 
-/// Asks the leader of a group, whoever that is; anything but a leader that is not there yet, or not any more, is the
-/// answer. What is asked here may be asked twice.
+/// Sends a request to the group's current leader, and retries on `TRANSIENT_REASONS`. Returns any other
+/// result. The request must be safe to repeat.
 async fn at_leader<T, Asked: Future<Output = Result<T, Status>>>(
     cluster: &Cluster,
     group: &str,
@@ -179,7 +180,7 @@ async fn a_repeat_is_answered_by_every_leader_also_after_a_snapshot_and_when_all
         let again = SubmitResponse { repeated: true, ..first.clone() };
         let is_repeated = async |cluster: &Cluster| {
             let mut told = once(cluster, group, command, ticket).await.expect("known");
-            // It costs nothing to tell.
+            // A deduplicated command uses no fuel, so exclude the fuel from the comparison.
             let outcome = told.outcome.as_mut().expect("an outcome");
             outcome.fuel = again.outcome.as_ref().map_or(0, |outcome| outcome.fuel);
             assert_eq!(told, again);
@@ -189,7 +190,7 @@ async fn a_repeat_is_answered_by_every_leader_also_after_a_snapshot_and_when_all
         let leader = cluster.leader(group).await;
         cluster.node_mut(leader).kill();
         is_repeated(&cluster).await;
-        // The entry is gone from all logs by now.
+        // After this snapshot, no log contains the entry.
         wait::until("a snapshot is taken", || async {
             let leader = cluster.leader(group).await;
             let mut groups = GroupsClient::new(cluster.channel(leader).await);
@@ -224,10 +225,10 @@ async fn a_session_that_has_expired_is_refused_and_nothing_is_applied() {
             }
         })
         .await;
-        // Only the log says that it is over.
+        // Only a log entry can expire a session, so keep submitting commands.
         wait::until("no session is left", || async {
             let leader = cluster.leader(group).await;
-            // Not by `submit`, which has a session of its own.
+            // Avoid `submit`, which opens its own session.
             drop(cluster.submit_to(leader, group, command).await);
             let sessions = cluster.replica(leader, group).await?.sessions;
             if sessions == 0 { Ok(()) } else { Err(format!("there are {sessions}")) }

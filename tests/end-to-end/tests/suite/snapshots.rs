@@ -1,9 +1,9 @@
-//! Snapshots are taken, cut the log, and reach replicas that are too far behind.
+//! Tests of taking snapshots, compacting the log, and sending snapshots to lagging replicas.
 
 use quorate_end_to_end::{Cluster, Settings, wait};
 use quorate_proto::v1::{SnapshotGroupRequest, groups_client::GroupsClient};
 
-/// Snapshots so often that a test has many.
+/// Returns settings that take a snapshot every 20 entries.
 fn eager() -> Settings {
     Settings {
         configuration: "[snapshots]\nentries = 20\nlog_margin_entries = 5\n".to_owned(),
@@ -111,7 +111,7 @@ async fn a_plugin_that_cannot_be_saved_is_an_alarm_everywhere_in_its_own_words()
     const WORDS: &str = "the-box-is-shut";
     let cluster = Cluster::start().await;
     cluster.upload("faulty").await;
-    // One node holds no replica, and hears of it.
+    // Node 3 holds no replica, but must show the alarm too.
     cluster.create_on("broken", "faulty", &[1, 2]).await;
     cluster.submit("broken", &format!("on-save panic {WORDS}")).await;
     let asked = cluster.quorate(&["group", "snapshot", "test/broken"]);

@@ -1,4 +1,4 @@
-//! Large store machines compact their logs up to the synced state, and keep no local snapshots.
+//! Tests that large store machines compact their logs up to the synced state, and keep no local snapshots.
 
 use quorate_client::reason;
 use quorate_end_to_end::{Cluster, Settings, ask, component, snapshot_indexes, wait};
@@ -13,7 +13,7 @@ const GROUP: &str = "pairs";
 /// The value of the key `first`, whose log entry is compacted.
 const FIRST: &str = "only-in-the-state";
 
-/// Three nodes, on which the state database holds the only copy of the key `first`.
+/// Starts three nodes, on which the state database holds the only copy of the key `first`.
 async fn without_snapshots() -> Cluster {
     let cluster =
         Cluster::start_with(Settings { configuration: CONFIGURATION.to_owned(), ..Settings::default() })

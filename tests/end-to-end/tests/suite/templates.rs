@@ -1,4 +1,4 @@
-//! What `quorate plugin new` makes in other languages than Rust is built and does what its script says.
+//! Tests that the project templates of `quorate plugin new` build and pass their test scripts.
 
 use quorate_end_to_end::{quorate_in, skipped};
 use std::{fs, path::Path};
@@ -23,7 +23,7 @@ fn each_kind_does_what_its_script_says(language: &str) {
         let again = run(&format!("plugin build {name} --output json")).json();
         assert_eq!(again["digest"], built["digest"], "the same source is the same plugin");
     }
-    // A script can fail.
+    // Check that a script with a wrong expectation fails.
     let script = folder.path().join("wrong.toml");
     fs::write(&script, "[[case]]\nname = \"wrong\"\nsteps = [{ apply = \"tea\", reply = \"7\" }]\n")
         .expect("room");

@@ -1,10 +1,11 @@
-//! What a plugin asked to be called for happens at its time, with nobody there to ask for it.
+//! Tests that plugin timers fire on time without any client request.
 
 use quorate_end_to_end::{Cluster, Node, wait};
 use quorate_proto::v1::{WatchRequest, WatchResponse, commands_client::CommandsClient, watch_response};
 use tonic::Streaming;
 
-/// Waits until the list of locks that are held begins so: queries change nothing, so a timer must have.
+/// Waits until the list of held locks starts with `expected`. Queries change nothing, so only a timer can
+/// cause the change.
 async fn listed(cluster: &Cluster, expected: &str) {
     wait::until(&format!("{expected:?} is listed"), || async {
         let list = cluster.answer("locks", "list").await;
@@ -34,7 +35,8 @@ async fn a_lease_ends_although_the_leader_that_gave_it_is_dead() {
     assert_eq!(cluster.reply("locks", "acquire backup ada 2000 600000").await, "waiting 1");
     assert_eq!(cluster.reply("locks", "acquire backup ben 600000 600000").await, "waiting 2");
     let leader = cluster.leader("locks").await;
-    // Only now does the short lease begin: it does not end before ben waits, however long that took.
+    // The release starts ada's short lease. Starting it only now ensures that it cannot expire before ben is
+    // queued.
     assert_eq!(cluster.reply("locks", &format!("release backup {token}")).await, "ok");
     cluster.node_mut(leader).kill();
     listed(&cluster, "backup ben ").await;
@@ -120,7 +122,7 @@ async fn fencing_tokens_rise_after_a_recovery_that_loses_grants() {
     assert!(token > lost, "{token} was granted after {lost}");
 }
 
-/// A memory machine's timers are in its checkpoints, or made again from the log behind them.
+/// A memory machine's timers are restored from its checkpoint, or recreated by replaying the log after it.
 #[tokio::test]
 async fn a_memory_machine_fires_after_its_leader_died_and_all_nodes_were_down() {
     let mut cluster = Cluster::start().await;
@@ -148,7 +150,7 @@ async fn a_memory_machine_fires_after_its_leader_died_and_all_nodes_were_down() 
     assert_eq!(timers, ["timer 1", "timer 2"], "each once");
 }
 
-/// Waits until the plugin has noted this.
+/// Waits until the `faulty` plugin's `noted` query returns the line `expected`.
 async fn noted(cluster: &Cluster, expected: &str) {
     wait::until(&format!("{expected:?} is noted"), || async {
         let noted = cluster.answer("memory", "noted").await;
@@ -175,7 +177,7 @@ async fn a_lease_ends_after_all_nodes_were_down() {
     cluster.replicas_are_equal("locks").await;
 }
 
-/// The events of a group, as a watcher of this node is told.
+/// Starts a watch of the group's `ready` events on `node`, and consumes its `Started` message.
 async fn watch(cluster: &Cluster, node: u64, group: &str) -> Streaming<WatchResponse> {
     let request = WatchRequest {
         group: format!("test/{group}"),
@@ -183,7 +185,7 @@ async fn watch(cluster: &Cluster, node: u64, group: &str) -> Streaming<WatchResp
         ..Default::default()
     };
     let client = CommandsClient::new(cluster.channel(node).await);
-    // A majority has the group when it is created, and this node may have yet to open its replica.
+    // Creation returns once a majority has the group, so this node may not have opened its replica yet.
     let mut events = wait::until(&format!("node {node} lets {group} be watched"), || async {
         let watched = client.clone().watch(request.clone()).await;
         watched.map(tonic::Response::into_inner).map_err(|status| status.to_string())
@@ -216,7 +218,7 @@ async fn a_message_comes_back_and_watchers_of_followers_are_told() {
         );
     };
     assert_delivery(cluster.reply("work", "dequeue jobs 1000").await, 1);
-    // Once when it was put in, and once by the timer.
+    // Expect one event from the enqueue, and one from the redelivery timer.
     for _ in 0..2 {
         match next(&mut events).await {
             watch_response::Message::Event(event) => assert_eq!(event.payload, "jobs"),

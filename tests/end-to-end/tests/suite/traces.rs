@@ -1,4 +1,4 @@
-//! Traces that go over several nodes, as a collector gets them.
+//! Tests of traces that span several nodes, as received by a mock collector.
 
 use quorate_client::Client;
 use quorate_end_to_end::{
@@ -22,11 +22,11 @@ use tonic::{Request, Response, Status, transport::Server};
 const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 const SPAN: &str = "00f067aa0ba902b7";
 const COMMANDS: &str = "/v1/groups/test/loud/commands";
-/// How long a node may take to end whose collector does not answer: less than the ten seconds after which it
-/// is cut off.
+/// The time that a node may take to exit while its collector is unresponsive. It is less than the ten seconds
+/// after which shutdown is forced.
 const END_MAX: Duration = Duration::from_secs(8);
 
-/// The spans that were handed over, with the node of each.
+/// A mock OTLP collector that stores each exported span with the ID of its node.
 #[derive(Clone, Default)]
 struct Collector(Arc<Mutex<Vec<(String, Span)>>>);
 
@@ -58,7 +58,7 @@ fn hex(id: &[u8]) -> String {
 }
 
 impl Collector {
-    /// Listens, and returns its address with itself.
+    /// Starts a collector, and returns its address and a handle to it.
     async fn start() -> (String, Self) {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("bound").to_string();
@@ -69,8 +69,9 @@ impl Collector {
         (address, collector)
     }
 
-    /// The node that has applied a command of another span, with the call that brought it there and how it was
-    /// applied. Other nodes may have been called before: who leads may not be known yet, and may change.
+    /// Waits until a command sent under the span `parent` is applied. Returns the node that applied it, the
+    /// `Submit` span and the `apply` span. Other nodes may have `Submit` spans too, because the leader can be
+    /// unknown or change.
     async fn applied(&self, parent: &str) -> (u64, Span, Span) {
         wait::until(&format!("a command that comes from {parent} is applied"), async || {
             let spans = self.0.lock().expect("no panic");
@@ -90,7 +91,7 @@ impl Collector {
         .await
     }
 
-    /// The span of this name that another one has caused on this node.
+    /// Waits for a child span of `parent` with this name on this node, and returns it.
     async fn caused_by(&self, parent: &str, node: u64, name: &str) -> Span {
         wait::until(&format!("{name} comes from {parent} on node {node}"), async || {
             let spans = self.0.lock().expect("no panic");
@@ -117,7 +118,7 @@ async fn a_command_is_followed_from_its_client_over_two_nodes_to_the_words_of_it
     runs_at(&cluster.addresses(), "loud").await;
     let leader = cluster.leader("loud").await;
     let follower: u64 = (1..=3).find(|node| *node != leader).expect("three nodes");
-    // It passes commands on, whatever elections there are.
+    // With priority 0, this node never leads, so it always forwards commands.
     let node = follower.to_string();
     let never_leads = ["group", "priority", "test/loud", "--node", &node, "--priority", "0"];
     assert_eq!(cluster.quorate(&never_leads).code, 0);
@@ -136,13 +137,14 @@ async fn a_command_is_followed_from_its_client_over_two_nodes_to_the_words_of_it
     let words = format!("trace_id=\"{TRACE}\" span_id=\"{}\"", hex(&applied.span_id));
     cluster.has_logged(leader, &words).await;
 
-    // The client sends it together with what others ask, at the leader itself.
+    // The Rust client sends the command straight to the leader, on a batch stream that it shares with other
+    // requests.
     let client = Client::connect(cluster.addresses()).await.expect("a node answers");
     let other = "00f067aa0ba902b8";
     let traced = client.in_trace(&format!("00-{TRACE}-{other}-01"), "");
     traced.submit("test/loud", "log 1").await.expect("it is applied");
     collector.applied(other).await;
-    // What belongs to no trace is told to nobody.
+    // A request without a trace context exports no spans.
     client.submit("test/loud", "log 1").await.expect("it is applied");
     let spans = collector.0.lock().expect("no panic");
     assert!(spans.iter().all(|(_, span)| hex(&span.trace_id) == TRACE), "{spans:?}");
@@ -150,7 +152,7 @@ async fn a_command_is_followed_from_its_client_over_two_nodes_to_the_words_of_it
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_collector_that_never_answers_costs_a_node_nothing_but_the_traces() {
-    // It takes connections, and nobody reads them.
+    // The kernel accepts connections to this socket, but nothing reads from them.
     let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = silent.local_addr().expect("bound").to_string();
     let configuration = configuration(&address, "begun_per_million = 1000000\n");
@@ -166,7 +168,7 @@ async fn a_collector_that_never_answers_costs_a_node_nothing_but_the_traces() {
             assert!(submitted.iter().all(Result::is_ok), "{submitted:?}");
         }
     };
-    // More spans than may wait.
+    // Produce more spans than the export queue holds.
     rounds(10).await;
     let process = cluster.node(1).process().expect("it runs");
     let before = memory::resident_bytes(process);

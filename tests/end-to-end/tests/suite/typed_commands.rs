@@ -1,4 +1,5 @@
-//! `quorate call`, `quorate client generate` and the check for breaking changes, with the Rust probe.
+//! Tests of `quorate call`, `quorate client generate` and the check for breaking changes, with the Rust probe
+//! plugin.
 
 use quorate_end_to_end::{Cluster, Output, Settings, Walk, component, plain_http, quorate_in};
 use serde_json::{Value, json};
@@ -26,7 +27,7 @@ fn run(cluster: &Cluster, line: &str) -> Output {
     expect(cluster, line, 0, "")
 }
 
-/// One node with the typed group `demo/tally` and the untyped group `demo/kv`.
+/// Starts one node with the typed group `demo/tally` and the untyped group `demo/kv`.
 async fn start() -> Cluster {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     for (name, plugin) in [("tally", "probe-rust"), ("kv", "kv")] {
@@ -127,7 +128,7 @@ async fn every_source_generates_the_same_client() {
     let cluster = start().await;
     let path = |name| cluster.folder().join(name);
     let read = |name| fs::read_to_string(path(name)).expect(name);
-    // The page writes tally.json, and web/tally.ts from the component.
+    // The manual page's commands write `tally.json`, and generate `web/tally.ts` from the component.
     let _ = Walk::through(&["docs/plugins/calling.md"], &[], &cluster).done();
     assert!(read("web/tally.ts").contains("export class Tally "));
     let inode = || fs::metadata(path("web/tally.ts")).expect("a file").ino();

@@ -1,4 +1,4 @@
-//! Watches on replicas that fall behind.
+//! Tests of watches on replicas that fall behind or are isolated.
 
 use quorate_client::{Client, ClientConfig, Watched};
 use quorate_end_to_end::{
@@ -21,7 +21,7 @@ async fn cluster(configuration: &str) -> Cluster {
     cluster
 }
 
-/// A client of one node, whose connection survives while that node is paused.
+/// Returns a client of a single node, whose connection survives while that node is paused.
 fn client(cluster: &Cluster, node: u64) -> Client {
     let config = ClientConfig { keep_alive_timeout: PATIENCE, ..ClientConfig::default() };
     Client::lazy([cluster.node(node).address()], config).expect("an address")
@@ -29,7 +29,7 @@ fn client(cluster: &Cluster, node: u64) -> Client {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_that_is_restored_from_a_snapshot_reports_the_gap() {
-    // More than the leader sends to a follower that does not answer.
+    // More commands than the leader sends to an unresponsive follower.
     const COMMANDS: u64 = 150;
     let cluster =
         cluster("[snapshots]\nentries = 20\nlog_margin_entries = 5\n[timeouts]\nelection_ms = 3000\n").await;

@@ -1,4 +1,4 @@
-//! The catalog's voters.
+//! Tests of how the placement driver chooses the catalog's voters.
 
 use super::{Fixture, has, is_idle, settings, texts, voters};
 

@@ -1,4 +1,4 @@
-//! The placement driver, operated through the CLI.
+//! Tests of the placement driver, operated through the CLI.
 
 mod balance;
 mod catalog;
@@ -22,7 +22,8 @@ struct Fixture {
     cluster: Cluster,
 }
 
-/// Three founders and `nodes - 3` nodes that can join, with a driver that acts.
+/// Returns settings for three initial nodes and `nodes - 3` nodes that can join, with a placement driver that
+/// executes its plans.
 fn settings(nodes: u64) -> Settings {
     Settings { nodes, founders: Some(3), placement_acts: true, ..Settings::default() }
 }
@@ -69,7 +70,7 @@ impl Fixture {
         assert!(matches!(output.code, 1 | 2) && output.stderr.contains(text), "{line}: {output:?}");
     }
 
-    /// Repeats a command until its JSON output satisfies `holds`.
+    /// Repeats a command until its JSON output satisfies `condition`.
     async fn until(&self, what: &str, line: &str, holds: impl Fn(&Value) -> bool) -> Value {
         wait::until(what, async || {
             let output = self.json(line).await;
@@ -82,7 +83,8 @@ impl Fixture {
         .await
     }
 
-    /// Waits for a plan that satisfies `holds`, and checks the bounds on moves meanwhile.
+    /// Waits for a plan that satisfies `condition`, and checks that every polled plan respects the limits on
+    /// concurrent moves.
     async fn plan_until(&self, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
         self.until(what, "placement plan", |plan| {
             let targets = numbers(&plan["moves"], "to_node");
@@ -108,7 +110,7 @@ impl Fixture {
         self.until(&format!("{group} is on {nodes:?}"), &format!("group members list {group}"), holds).await;
     }
 
-    /// The driver's past decisions with this action, oldest first.
+    /// Returns the driver's past decisions with this action, oldest first.
     async fn history(&self, action: &str) -> Value {
         let history = self.json("placement history --count 1000").await;
         list(&history["decisions"]).iter().filter(|decision| decision["action"] == action).cloned().collect()
@@ -128,7 +130,7 @@ fn texts<'a>(rows: &'a Value, field: &str) -> Vec<&'a str> {
     list(rows).iter().map(|row| row[field].as_str().unwrap_or_else(|| panic!("no {field}: {row}"))).collect()
 }
 
-/// Whether a list of warnings, problems or waits contains this one.
+/// Whether a list of warnings, problems or waits has an item called `name`.
 fn has(notes: &Value, name: &str) -> bool {
     texts(notes, "name").contains(&name)
 }

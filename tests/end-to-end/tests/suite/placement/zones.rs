@@ -1,4 +1,4 @@
-//! Labels, spread and leader preferences.
+//! Tests of node labels, spreading replicas over failure domains, and leader preferences.
 
 use super::{Fixture, has, node, rests_at, settings, texts, voters};
 use quorate_end_to_end::{Settings, plain_http};

@@ -1,4 +1,4 @@
-//! The sizes of ranges, the borders that a merge removes, and the deletion of emptied ranges.
+//! Tests of range sizes, the borders that a merge removes, and the deletion of emptied ranges.
 
 use super::*;
 

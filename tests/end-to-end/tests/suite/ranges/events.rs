@@ -1,4 +1,4 @@
-//! Watches and consumers of a group that is sharded, split and merged under load.
+//! Tests of watches and consumers on a group that is sharded, split and merged under load.
 
 use super::*;
 use quorate_client::{Event, EventStream, GroupHandle, WatchItem, WatchOptions, WatchStart};
@@ -13,7 +13,7 @@ use std::{
 use tokio::time::timeout;
 
 const KEYS: [&str; 4] = ["a", "h", "p", "x"];
-/// The key of the event that ends a reader.
+/// The key of the final event, at which `read` stops.
 pub(super) const LAST: &str = "last";
 
 /// The log index and time of each key's commands, in order.

@@ -1,4 +1,5 @@
-//! Records concurrent clients while ranges split, merge and move and nodes are killed, and checks them with Porcupine.
+//! Records the operations of concurrent clients while ranges split, merge and move and nodes are killed, and
+//! checks the history for linearizability with Porcupine.
 
 use super::*;
 use quorate_client::{Consistency, GroupHandle, Outcome, WatchStart};
@@ -50,7 +51,7 @@ fn verdict(checker: &Path, file: &Path, history: &[Value]) -> String {
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
 
-/// Runs one operation. Clients use sessions, idempotency keys or neither, depending on their number.
+/// Runs one operation. Clients use sessions, idempotency keys or neither, depending on their ID.
 async fn operate(
     group: &GroupHandle,
     client: u64,

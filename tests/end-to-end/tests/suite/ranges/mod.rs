@@ -1,4 +1,4 @@
-//! Sharded groups on real nodes.
+//! Tests of sharded groups on real nodes.
 
 mod borders_and_sizes;
 mod continuity;
@@ -21,7 +21,7 @@ use quorate_proto::reason;
 use serde_json::Value;
 use std::{fs, panic::AssertUnwindSafe};
 
-/// A cluster with `kv`, whose small slices make every resharding take many steps.
+/// Starts a cluster with the `kv` plugin and a small slice size, so that every resharding takes many steps.
 async fn cluster(nodes: u64) -> Cluster {
     let configuration = "[resharding]\nslice_bytes = 4096\n".to_owned();
     let cluster = Cluster::start_with(Settings { nodes, configuration, ..Settings::default() }).await;

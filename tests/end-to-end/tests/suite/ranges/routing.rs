@@ -1,4 +1,4 @@
-//! Routing by the node, for clients that keep no map.
+//! Tests of routing by the node, for clients that do not cache the range map.
 
 use super::*;
 use futures::{StreamExt, TryStreamExt, stream};

@@ -1,3 +1,5 @@
+//! Test cases for the typed `kv` client: single keys, lists, scans and large values.
+
 use super::{Fixture, HOUR};
 use futures::{StreamExt, TryStreamExt};
 use quorate_client::kv::{Batch, CompareAndPut, Error, Kv, Scan};

@@ -1,4 +1,4 @@
-//! The typed `kv` and lock clients, across splits and merges.
+//! Tests of the typed `kv` and lock clients, across splits and merges.
 
 #![expect(clippy::unwrap_used, reason = "the cases are parts of one test")]
 
