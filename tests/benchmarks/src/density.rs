@@ -62,7 +62,7 @@ pub(crate) async fn run(arguments: &Arguments) {
     let machine = arguments.machine;
     cluster.upload(machine.plugin()).await;
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
-    let client = Client::lazy(cluster.addresses(), config).expect("addresses");
+    let client = Client::lazy(cluster.addresses(), config).expect("valid addresses");
     // Create and use one group first, so that one-time costs are part of the baseline.
     cluster.create("first", machine.plugin()).await;
     cluster.reply("first", machine.command()).await;
@@ -76,7 +76,7 @@ pub(crate) async fn run(arguments: &Arguments) {
     let names = (0..arguments.groups).map(|number| format!("test/idle-{number}"));
     groups::create(&client, &format!("test/{}@1", machine.plugin()), names).await;
     let created = begun.elapsed();
-    let all = usize::try_from(arguments.groups).expect("fewer groups than memory");
+    let all = usize::try_from(arguments.groups).expect("the group count fits in usize");
     let running = until(&client, &cluster, "replicas are running", |counts| counts.running >= all).await;
     let ready = begun.elapsed();
     let spent: Vec<String> =
@@ -156,7 +156,7 @@ async fn until(client: &Client, cluster: &Cluster, what: &str, is_done: impl Fn(
 async fn replies(client: &Client, machine: Machine, groups: u64) {
     let (mut first, mut second) = (Vec::new(), Vec::new());
     let step = groups.div_ceil(WOKEN).max(1);
-    for number in (0..groups).step_by(usize::try_from(step).expect("a small number")) {
+    for number in (0..groups).step_by(usize::try_from(step).expect("the step fits in usize")) {
         for times in [&mut first, &mut second] {
             let asked = Instant::now();
             client.submit(&format!("test/idle-{number}"), machine.command()).await.expect("a reply");

@@ -84,7 +84,7 @@ async fn scrapes(groups: usize) {
     let cluster = Cluster::start_with(one_node("")).await;
     cluster.upload("kv").await;
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
-    let client = Client::lazy(cluster.addresses(), config).expect("addresses");
+    let client = Client::lazy(cluster.addresses(), config).expect("valid addresses");
     say(&format!("creating {groups} groups"));
     let names = (0..groups).map(|number| format!("test/scraped-{number}"));
     groups::create(&client, "test/kv@1", names).await;

@@ -50,14 +50,14 @@ pub(crate) async fn run(arguments: &Arguments) {
     let cluster = Cluster::start().await;
     cluster.upload("faulty").await;
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
-    let client = Client::connect_with(cluster.addresses(), config).await.expect("it answers");
+    let client = Client::connect_with(cluster.addresses(), config).await.expect("the client connects");
     let done = [("first", arguments.groups), ("second", arguments.fewer_groups)].map(|(tenant, groups)| {
         let done = Arc::<AtomicU64>::default();
         (tenant, groups, done)
     });
     let mut callers = JoinSet::new();
     for (tenant, groups, done) in &done {
-        client.create_tenant(tenant).await.expect("there is none");
+        client.create_tenant(tenant).await.expect("the tenant is created");
         for number in 0..*groups {
             let group = format!("{tenant}/{number}");
             let limits = GroupLimits { fuel_per_command: Some(FUEL), ..GroupLimits::default() };
@@ -67,7 +67,7 @@ pub(crate) async fn run(arguments: &Arguments) {
                 limits: Some(limits),
                 ..CreateGroupRequest::default()
             };
-            client.create_group(request).await.expect("there is room");
+            client.create_group(request).await.expect("the group is created");
             for _ in 0..arguments.callers.div_ceil(*groups) {
                 callers.spawn(burn(client.clone(), group.clone(), done.clone()));
             }
@@ -82,7 +82,7 @@ pub(crate) async fn run(arguments: &Arguments) {
             quotas: Some(quotas),
             ..ChangeTenantRequest::default()
         };
-        client.change_tenant(request).await.expect("it is there");
+        client.change_tenant(request).await.expect("the tenant exists");
         sleep(WARM_UP).await;
         let due = f64::from(*weight) / f64::from(WEIGHT + weight);
         let mut parts = Vec::new();

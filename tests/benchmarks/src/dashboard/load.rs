@@ -16,7 +16,7 @@ const PAUSE: Duration = Duration::from_millis(10);
 
 /// Starts the load. Dropping the returned set stops it.
 pub(super) async fn start(cluster: &Cluster) -> JoinSet<()> {
-    let client = cluster.client(ClientConfig::default()).expect("addresses of ours");
+    let client = cluster.client(ClientConfig::default()).expect("valid addresses");
     for plugin in ["kv", "counter"] {
         cluster.upload(plugin).await;
     }

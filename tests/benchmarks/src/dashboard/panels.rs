@@ -15,7 +15,7 @@ const STEP: f64 = 1.0;
 /// returns the series of a PromQL expression.
 pub(super) fn draw(dashboard: &[u8], begun: u64, ended: u64, ask: impl Fn(&str) -> Vec<Value>) -> String {
     let dashboard: Value = serde_json::from_slice(dashboard).expect("a dashboard is JSON");
-    let panels = dashboard["panels"].as_array().expect("it has panels").iter();
+    let panels = dashboard["panels"].as_array().expect("a dashboard has panels").iter();
     let chart = |panel: &Value| {
         let targets = panel["targets"].as_array().expect("a panel has expressions").iter();
         Chart {
@@ -36,8 +36,8 @@ fn text(value: &Value) -> &str {
 
 fn place(panel: &Value) -> Place {
     let pixels = |side: &str, size: u32| {
-        let fields = panel["gridPos"][side].as_u64().expect("a panel has a place");
-        i32::try_from(fields * u64::from(size)).expect("a dashboard is small")
+        let fields = panel["gridPos"][side].as_u64().expect("a panel has a grid position");
+        i32::try_from(fields * u64::from(size)).expect("the position fits in i32")
     };
     Place {
         left: pixels("x", COLUMN_WIDTH),
@@ -80,7 +80,7 @@ fn curves(target: &Value, begun: f64, ask: &impl Fn(&str) -> Vec<Value>) -> Vec<
 fn points(values: &Value, begun: f64) -> Vec<(f64, f64)> {
     let mut points: Vec<(f64, f64)> = Vec::new();
     for value in values.as_array().into_iter().flatten() {
-        let second = value[0].as_f64().expect("a value has its time") - begun;
+        let second = value[0].as_f64().expect("a sample has a timestamp") - begun;
         if points.last().is_some_and(|(last, _)| second - last > 1.5 * STEP) {
             points.push((second, f64::NAN));
         }

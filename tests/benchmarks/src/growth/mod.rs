@@ -120,7 +120,7 @@ async fn measure(setting: &Setting, arguments: &Arguments) -> Figures {
         subject.round(load, true, WARM_UP).await;
     }
     let leader = cluster.leader(first.trim_start_matches("test/")).await;
-    let leader = cluster.node(leader).process().expect("it runs");
+    let leader = cluster.node(leader).process().expect("the leader is running");
     let (mut per_second, mut per_entry, mut resident_bytes) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..arguments.rounds.max(1) {
         let time = Duration::from_secs(arguments.seconds.max(1));

@@ -83,13 +83,13 @@ struct Told {
 
 impl Told {
     fn new() -> Self {
-        let microseconds = Histogram::new(DIGITS).expect("so many digits are allowed");
+        let microseconds = Histogram::new(DIGITS).expect("the precision is valid");
         Self { microseconds, entries: BTreeMap::new() }
     }
 
     fn note(&mut self, group: &str, index: u64, took: Duration) {
         let took = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
-        self.microseconds.record(took).expect("it grows");
+        self.microseconds.record(took).expect("the histogram resizes automatically");
         if let Some((first, last)) = self.entries.get_mut(group) {
             (*first, *last) = ((*first).min(index), (*last).max(index));
         } else {
@@ -98,7 +98,7 @@ impl Told {
     }
 
     fn add(&mut self, other: &Self) {
-        self.microseconds.add(&other.microseconds).expect("it grows");
+        self.microseconds.add(&other.microseconds).expect("the histogram resizes automatically");
         for (group, (first, last)) in &other.entries {
             let entries = self.entries.entry(group.clone()).or_insert((*first, *last));
             *entries = (entries.0.min(*first), entries.1.max(*last));

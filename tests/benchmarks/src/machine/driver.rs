@@ -31,7 +31,7 @@ impl Driver {
         let disk = MemoryDisk::default();
         let start = disk.start(plugin, PluginDigest::of(b"bench"), GroupLimits::default());
         let memory = InMemoryReplica::open_on(ReplicaStart { group: group(), ..start }, disk);
-        let memory = memory.expect("it opens");
+        let memory = memory.expect("the replica opens");
         let next = memory.index() + 1;
         Self { memory, next }
     }
@@ -45,7 +45,7 @@ impl Driver {
     /// Applies an entry and keeps it in the log, from which a memory machine is rebuilt after a trap.
     pub(super) fn apply(&mut self, body: EntryBody) -> EntryResult {
         let entry = self.entry(body);
-        self.memory.apply(&entry).expect("no fault")
+        self.memory.apply(&entry).expect("no host fault")
     }
 
     /// Applies `entries` entries that each contain `commands`, and returns the mean time per command.
@@ -54,11 +54,11 @@ impl Driver {
         let entries: Vec<_> = (0..entries).map(|_| self.entry(bodies())).collect();
         let begun = Instant::now();
         for entry in &entries {
-            let result = self.memory.replica.apply(entry).expect("no fault");
+            let result = self.memory.replica.apply(entry).expect("no host fault");
             let replied = |outcome: &Outcome| matches!(outcome, Outcome::Reply(_));
             assert!(result.commands.iter().all(|call| replied(&call.outcome)), "{:?}", result.commands);
         }
-        begun.elapsed() / u32::try_from(entries.len() * commands.len()).expect("fewer")
+        begun.elapsed() / u32::try_from(entries.len() * commands.len()).expect("the count fits in u32")
     }
 }
 

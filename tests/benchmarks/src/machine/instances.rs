@@ -47,7 +47,7 @@ fn fresh(subject: &Subject) -> Duration {
     let (group, limits) = (group(), GroupLimits::default());
     let begun = Instant::now();
     for _ in 0..INSTANCES {
-        drop(subject.component.start(&group, &limits).expect("it starts"));
+        drop(subject.component.start(&group, &limits).expect("the instance starts"));
     }
     begun.elapsed() / INSTANCES
 }
@@ -72,11 +72,11 @@ fn trap_and_next(subject: &Subject, behind_checkpoint: usize) -> Duration {
 pub(super) fn compile_and_load(bytes: &[u8], rounds: u32) -> (Duration, Duration) {
     let (mut compiled, mut loaded) = (Duration::MAX, Duration::MAX);
     for _ in 0..rounds {
-        let folder = tempfile::tempdir().expect("a folder");
-        let engine = Engine::new(&config_with_cache(&folder.path().join("code"))).expect("it starts");
+        let folder = tempfile::tempdir().expect("a temporary directory");
+        let engine = Engine::new(&config_with_cache(&folder.path().join("code"))).expect("the engine starts");
         let take = |origin| {
             let begun = Instant::now();
-            let plugin = engine.compile(bytes).expect("it compiles");
+            let plugin = engine.compile(bytes).expect("the component compiles");
             let took = begun.elapsed();
             assert_eq!(plugin.origin(), origin);
             took

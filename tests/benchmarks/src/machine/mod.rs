@@ -74,7 +74,7 @@ impl Subjects {
     fn new() -> Self {
         let engine = Engine::new(&config()).expect("the engine starts");
         let subject = |name, kind, bytes: Vec<u8>| {
-            let component = engine.compile(&bytes).expect("it compiles");
+            let component = engine.compile(&bytes).expect("the component compiles");
             Subject { name, kind, bytes, component, native: native::plugin(kind) }
         };
         let memory = subject("memory machine", MachineKind::Memory, component("tally-memory"));

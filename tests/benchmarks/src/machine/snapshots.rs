@@ -40,7 +40,7 @@ pub(super) fn measure(subjects: &Subjects, mebibytes: usize, rounds: u32) -> Tab
 fn best(plugin: &dyn Plugin, mebibytes: usize, value_bytes: usize, rounds: u32) -> (Duration, Duration) {
     let limits = GroupLimits { memory_bytes_max: 1 << 30, ..GroupLimits::default() };
     let at = Position { index: 10, ..Position::default() };
-    let fresh = || plugin.start(&group(), &limits).expect("it starts");
+    let fresh = || plugin.start(&group(), &limits).expect("the instance starts");
     let mut instance = fresh();
     let mut value = tally::KEEP.to_vec();
     value.resize(value_bytes, b'x');
@@ -48,15 +48,15 @@ fn best(plugin: &dyn Plugin, mebibytes: usize, value_bytes: usize, rounds: u32) 
     let mut position = at;
     for _ in 0..mebibytes * MEBIBYTE / value_bytes {
         position.index += 1;
-        instance.apply(position, &value, Overlay::empty()).expect("no fault");
+        instance.apply(position, &value, Overlay::empty()).expect("no host fault");
     }
     let (mut saved, mut loaded) = (Duration::MAX, Duration::MAX);
     for _ in 0..rounds.min(ROUNDS_MAX) {
         let sink = Sink::default();
         let begun = Instant::now();
-        instance.save(at, Box::new(sink.clone())).expect("no fault").expect("it saves");
+        instance.save(at, Box::new(sink.clone())).expect("no host fault").expect("the state is saved");
         saved = saved.min(begun.elapsed());
-        let content = std::mem::take(&mut *sink.0.lock().expect("nobody panicked"));
+        let content = std::mem::take(&mut *sink.0.lock().expect("not poisoned"));
         loaded = loaded.min(load(fresh(), at, content));
     }
     (saved, loaded)
@@ -64,7 +64,7 @@ fn best(plugin: &dyn Plugin, mebibytes: usize, value_bytes: usize, rounds: u32) 
 
 fn load(mut instance: Box<dyn Instance>, at: Position, content: Vec<u8>) -> Duration {
     let begun = Instant::now();
-    instance.load(at, Box::new(Cursor::new(content))).expect("no fault").expect("it loads");
+    instance.load(at, Box::new(Cursor::new(content))).expect("no host fault").expect("the state is loaded");
     begun.elapsed()
 }
 
@@ -73,7 +73,7 @@ struct Sink(Arc<Mutex<Vec<u8>>>);
 
 impl Write for Sink {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.lock().expect("nobody panicked").write(bytes)
+        self.0.lock().expect("not poisoned").write(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {

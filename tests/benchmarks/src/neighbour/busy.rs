@@ -70,11 +70,11 @@ impl BusyTenant {
         let niceness = getpriority_process(None).unwrap_or_default();
         builder.worker_threads(2).enable_all().on_thread_start(move || {
             // On Linux, `None` selects the calling thread.
-            setpriority_process(None, niceness + NICENESS).expect("a lower priority is always given");
+            setpriority_process(None, niceness + NICENESS).expect("a thread may lower its priority");
         });
-        let runtime = builder.build().expect("threads");
+        let runtime = builder.build().expect("the runtime starts");
         let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
-        let client = Client::lazy(addresses.clone(), config).expect("addresses");
+        let client = Client::lazy(addresses.clone(), config).expect("valid addresses");
         let named = |kind: &str| (0..groups / 2).map(|number| format!("busy/{kind}-{number}")).collect();
         let busy = Self {
             runtime,
@@ -94,7 +94,7 @@ impl BusyTenant {
                         plugin: plugin.to_owned(),
                         ..CreateGroupRequest::default()
                     };
-                    client.create_group(request).await.expect("there is room");
+                    client.create_group(request).await.expect("the group is created");
                 }
             };
             creating.spawn_on(create, busy.runtime.handle());
@@ -249,5 +249,5 @@ impl BusyTenant {
 fn section(number: u64) -> Vec<u8> {
     const NAME: &[u8] = b"copy";
     let content = [&[4], NAME, &number.to_le_bytes()].concat();
-    [vec![0, u8::try_from(content.len()).expect("short")], content].concat()
+    [vec![0, u8::try_from(content.len()).expect("the section is short")], content].concat()
 }

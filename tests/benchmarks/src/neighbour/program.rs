@@ -59,7 +59,7 @@ impl Used {
         let mut syncs = 0.0;
         for address in cluster.addresses() {
             let page = ask(&address, "GET /metrics", "", b"").await.body;
-            let line = page.lines().find_map(|line| line.strip_prefix(SYNCS)).expect("it counts them");
+            let line = page.lines().find_map(|line| line.strip_prefix(SYNCS)).expect("the node exports its sync count");
             syncs += line.trim().parse::<f64>().expect("a number");
         }
         Self {
@@ -98,12 +98,12 @@ impl Rate {
         let syncs = (self.syncs / nodes as f64).max(1.0);
         let bytes = self.bytes / nodes as f64 / syncs;
         let start = |number: usize| {
-            let mut command = Command::new(env::current_exe().expect("this program"));
+            let mut command = Command::new(env::current_exe().expect("the path of this program"));
             command.arg("neighbour-program").arg("--file");
             command.arg(cluster.folder().join(format!("program-{number}")));
             command.arg("--cores").arg((self.cores / nodes as f64).to_string());
             command.arg("--syncs").arg(syncs.to_string()).arg("--bytes").arg(format!("{bytes:.0}"));
-            command.spawn().expect("it starts")
+            command.spawn().expect("the process starts")
         };
         (0..nodes).map(start).collect()
     }
@@ -121,15 +121,15 @@ pub(crate) fn run(arguments: &Arguments) {
             thread::sleep(PERIOD.saturating_sub(begun.elapsed()));
         }
     });
-    let mut file = File::create(&arguments.file).expect("a file of the bench's own");
+    let mut file = File::create(&arguments.file).expect("the file is created");
     let syncs = arguments.syncs;
     let piece = vec![7; arguments.bytes];
     let (begun, mut written) = (Instant::now(), 0_u32);
     loop {
-        if file.stream_position().expect("a file") > FILE_BYTES_MAX {
-            file.rewind().expect("a file");
+        if file.stream_position().expect("the file is seekable") > FILE_BYTES_MAX {
+            file.rewind().expect("the file is seekable");
         }
-        file.write_all(&piece).and_then(|()| file.sync_data()).expect("room");
+        file.write_all(&piece).and_then(|()| file.sync_data()).expect("the chunk is written and synced");
         written += 1;
         thread::sleep(Duration::from_secs_f64(f64::from(written) / syncs).saturating_sub(begun.elapsed()));
     }

@@ -37,7 +37,7 @@ pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
     let Some(binary) = &arguments.baseline else {
         return line("  pass --baseline to measure the additional idle cost");
     };
-    line("The same with the baseline");
+    line("The same measurement with the baseline binary");
     let baseline = measure(arguments, Some(binary)).await;
     line(&format!("  creation takes {:.1} times as long", ratio(baseline.creation, measured.creation)));
     goals.none("replicas awake on an idle node", baseline.awake);

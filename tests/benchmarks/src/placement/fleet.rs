@@ -63,7 +63,7 @@ impl Fleet {
             rate: arguments.rate,
             timeout: Duration::from_secs(arguments.timeout),
         };
-        fleet.until_quiet().await.expect("the driver comes to rest in a new cluster");
+        fleet.until_quiet().await.expect("the driver becomes idle in a new cluster");
         fleet
     }
 

@@ -45,9 +45,9 @@ fn fair_turns(queue: &mut FairQueue<usize>) -> Duration {
     let begun = Instant::now();
     let mut charged = begun;
     for _ in 0..TURNS {
-        assert!(queue.peek(may).is_some(), "all wait");
-        let (tenant, work) = queue.pop(may).expect("all wait");
-        assert!(queue.peek(may).is_some(), "all others wait");
+        assert!(queue.peek(may).is_some(), "the queue is not empty");
+        let (tenant, work) = queue.pop(may).expect("the queue is not empty");
+        assert!(queue.peek(may).is_some(), "other items remain");
         let before = mem::replace(&mut charged, Instant::now());
         queue.charge(tenant, u64::try_from((charged - before).as_nanos()).unwrap_or(u64::MAX));
         queue.push(tenant, black_box(work));
@@ -59,9 +59,9 @@ fn fair_turns(queue: &mut FairQueue<usize>) -> Duration {
 fn plain_turns(queue: &mut VecDeque<usize>) -> Duration {
     let begun = Instant::now();
     for _ in 0..TURNS {
-        assert!(!queue.is_empty(), "all wait");
-        let work = queue.pop_front().expect("all wait");
-        assert!(!queue.is_empty(), "all others wait");
+        assert!(!queue.is_empty(), "the queue is not empty");
+        let work = queue.pop_front().expect("the queue is not empty");
+        assert!(!queue.is_empty(), "other items remain");
         queue.push_back(black_box(work));
     }
     begun.elapsed()

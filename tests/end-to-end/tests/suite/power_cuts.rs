@@ -33,7 +33,7 @@ async fn three_nodes_keep_what_they_acknowledged_when_the_power_of_all_is_cut() 
 async fn what_a_disk_that_only_says_it_has_synced_has_lost_is_found_missing() {
     let Some(mut cluster) = mounted(PoweredCluster::start(1).await) else { return };
     cluster.progress(10).await;
-    cluster.check(true).await.expect("nothing was cut yet");
+    cluster.check(true).await.expect("no power cut has happened yet");
     cluster.ignore_syncs();
     cluster.progress(10).await;
     cluster.cut(Loss::Everything);

@@ -30,7 +30,7 @@ async fn a_node_that_is_left_alone_goes_on_and_the_others_cannot_come_back_as_th
     assert_eq!(cluster.reply("count", "add 3").await, "3");
     cluster.replicas_are_equal("count").await;
     let output = cluster.quorate(&["group", "recover", "test/count", "--survivors", "1"]);
-    assert_eq!(output.code, 2, "whoever asks must know the price: {output:?}");
+    assert_eq!(output.code, 2, "recovery requires the data loss flag: {output:?}");
     for group in ["test/count", "quorate/catalog"] {
         let output = cluster.quorate(&arguments(group, "1"));
         assert!(output.code == 1 && output.stderr.contains("RECOVERY_REFUSED"), "{output:?}");
@@ -39,14 +39,14 @@ async fn a_node_that_is_left_alone_goes_on_and_the_others_cannot_come_back_as_th
     cluster.node_mut(3).kill();
     recovered(&cluster, 1, "quorate/catalog", "1").await;
     recovered(&cluster, 1, "--all", "1").await;
-    assert_eq!(cluster.reply("count", "add 1").await, "4", "what the survivor had is there");
+    assert_eq!(cluster.reply("count", "add 1").await, "4", "the survivor's state is preserved");
     cluster.create_on("more", "counter", &[1]).await;
     assert_eq!(cluster.reply("more", "add 1").await, "1");
 
     cluster.node_mut(2).start();
     cluster.node_mut(3).start();
     for node in [2, 3] {
-        wait::until("it is told that it is lost", || async {
+        wait::until("the node learns that the recovery excluded it", || async {
             let status = cluster.status(node).await?;
             let catalog = status.replicas.iter().find(|replica| replica.group == 0);
             let is_stopped = catalog.is_some_and(|replica| replica.state() == ReplicaState::Failed);
@@ -59,7 +59,7 @@ async fn a_node_that_is_left_alone_goes_on_and_the_others_cannot_come_back_as_th
     assert_eq!((output.code, output.stdout.trim()), (0, "5"), "{output:?}");
     // A node that times out waiting for the catalog starts its groups anyway. Their replicas then learn that
     // they were excluded too.
-    wait::until("what it held is of no use any more", || async {
+    wait::until("the excluded replica no longer serves queries", || async {
         let query = ["query", "test/count", "get", "--consistency", "local"];
         let output = quorate(cluster.node(2).address(), &query, "");
         if output.code == 0 { Err(format!("{output:?}")) } else { Ok(()) }
@@ -91,14 +91,14 @@ async fn what_is_lost_of_a_recovered_group_is_destroyed_when_its_node_comes_back
     assert_eq!(members["members"].as_array().map(Vec::len), Some(1), "{members}");
 
     cluster.node_mut(4).start();
-    wait::until("its replica is destroyed", || async {
+    wait::until("the excluded replica is destroyed", || async {
         let status = cluster.status(4).await?;
         let held = status.replicas.iter().any(|replica| replica.group_name == "test/count");
         // A replica that still exists but is no longer placed here has no group name, so check the count too.
         if held || status.replicas.len() != 1 { Err(format!("{status:?}")) } else { Ok(()) }
     })
     .await;
-    wait::until("as another replica it is welcome", || async {
+    wait::until("the node can rejoin the group with a new replica", || async {
         let add = ["group", "members", "add", "test/count", "--node", "4", "--timeout", "60s"];
         let output = cluster.quorate(&add);
         // The other nodes may not have noticed yet that node 4 is back.
@@ -145,14 +145,14 @@ async fn a_group_is_recovered_from_replicas_that_are_damaged_on_nodes_that_live(
     }
     for node in [2, 3] {
         cluster.node_mut(node).start();
-        wait::until("its replica has failed", || async {
+        wait::until("the damaged replica has failed", || async {
             let replica = cluster.replica(node, "pairs").await?;
             if replica.state() == ReplicaState::Failed { Ok(()) } else { Err(format!("{replica:?}")) }
         })
         .await;
     }
     cluster.ready().await;
-    assert_eq!(cluster.reply("count", "add 1").await, "2", "the nodes work");
+    assert_eq!(cluster.reply("count", "add 1").await, "2", "the other group still works");
 
     recovered(&cluster, 1, "test/pairs", "1").await;
     assert_eq!(cluster.reply("pairs", "put more value").await, "ok");

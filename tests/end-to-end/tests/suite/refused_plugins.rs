@@ -55,7 +55,7 @@ async fn a_published_version_never_changes() {
     let counter = fs::read(component("counter")).expect("a component");
     let kv = fs::read(component("kv")).expect("a component");
     cluster.upload_bytes(1, "test/one@1", &counter).await.expect("published");
-    cluster.upload_bytes(2, "test/one@1", &counter).await.expect("the same bytes again are no error");
+    cluster.upload_bytes(2, "test/one@1", &counter).await.expect("uploading the same bytes again succeeds");
     let refused = cluster.upload_bytes(3, "test/one@1", &kv).await.expect_err("other bytes");
     assert_eq!(reason_of(&refused), reason::VERSION_TAKEN, "{refused:?}");
     cluster.upload_bytes(3, "test/one@2", &kv).await.expect("another version");

@@ -9,7 +9,7 @@ fn node(cluster: &Cluster, arguments: &[&str]) -> Output {
 
 /// Waits until the node itself reports that it was removed.
 async fn hears_of_it(cluster: &Cluster, id: u64) {
-    wait::until("the node hears that it was removed", || async {
+    wait::until("the node learns that it was removed", || async {
         let listed = quorate(cluster.node(id).address(), &["node", "list"], "");
         if listed.stdout.contains("NODE_REMOVED") { Ok(()) } else { Err(format!("{listed:?}")) }
     })
@@ -40,20 +40,20 @@ async fn a_node_is_removed_for_good_and_its_machine_comes_back_under_another_num
     hears_of_it(&cluster, 4).await;
 
     cluster.node_mut(4).kill();
-    wait::until("nobody misses the node that was removed", || async {
+    wait::until("the removed node is not reported as missing", || async {
         let status = quorate(cluster.node(1).address(), &["node", "status"], "");
         if status.code == 0 { Ok(()) } else { Err(format!("{status:?}")) }
     })
     .await;
 
     // The node cannot rejoin with an empty disk either.
-    fs::remove_dir_all(cluster.node(4).data()).expect("its folder");
+    fs::remove_dir_all(cluster.node(4).data()).expect("the data directory exists");
     cluster.node_mut(4).start();
     hears_of_it(&cluster, 4).await;
 
     // Rejoin at the same address, as node 5.
     cluster.node_mut(4).kill();
-    fs::remove_dir_all(cluster.node(4).data()).expect("its folder");
+    fs::remove_dir_all(cluster.node(4).data()).expect("the data directory exists");
     cluster.node(4).reconfigure("node = 4\n", "node = 5\n");
     cluster.node_mut(4).start();
     cluster.ready().await;
@@ -79,12 +79,12 @@ async fn groups_that_are_created_at_a_node_that_joined_have_three_replicas() {
     assert_eq!(
         created.stdout.matches(',').count(),
         3,
-        "three nodes, and the comma of the sentence: {created:?}"
+        "expected three nodes, plus one comma in the sentence: {created:?}"
     );
 
     cluster.node_mut(2).kill();
     let clients = cluster.client_each();
-    let (_, client) = clients.iter().find(|(node, _)| *node == 3).expect("it is one of three");
+    let (_, client) = clients.iter().find(|(node, _)| *node == 3).expect("node 3 has a client");
     wait::until("node 3 misses the one that is down", async || {
         let nodes = client.list_nodes().await.map_err(|error| error.message)?.nodes;
         let is_missed = nodes.iter().any(|node| node.id == 2 && !node.reachable);

@@ -85,7 +85,7 @@ async fn a_version_that_answers_otherwise_is_not_taken_unless_that_is_wanted() {
 
     let accepted = asked(&cluster, &["--verify", "--accept-differences"]);
     assert_eq!(accepted.code, 0, "{accepted:?}");
-    assert!(accepted.stdout.contains("subtract 5"), "it is reported: {accepted:?}");
+    assert!(accepted.stdout.contains("subtract 5"), "the difference is reported: {accepted:?}");
     assert_eq!(runs(&cluster), REFERENCE);
 }
 
@@ -99,5 +99,5 @@ async fn a_version_whose_migration_traps_is_found_out() {
     assert_eq!(failed.code, 1, "{failed:?}");
     assert!(failed.stderr.contains("UPGRADE_DIFFERS") && failed.stderr.contains("trapped"), "{failed:?}");
     let history = cluster.quorate(&["group", "history", "test/group", "--output", "json"]).json();
-    assert_eq!(history["upgrades"].as_array().map(Vec::len), Some(0), "it was not asked for: {history}");
+    assert_eq!(history["upgrades"].as_array().map(Vec::len), Some(0), "no upgrade was requested: {history}");
 }

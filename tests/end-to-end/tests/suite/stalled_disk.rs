@@ -46,16 +46,16 @@ async fn a_leader_whose_disk_stalls_hands_over_and_comes_back_by_itself() {
     // The followers commit this command, but the client gets no reply.
     let lost = cluster.submit_to(VICTIM, "busy", "add 1").await;
     assert!(lost.is_err(), "{lost:?}");
-    wait::until("others lead both groups", async || {
+    wait::until("other nodes lead both groups", async || {
         let leaders = [cluster.leader("busy").await, cluster.leader("idle").await];
         if leaders.contains(&VICTIM) { Err(format!("nodes {leaders:?} lead")) } else { Ok(()) }
     })
     .await;
-    assert_eq!(cluster.reply("busy", "add 1").await, "3", "what nobody learned of is there");
+    assert_eq!(cluster.reply("busy", "add 1").await, "3", "the unacknowledged command was applied");
     assert_eq!(cluster.reply("idle", "add 1").await, "2");
-    wait::until("everybody says why", async || match told_of(&cluster).await {
+    wait::until("the cluster reports the stall", async || match told_of(&cluster).await {
         reason if reason == reason::STORAGE_STALLED => Ok(()),
-        reason => Err(format!("it says {reason:?}")),
+        reason => Err(format!("the reported reason is {reason:?}")),
     })
     .await;
     assert_eq!(readiness(&cluster).await, 503);

@@ -83,5 +83,5 @@ fn a_gateway_without_a_cluster_reports_ready_feeds_the_watchdog_and_reports_stop
     systemd.receives_keep_alives();
     drop(gateway.stdin.take());
     systemd.until("STOPPING=1");
-    assert!(gateway.wait().expect("the gateway ends").success());
+    assert!(gateway.wait().expect("the gateway exits").success());
 }

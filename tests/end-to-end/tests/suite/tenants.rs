@@ -33,7 +33,7 @@ fn file(cluster: &Cluster, name: &str) -> PathBuf {
 /// Runs `quorate` against `servers`, authenticated with the named token.
 fn run_at(cluster: &Cluster, servers: &str, token: &str, arguments: &[&str]) -> Output {
     let file = file(cluster, token);
-    let file = ["--token-file", file.to_str().expect("a path of ours")];
+    let file = ["--token-file", file.to_str().expect("a UTF-8 path")];
     quorate(servers, &[arguments, &file].concat(), "")
 }
 
@@ -43,7 +43,7 @@ fn run(cluster: &Cluster, token: &str, arguments: &[&str]) -> Output {
 
 /// Reads the named token's secret from its file.
 fn text(cluster: &Cluster, name: &str) -> String {
-    fs::read_to_string(file(cluster, name)).expect("it was made")
+    fs::read_to_string(file(cluster, name)).expect("the token file exists")
 }
 
 /// Returns a client for these nodes that authenticates with the named token.
@@ -67,7 +67,7 @@ async fn kill_and_start(cluster: &mut Cluster, id: u64, load: &Load) {
 async fn asks_for_a_token(cluster: &Cluster, id: u64) {
     wait::until(&format!("node {id} asks for a token"), || async {
         match cluster.query_at(id, "group", "get", Consistency::Local).await {
-            Ok(answer) => panic!("it has served somebody without one: {answer:?}"),
+            Ok(answer) => panic!("the node served a request without a token: {answer:?}"),
             Err(status) if reason_of(&status) == reason::TOKEN_MISSING => Ok(()),
             Err(status) => Err(status.to_string()),
         }
@@ -91,7 +91,7 @@ impl Follow {
             .spawn()
             .expect("the binary can be started");
         let (told, lines) = mpsc::channel();
-        let output = BufReader::new(process.stdout.take().expect("it is piped"));
+        let output = BufReader::new(process.stdout.take().expect("stdout is piped"));
         thread::spawn(move || {
             for line in output.lines().map_while(Result::ok) {
                 // The test may have dropped the receiver.
@@ -106,7 +106,7 @@ impl Follow {
         let mut changes = Vec::new();
         while !changes.last().is_some_and(|change: &String| change.contains(last)) {
             let row = self.lines.recv_timeout(wait::PATIENCE).expect("another line");
-            changes.push(row["change"].as_str().expect("words").to_owned());
+            changes.push(row["change"].as_str().expect("a string").to_owned());
         }
         changes
     }
@@ -125,15 +125,15 @@ impl Drop for Follow {
 fn make(cluster: &Cluster, by: Option<&str>, name: &str, arguments: &[&str]) -> u64 {
     let file = file(cluster, name);
     let create =
-        ["token", "create", name, "--output", "json", "--out", file.to_str().expect("a path of ours")];
+        ["token", "create", name, "--output", "json", "--out", file.to_str().expect("a UTF-8 path")];
     let arguments = [&create, arguments].concat();
     let made = match by {
         Some(by) => run(cluster, by, &arguments),
         None => cluster.quorate(&arguments),
     };
     let made = made.json();
-    assert_eq!(made["text"], Value::Null, "it is in the file alone");
-    let mode = fs::metadata(&file).expect("it was written").permissions().mode();
+    assert_eq!(made["text"], Value::Null, "the secret is only in the file");
+    let mode = fs::metadata(&file).expect("the token file exists").permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
     made["id"].as_u64().expect("a number")
 }
@@ -156,7 +156,7 @@ async fn a_token_works_on_every_node_at_once_and_what_it_does_is_done_by_its_rig
     for round in 0..4 {
         let name = format!("ada-{round}");
         // In one round, the first node to receive a request has not yet applied the token's creation.
-        let leader = cluster.status(1).await.expect("it runs").catalog_leader_node;
+        let leader = cluster.status(1).await.expect("the node is running").catalog_leader_node;
         let lags = (2..=3).find(|id| *id != leader && round == 1);
         if let Some(lags) = lags {
             cluster.node(lags).pause();
@@ -179,9 +179,9 @@ async fn a_token_works_on_every_node_at_once_and_what_it_does_is_done_by_its_rig
         }
         assert_eq!(run(&cluster, "root", &["token", "revoke", &id.to_string()]).code, 0);
         for node in &nodes {
-            wait::until("the node hears of it", || async {
+            wait::until("the node learns of the revocation", || async {
                 let listed = run_at(&cluster, node, &name, &["group", "list"]);
-                if listed.code == 0 { Err("it is taken still".to_owned()) } else { Ok(code(&listed)) }
+                if listed.code == 0 { Err("the token is still accepted".to_owned()) } else { Ok(code(&listed)) }
             })
             .await;
         }
@@ -195,7 +195,7 @@ async fn a_token_works_on_every_node_at_once_and_what_it_does_is_done_by_its_rig
     let records = audit["records"].as_array().expect("a list").clone();
     let by_ada = |outcome: &str| -> Vec<&str> {
         let wanted = |record: &&Value| record["actor"] == "ada-0" && record["outcome"] == outcome;
-        records.iter().filter(wanted).map(|record| record["change"].as_str().expect("words")).collect()
+        records.iter().filter(wanted).map(|record| record["change"].as_str().expect("a string")).collect()
     };
     let what = by_ada("done");
     assert!(what.len() == 3 && what.iter().all(|change| change.contains("test/g-0-")), "{records:?}");
@@ -209,7 +209,7 @@ async fn a_token_works_on_every_node_at_once_and_what_it_does_is_done_by_its_rig
     let create = ["group", "create", "other/g", "--plugin", "test/counter@1"];
     assert_eq!(code(&run(&cluster, "eve", &create)), reason::PERMISSION_DENIED);
     assert_eq!(run(&cluster, "root", &["tenant", "share", "test"]).code, 0);
-    wait::until("every node hears of it", || async {
+    wait::until("every node learns that the plugins are shared", || async {
         let created = run(&cluster, "eve", &create);
         if created.code == 0 { Ok(()) } else { Err(created.stderr) }
     })
@@ -253,14 +253,14 @@ async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
     make(&cluster, None, "root", &["--role", "admin"]);
     let config = ClientConfig { deadline: wait::PATIENCE, ..ClientConfig::default() };
     let root = Client::connect_with_token(cluster.addresses(), config, &text(&cluster, "root")).await;
-    let root = root.expect("a node is there");
+    let root = root.expect("a node is reachable");
 
     // A node that is down would serve unauthenticated clients when it returns. The change therefore waits for
     // it, unless the caller excludes it.
     cluster.node_mut(3).kill();
     let refused = root.with_deadline(Duration::from_secs(3)).set_security(SecurityStep::Required).await;
-    refused.expect_err("node 3 has not heard of it");
-    root.set_security_without(SecurityStep::Required, &[3]).await.expect("it was named");
+    refused.expect_err("node 3 has not applied the change");
+    root.set_security_without(SecurityStep::Required, &[3]).await.expect("node 3 is excluded");
     cluster.node_mut(3).start();
     asks_for_a_token(&cluster, 3).await;
     // The command waits for reachable nodes, but only briefly for a node that node 1 has not reached yet.
@@ -273,8 +273,8 @@ async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
 
     // While there are calls without a token, `cluster secure` does not proceed, and lists the callers.
     let secure = ["cluster", "secure", "--quiet", "1h", "--no-wait", "--output", "json"];
-    assert_eq!(cluster.quorate(&secure).code, 1, "it would wait for itself");
-    let told = root.security_at(cluster.node(1).address()).await.expect("it is told");
+    assert_eq!(cluster.quorate(&secure).code, 1, "the command itself has no token");
+    let told = root.security_at(cluster.node(1).address()).await.expect("the security status");
     assert_eq!(told.step(), SecurityStep::Open);
     let waits = run(&cluster, "root", &secure);
     assert_eq!(waits.code, 1, "{waits:?}");
@@ -301,25 +301,25 @@ async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
         let name = format!("ada-{round}");
         let next = make(&cluster, Some("root"), &name, &writes);
         load.client.replace_token(&text(&cluster, &name)).expect("a token");
-        root.revoke_token(ada).await.expect("it is revoked");
+        root.revoke_token(ada).await.expect("revoked");
         ada = next;
         if round == 1 {
-            let end = watches[1].next().await.expect("an end").expect_err("it was revoked");
+            let end = watches[1].next().await.expect("the watch ends with an error").expect_err("the token was revoked");
             assert_eq!(end.reason, reason::TOKEN_INVALID);
-            root.submit("test/alone", "add 1").await.expect("it is applied");
-            let watched = watches[0].next().await.expect("no end").expect("no error");
+            root.submit("test/alone", "add 1").await.expect("applied");
+            let watched = watches[0].next().await.expect("the watch continues").expect("no error");
             assert!(matches!(watched, Watched::Event(_) | Watched::Missed(_)), "{watched:?}");
         }
         // Change the role, the pause flag and the quotas too, and restart a node that may not have applied
         // these changes yet.
-        root.change_token(ada, TokenRole::Publish).await.expect("it is there");
+        root.change_token(ada, TokenRole::Publish).await.expect("the token exists");
         for paused in [true, false] {
-            root.pause_group("test/load", paused).await.expect("it is there");
+            root.pause_group("test/load", paused).await.expect("the group exists");
         }
         let quotas = Some(Quotas { groups_max: Some(100 + round), ..Quotas::default() });
         let change =
             ChangeTenantRequest { name: "test".to_owned(), quotas, ..ChangeTenantRequest::default() };
-        root.change_tenant(change).await.expect("it is there");
+        root.change_tenant(change).await.expect("the tenant exists");
         kill_and_start(&mut cluster, round % 3 + 1, &load).await;
     }
     load.end().await;
@@ -335,20 +335,20 @@ async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
 
     // A token that the node already knows keeps working while the catalog has no quorum.
     (2..=3).for_each(|id| cluster.node_mut(id).kill());
-    client(&cluster, &[1], "root").submit("test/alone", "add 1").await.expect("it is applied");
+    client(&cluster, &[1], "root").submit("test/alone", "add 1").await.expect("applied");
 
     // A node that restarts without its peers still requires tokens.
     cluster.node_mut(1).kill();
     cluster.node_mut(1).start();
     let refused = cluster.query_at(1, "group", "get", Consistency::Local).await;
-    let refused = reason_of(&refused.expect_err("it has served somebody without a token"));
+    let refused = reason_of(&refused.expect_err("the node served a request without a token"));
     assert_eq!(refused, reason::TOKEN_MISSING);
     (2..=3).for_each(|id| cluster.node_mut(id).start());
 
     // A lost admin token can be replaced locally, on a node's machine.
     let (folder, file) = (cluster.node(1).data(), file(&cluster, "found"));
     let recover = ["token", "recover", "--folder", folder.to_str().expect("a path"), "--out"];
-    let recovered = wait::until("there is a majority", || async {
+    let recovered = wait::until("the catalog has a quorum", || async {
         let recovered = cluster.quorate(&[&recover[..], &[file.to_str().expect("a path")]].concat());
         if recovered.code == 0 { Ok(recovered) } else { Err(recovered.stderr) }
     })
@@ -375,23 +375,23 @@ async fn the_timers_of_a_paused_group_wait_until_it_goes_on() {
     cluster.create("locks", "lock").await;
     assert!(cluster.reply("locks", "acquire backup ada 15000").await.starts_with("held "));
     assert_eq!(cluster.quorate(&["group", "pause", "test/locks"]).code, 0);
-    let due = cluster.replica(1, "locks").await.expect("a replica").timer_next_ms.expect("it is set");
-    let pending = wait::until("the lock would have been let go", || async {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("it is after 1970").as_millis();
+    let due = cluster.replica(1, "locks").await.expect("a replica").timer_next_ms.expect("a timer is set");
+    let pending = wait::until("the lock's lease is overdue", || async {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock is after 1970").as_millis();
         if now < u128::from(due) + 1000 {
-            return Err("it is too early".to_owned());
+            return Err("the timer is not overdue yet".to_owned());
         }
         cluster.replica(1, "locks").await.map(|replica| replica.timers_pending)
     })
     .await;
     assert_eq!(pending, 1);
-    let refused = cluster.submit_to(1, "locks", "list").await.expect_err("it is paused");
+    let refused = cluster.submit_to(1, "locks", "list").await.expect_err("the group is paused");
     assert_eq!(reason_of(&refused), reason::PAUSED);
     assert_eq!(cluster.quorate(&["group", "resume", "test/locks"]).code, 0);
     wait::until("the lock is let go", || async {
         match cluster.replica(1, "locks").await?.timers_pending {
             0 => Ok(()),
-            pending => Err(format!("{pending} timers wait")),
+            pending => Err(format!("{pending} timers are pending")),
         }
     })
     .await;
@@ -420,7 +420,7 @@ async fn three_replicas_store_what_one_does(cluster: &Cluster) {
         if snapshots.contains(&0) { Err(format!("{snapshots:?}")) } else { Ok(snapshots) }
     })
     .await;
-    wait::until("the tenant has what one of them has", || async {
+    wait::until("the tenant's stored bytes equal one replica's snapshot", || async {
         let stored = described(cluster)["stored_bytes"].as_u64();
         if stored.is_some_and(|stored| snapshots.contains(&stored)) {
             Ok(())
@@ -452,13 +452,13 @@ async fn who_uses_up_a_rate_is_told_when_to_come_again_and_keeps_its_sessions_an
     assert_eq!(cluster.quorate(&quota).code, 0);
     let lifts_none = cluster.quorate(&["tenant", "quota", "test"]);
     assert_eq!(lifts_none.code, 2, "{lifts_none:?}");
-    let refused = wait::until("the quota holds", || async {
+    let refused = wait::until("the rate limit is enforced", || async {
         let leader = cluster.leader("group").await;
         let many = (0..MANY).map(|_| cluster.submit_to(leader, "group", "add 1"));
         let mut refused = join_all(many).await.into_iter().filter_map(Result::err);
         // The reason is `OVERLOADED`, so that clients of the first release back off too.
         let refused = refused.find(|status| reason_of(status) == reason::OVERLOADED);
-        refused.ok_or_else(|| "all are taken".to_owned())
+        refused.ok_or_else(|| "all commands were accepted".to_owned())
     })
     .await;
     let told = refused.get_details_error_info().expect("a reason");
@@ -469,7 +469,7 @@ async fn who_uses_up_a_rate_is_told_when_to_come_again_and_keeps_its_sessions_an
     // Spend the tenant's rate on a lock, whose lease is ended by a timer, and on a session.
     assert!(cluster.reply("locks", "acquire backup ada 1000").await.starts_with("held "));
     let group = || "test/group".to_owned();
-    let (leader, client, mut kept, session) = wait::until("there is a session", || async {
+    let (leader, client, mut kept, session) = wait::until("a session is open", || async {
         let leader = cluster.leader("group").await;
         let client = CommandsClient::new(cluster.channel(leader).await);
         let (asked, open) = (Instant::now(), OpenSessionRequest { group: group(), timeout_ms: 1_000 });
@@ -494,25 +494,25 @@ async fn who_uses_up_a_rate_is_told_when_to_come_again_and_keeps_its_sessions_an
             {
                 break;
             }
-            Err(refused) => panic!("signs of life are never held back: {refused:?}"),
+            Err(refused) => panic!("keep-alives must never be rate limited: {refused:?}"),
         }
     }
     wait::until("the lock is let go", || async {
         drop(cluster.submit_to(leader, "group", "add 1").await);
         match cluster.replica(leader, "locks").await?.timers_pending {
             0 => Ok(()),
-            pending => Err(format!("{pending} timers wait")),
+            pending => Err(format!("{pending} timers are pending")),
         }
     })
     .await;
-    let used = wait::until("what is used is known", || async {
+    let used = wait::until("the tenant's usage is reported", || async {
         let described = described(&cluster);
         let is_known = described["commands_per_second"].is_u64();
         if is_known { Ok(described) } else { Err(described.to_string()) }
     })
     .await;
     assert_eq!(used["commands_per_second_max"], 1);
-    wait::until("one node has it for Prometheus", || async {
+    wait::until("exactly one node exports the quota metrics", || async {
         let mut pages = String::new();
         for address in cluster.addresses() {
             pages.push_str(&ask(&address, "GET /metrics", "", b"").await.body);
@@ -528,7 +528,7 @@ async fn who_uses_up_a_rate_is_told_when_to_come_again_and_keeps_its_sessions_an
     // Fuel use is known only after a command has run, so a tenant that overspends is refused until it has
     // paid off the debt.
     assert_eq!(cluster.quorate(&["tenant", "quota", "test", "--fuel-per-second", "1"]).code, 0);
-    wait::until("the quota of fuel holds", || async {
+    wait::until("the fuel quota is enforced", || async {
         let leader = cluster.leader("group").await;
         let submitted = cluster.submit_to(leader, "group", "add 1").await;
         let quota = submitted.as_ref().err().and_then(|refused| used_up(refused));
@@ -539,7 +539,7 @@ async fn who_uses_up_a_rate_is_told_when_to_come_again_and_keeps_its_sessions_an
     // The memory quota applies to the plugins' current memory. A tenant above it keeps running, but cannot
     // create another memory machine.
     assert_eq!(cluster.quorate(&["tenant", "quota", "test", "--plugin-memory-bytes", "1"]).code, 0);
-    let refused = wait::until("the quota of memory holds", || async {
+    let refused = wait::until("the memory quota is enforced", || async {
         // Wake the group, because a hibernating group uses no memory.
         cluster.reply("group", "add 1").await;
         let created = cluster.quorate(&["group", "create", "test/more", "--plugin", "test/counter@1"]);
@@ -567,14 +567,14 @@ async fn a_queue_of_a_tenant_that_has_stored_too_much_is_emptied_and_takes_messa
     let enqueue = async || cluster.submit_to(1, "work", "enqueue mails hello").await;
     let mut waiting = 0;
     while waiting < 3 {
-        enqueue().await.expect("there is room");
+        enqueue().await.expect("no quota is set yet");
         waiting += 1;
     }
     let quota = |bytes| cluster.quorate(&["tenant", "quota", "test", "--stored-bytes", bytes]).code;
     assert_eq!(quota("1"), 0);
     let refused = wait::until("the group is full", || async {
         match enqueue().await {
-            Ok(_) => Err("it is taken".to_owned()),
+            Ok(_) => Err("the message was accepted".to_owned()),
             Err(refused) => Ok(refused),
         }
     })
@@ -598,9 +598,9 @@ async fn a_queue_of_a_tenant_that_has_stored_too_much_is_emptied_and_takes_messa
         got += 1;
     }
     assert!(got >= waiting, "{got} of at least {waiting}");
-    assert!(enqueue().await.is_err(), "it is full still: a byte is not much");
+    assert!(enqueue().await.is_err(), "the empty queue still exceeds a quota of one byte");
     assert_eq!(quota("100000000"), 0);
-    wait::until("there is room", || async { enqueue().await.map_err(|status| status.to_string()) }).await;
+    wait::until("the queue accepts messages again", || async { enqueue().await.map_err(|status| status.to_string()) }).await;
 }
 
 /// Makes the memory machine `test/memory` grow until a quota refuses that, and returns the quota.
@@ -628,7 +628,7 @@ async fn the_memory_quota_stops_growth_and_quotas_change_one_at_a_time() {
     assert_eq!(quota("--plugin-memory-bytes 1 --groups 5 --weight 200 --limit timers_max=300").code, 0);
     assert_eq!(quota_that_stops_growth(&cluster).await, "plugin_memory_bytes");
     assert_eq!(cluster.answer("memory", "get").await, "before");
-    assert_eq!(cluster.reply("memory", "set after").await, "ok", "it needs no more memory");
+    assert_eq!(cluster.reply("memory", "set after").await, "ok", "this command needs no additional memory");
 
     let updated = quota("--update --groups 6 --output json").json();
     assert_eq!((&updated["groups_max"], &updated["removed_quotas"]), (&json!(6), &json!({})));

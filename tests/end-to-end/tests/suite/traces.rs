@@ -45,9 +45,9 @@ impl TraceService for Collector {
         request: Request<ExportTraceServiceRequest>,
     ) -> Result<Response<ExportTraceServiceResponse>, Status> {
         for of_process in request.into_inner().resource_spans {
-            let node = text(&of_process.resource.expect("a process").attributes, "service.instance.id");
+            let node = text(&of_process.resource.expect("a resource").attributes, "service.instance.id");
             let spans = of_process.scope_spans.into_iter().flat_map(|scope| scope.spans);
-            self.0.lock().expect("no panic").extend(spans.map(|span| (node.clone(), span)));
+            self.0.lock().expect("not poisoned").extend(spans.map(|span| (node.clone(), span)));
         }
         Ok(Response::new(ExportTraceServiceResponse::default()))
     }
@@ -74,7 +74,7 @@ impl Collector {
     /// unknown or change.
     async fn applied(&self, parent: &str) -> (u64, Span, Span) {
         wait::until(&format!("a command that comes from {parent} is applied"), async || {
-            let spans = self.0.lock().expect("no panic");
+            let spans = self.0.lock().expect("not poisoned");
             let is_call = |span: &Span| {
                 span.name == "quorate.v1.Commands/Submit" && hex(&span.parent_span_id) == parent
             };
@@ -93,8 +93,8 @@ impl Collector {
 
     /// Waits for a child span of `parent` with this name on this node, and returns it.
     async fn caused_by(&self, parent: &str, node: u64, name: &str) -> Span {
-        wait::until(&format!("{name} comes from {parent} on node {node}"), async || {
-            let spans = self.0.lock().expect("no panic");
+        wait::until(&format!("node {node} exports the span {name} with the parent {parent}"), async || {
+            let spans = self.0.lock().expect("not poisoned");
             let is_it = |(at, span): &&(String, Span)| {
                 *at == node.to_string() && span.name == name && hex(&span.parent_span_id) == parent
             };
@@ -142,11 +142,11 @@ async fn a_command_is_followed_from_its_client_over_two_nodes_to_the_words_of_it
     let client = Client::connect(cluster.addresses()).await.expect("a node answers");
     let other = "00f067aa0ba902b8";
     let traced = client.in_trace(&format!("00-{TRACE}-{other}-01"), "");
-    traced.submit("test/loud", "log 1").await.expect("it is applied");
+    traced.submit("test/loud", "log 1").await.expect("applied");
     collector.applied(other).await;
     // A request without a trace context exports no spans.
-    client.submit("test/loud", "log 1").await.expect("it is applied");
-    let spans = collector.0.lock().expect("no panic");
+    client.submit("test/loud", "log 1").await.expect("applied");
+    let spans = collector.0.lock().expect("not poisoned");
     assert!(spans.iter().all(|(_, span)| hex(&span.trace_id) == TRACE), "{spans:?}");
 }
 
@@ -170,11 +170,11 @@ async fn a_collector_that_never_answers_costs_a_node_nothing_but_the_traces() {
     };
     // Produce more spans than the export queue holds.
     rounds(10).await;
-    let process = cluster.node(1).process().expect("it runs");
+    let process = cluster.node(1).process().expect("the node is running");
     let before = memory::resident_bytes(process);
     rounds(10).await;
     let grown = memory::resident_bytes(process).saturating_sub(before);
-    assert!(grown < 32 << 20, "{grown} bytes more");
+    assert!(grown < 32 << 20, "memory grew by {grown} bytes");
     let metrics = ask(cluster.node(1).address(), "GET /metrics", "", b"").await.body;
     let lost =
         metrics.lines().find_map(|line| line.strip_prefix("quorate_trace_spans_total{result=\"lost\"} "));
@@ -183,6 +183,6 @@ async fn a_collector_that_never_answers_costs_a_node_nothing_but_the_traces() {
     let status = cluster.node_mut(1).terminate();
     assert!(status.success() && begun.elapsed() < END_MAX, "{status:?} after {:?}", begun.elapsed());
     let complaints = cluster.node(1).log().matches("trace export failed").count();
-    let minutes = usize::try_from(started.elapsed().as_secs() / 60).expect("a few");
+    let minutes = usize::try_from(started.elapsed().as_secs() / 60).expect("fits in usize");
     assert!(complaints <= 1 + minutes, "{complaints} lines in {minutes} minutes");
 }

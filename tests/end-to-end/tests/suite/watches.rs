@@ -35,7 +35,7 @@ async fn a_replica_that_is_restored_from_a_snapshot_reports_the_gap() {
         cluster("[snapshots]\nentries = 20\nlog_margin_entries = 5\n[timeouts]\nelection_ms = 3000\n").await;
     let leader = cluster.leader("count").await;
     let follower = leader % 3 + 1;
-    let mut watch = client(&cluster, follower).watch(GROUP, ["changed"]).await.expect("begins");
+    let mut watch = client(&cluster, follower).watch(GROUP, ["changed"]).await.expect("the watch starts");
     let writer = client(&cluster, leader);
     cluster.node(follower).pause();
     for _ in 0..COMMANDS {
@@ -46,7 +46,7 @@ async fn a_replica_that_is_restored_from_a_snapshot_reports_the_gap() {
     cluster.submit("count", "add 1").await;
     for expected in 1..=COMMANDS {
         match timeout(PATIENCE, watch.next()).await.expect("in time").expect("open").expect("no error") {
-            Watched::Event(event) => assert_eq!(event.payload, expected.to_string(), "a silent gap"),
+            Watched::Event(event) => assert_eq!(event.payload, expected.to_string(), "events were skipped without a gap notification"),
             Watched::Missed(count) => return assert_eq!(count, 0),
         }
     }
@@ -57,8 +57,8 @@ async fn a_replica_that_is_restored_from_a_snapshot_reports_the_gap() {
 async fn an_isolated_node_ends_its_watches_and_refuses_new_ones_until_it_has_a_leader() {
     let cluster = cluster("").await;
     let client = client(&cluster, 1);
-    let mut watch = client.watch(GROUP, ["changed"]).await.expect("begins");
-    let mut audit = client.watch_audit_at(cluster.node(1).address(), None, None).await.expect("begins");
+    let mut watch = client.watch(GROUP, ["changed"]).await.expect("the watch starts");
+    let mut audit = client.watch_audit_at(cluster.node(1).address(), None, None).await.expect("the audit stream starts");
     cluster.node(2).pause();
     cluster.node(3).pause();
     let ended = timeout(PATIENCE, watch.next()).await.expect("the watch ends").expect("with an error");

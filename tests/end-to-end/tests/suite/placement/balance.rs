@@ -21,13 +21,13 @@ async fn restarts_move_only_leaders_and_a_settled_node_gets_its_share_with_the_f
     fixture.cluster.node_mut(3).kill();
     fixture.plan_until("the outage is noticed", |plan| node(plan, 3)["health"] == "silent").await;
     fixture.join([3]).await;
-    let plan = fixture.plan_until("leaders are even", |plan| rests_at(plan, "leaders", &[4, 4, 4, 0])).await;
+    let plan = fixture.plan_until("the leaders are balanced", |plan| rests_at(plan, "leaders", &[4, 4, 4, 0])).await;
     assert!(has(&plan["waits"], "unsettled-nodes"), "{plan}");
     assert_eq!(fixture.history("move").await, json!([]));
 
     fixture.ok("placement set --settle 0s").await;
     fixture
-        .plan_until("all is even", |plan| {
+        .plan_until("replicas and leaders are balanced", |plan| {
             rests_at(plan, "replicas", &[9; 4]) && rests_at(plan, "leaders", &[3; 4])
         })
         .await;

@@ -20,7 +20,7 @@ async fn idempotency_keys_and_events_do_not_hide_the_size_of_a_range() {
         );
     }
     let has_its_size = async |cluster: &Cluster| {
-        wait::until("the range has the size of its pairs", async || {
+        wait::until("the range reports the size of its key-value pairs", async || {
             let size = ranges(cluster, "keyed")[0]["size_bytes"].as_u64();
             if (Some(16_384)..Some(22_000)).contains(&size) { Ok(()) } else { Err(format!("{size:?}")) }
         })

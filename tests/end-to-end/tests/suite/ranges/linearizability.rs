@@ -45,7 +45,7 @@ fn checker() -> Result<PathBuf, String> {
 }
 
 fn verdict(checker: &Path, file: &Path, history: &[Value]) -> String {
-    fs::write(file, serde_json::to_vec(history).expect("JSON")).expect("room");
+    fs::write(file, serde_json::to_vec(history).expect("JSON")).expect("the history is written");
     let output = Command::new(checker).arg(file).output().expect("the checker runs");
     assert!(output.status.success(), "{output:?}");
     String::from_utf8_lossy(&output.stdout).trim().to_owned()

@@ -75,7 +75,7 @@ async fn a_tenant_at_its_storage_quota_can_split(cluster: &Cluster) {
                 .await;
             put.err()
                 .filter(|error| error.reason == reason::QUOTA_EXCEEDED)
-                .ok_or_else(|| "it grows".to_owned())
+                .ok_or_else(|| "the range still accepts writes".to_owned())
         })
         .await
     };

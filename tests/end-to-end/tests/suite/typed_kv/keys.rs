@@ -36,7 +36,7 @@ pub(super) async fn single_keys_in_a_hashed_group(fixture: &Fixture) {
 
     kv.put_expiring("k", "4", Duration::from_millis(1)).await.unwrap();
     wait::until("the key expires", async || {
-        kv.get("k").await.unwrap().map_or(Ok(()), |_| Err("it exists".into()))
+        kv.get("k").await.unwrap().map_or(Ok(()), |_| Err("the key still exists".into()))
     })
     .await;
 }
