@@ -90,9 +90,9 @@ impl Loaded {
         callers: Callers,
         value_bytes: usize,
     ) -> Self {
-        let mut cluster = Cluster::prepare("load", binary, settings).expect("room for a cluster");
-        cluster.start_founders().expect("nodes that start");
-        cluster.ready().await.expect("a cluster");
+        let mut cluster = Cluster::prepare("load", binary, settings).expect("the cluster's directories are created");
+        cluster.start_founders().expect("the nodes start");
+        cluster.ready().await.expect("the cluster becomes ready");
         let in_flight = match callers {
             Callers::Waiting(callers) | Callers::Pipeline(callers) => callers,
         };
@@ -102,9 +102,9 @@ impl Loaded {
             pipeline_bytes_max: PIPELINE_BYTES_MAX,
             ..ClientConfig::default()
         };
-        let client = Client::lazy(cluster.addresses(), config).expect("addresses");
+        let client = Client::lazy(cluster.addresses(), config).expect("valid addresses");
         let bytes = fs::read(component("kv")).expect("the component can be read");
-        client.upload_plugin(PLUGIN, bytes, |_| {}).await.expect("it is published");
+        client.upload_plugin(PLUGIN, bytes, |_| {}).await.expect("the plugin is published");
         let request = CreateGroupRequest {
             name: GROUP.to_owned(),
             plugin: PLUGIN.to_owned(),
@@ -153,7 +153,7 @@ impl Loaded {
         });
         let mut all = Vec::new();
         for caller in callers.collect::<Vec<_>>() {
-            all.extend(caller.await.expect("it does not panic"));
+            all.extend(caller.await.expect("no caller panics"));
         }
         all
     }
@@ -168,7 +168,7 @@ impl Loaded {
                 biased;
                 Some(took) = waiting.next(), if !waiting.is_empty() => times.push(took),
                 given = pipeline.submit(command) => {
-                    let (sent, given) = (Instant::now(), given.expect("it is taken"));
+                    let (sent, given) = (Instant::now(), given.expect("the pipeline accepts the command"));
                     waiting.push(async move {
                         given.await.expect("a reply");
                         sent.elapsed()

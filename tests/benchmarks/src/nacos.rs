@@ -65,14 +65,14 @@ fn service(number: usize) -> String {
 impl Measured {
     /// Records the start of a registration, and returns the new instance's port.
     fn next_port(&self) -> u16 {
-        let mut registered = self.registered.lock().expect("nobody panicked");
+        let mut registered = self.registered.lock().expect("not poisoned");
         registered.push(Instant::now());
-        FIRST_MEASURED + u16::try_from(registered.len() - 1).expect("fewer than there are ports")
+        FIRST_MEASURED + u16::try_from(registered.len() - 1).expect("the count fits in a port number")
     }
 
     fn heard(&self, port: u16) {
-        let registered = self.registered.lock().expect("nobody panicked")[usize::from(port - FIRST_MEASURED)];
-        self.heard_after.lock().expect("nobody panicked").push(registered.elapsed());
+        let registered = self.registered.lock().expect("not poisoned")[usize::from(port - FIRST_MEASURED)];
+        self.heard_after.lock().expect("not poisoned").push(registered.elapsed());
     }
 }
 
@@ -97,7 +97,7 @@ pub(crate) async fn run(arguments: &Arguments) {
     let Arguments { services, instances, subscribers, subscriptions, rate, seconds, .. } = *arguments;
     let running = if arguments.server.is_none() { Some(Running::start(1).await) } else { None };
     let own = running.as_ref().map(|running| ("127.0.0.1".to_owned(), running.port(0)));
-    let (host, port) = arguments.server.clone().or(own).expect("one of them");
+    let (host, port) = arguments.server.clone().or(own).expect("an external or a local server");
     let connect = async || Client::connect_to(&host, port).await;
 
     say(&format!("registering {} instances", services * usize::from(instances)));
@@ -139,12 +139,12 @@ pub(crate) async fn run(arguments: &Arguments) {
     for number in 0..registrations {
         ticks.tick().await;
         let (newcomer, measured) = (newcomer.clone(), measured.clone());
-        let service = service(usize::try_from(number).expect("a small number") % services);
+        let service = service(usize::try_from(number).expect("fits in usize") % services);
         tokio::spawn(async move { newcomer.register(&service, measured.next_port()).await });
     }
     sleep(LAST_PUSHES).await;
     listening.iter().for_each(tokio::task::JoinHandle::abort);
-    let heard_after = std::mem::take(&mut *measured.heard_after.lock().expect("nobody panicked"));
+    let heard_after = std::mem::take(&mut *measured.heard_after.lock().expect("not poisoned"));
     let [p50, p99, last] = [50, 99, 100].map(|percent| milliseconds(percentile(&heard_after, percent)));
     line(&format!(
         "{registrations} registrations were pushed {} times to {} subscribers each; from registration to push p50 {p50:.0} ms, p99 {p99:.0} ms, worst {last:.0} ms",

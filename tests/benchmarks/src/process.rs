@@ -8,7 +8,7 @@ const TICKS_PER_SECOND: u64 = 100;
 
 /// Returns the CPU time that a process has used, over all cores.
 pub(crate) fn cpu_time(process: u32) -> Duration {
-    named_time(&format!("/proc/{process}/stat")).expect("the process runs").1
+    named_time(&format!("/proc/{process}/stat")).expect("the process is running").1
 }
 
 /// Measures a process's CPU time over periods too short for [`cpu_time`]. Omits threads that exit meanwhile.
@@ -23,7 +23,7 @@ impl CpuTimer {
             let statistics = fs::read_to_string(task.path().join("schedstat")).ok()?;
             Some((task.file_name(), statistics.split(' ').next()?.parse().ok()?))
         };
-        let tasks = fs::read_dir(format!("/proc/{process}/task")).expect("the process runs");
+        let tasks = fs::read_dir(format!("/proc/{process}/task")).expect("the process is running");
         let nanoseconds_by_thread: BTreeMap<_, _> = tasks.flatten().filter_map(read).collect();
         assert!(!nanoseconds_by_thread.is_empty(), "the kernel provides no scheduler statistics");
         Self { process, nanoseconds_by_thread }
@@ -39,7 +39,7 @@ impl CpuTimer {
 /// Returns the machine's total CPU steal: the time for which the hypervisor withheld cores that were ready to
 /// run.
 pub(crate) fn stolen_time() -> Duration {
-    let stat = fs::read_to_string("/proc/stat").expect("the system says it");
+    let stat = fs::read_to_string("/proc/stat").expect("/proc/stat is readable");
     // Steal is the eighth number on the first line, which sums all cores.
     let ticks: u64 =
         stat.split_whitespace().nth(8).and_then(|ticks| ticks.parse().ok()).expect("a number of ticks");
@@ -74,7 +74,7 @@ const ENDED: &str = "(ended)";
 /// both `apply`.
 pub(crate) fn threads(process: u32) -> BTreeMap<String, Used> {
     let mut threads = BTreeMap::<String, Used>::new();
-    let tasks = fs::read_dir(format!("/proc/{process}/task")).expect("the process runs");
+    let tasks = fs::read_dir(format!("/proc/{process}/task")).expect("the process is running");
     for task in tasks.filter_map(Result::ok) {
         let Some((name, cpu)) = named_time(&task.path().join("stat").to_string_lossy()) else { continue };
         let name = name.trim_end_matches(|last: char| last.is_ascii_digit()).trim_end_matches('-');
@@ -96,8 +96,8 @@ fn switches(task: &Path) -> Option<u64> {
 
 /// Returns the bytes that a process has caused to be written to storage.
 pub(crate) fn written_bytes(process: u32) -> u64 {
-    let told = fs::read_to_string(format!("/proc/{process}/io")).expect("the process runs");
-    let written = told.lines().find_map(|line| line.strip_prefix("write_bytes: ")).expect("a line of that");
+    let told = fs::read_to_string(format!("/proc/{process}/io")).expect("the process is running");
+    let written = told.lines().find_map(|line| line.strip_prefix("write_bytes: ")).expect("a write_bytes line");
     written.parse().expect("a number")
 }
 

@@ -44,7 +44,7 @@ pub(crate) async fn run(arguments: &Arguments) {
     cluster.upload("kv").await;
     cluster.create_on("pairs", "kv", &[1, 2, 3]).await;
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
-    let client = Client::lazy(cluster.addresses(), config).expect("addresses");
+    let client = Client::lazy(cluster.addresses(), config).expect("valid addresses");
     say(&format!("creating a state of {} MiB", arguments.mebibytes));
     let state_bytes = arguments.mebibytes * MEBIBYTE;
     large_state::make(&client, "test/pairs", state_bytes).await;
@@ -62,9 +62,9 @@ pub(crate) async fn run(arguments: &Arguments) {
     let while_copying = load();
     let from = original.clone();
     let copying = tokio::task::spawn_blocking(move || (0..COPIES).map(|_| copy(&from)).sum::<Duration>());
-    copying.await.expect("it does not panic");
+    copying.await.expect("the copy task does not panic");
     let while_copying = while_copying.end().await;
-    fs::remove_file(&original).expect("a file of the bench's own");
+    fs::remove_file(&original).expect("the source file is removed");
 
     say("adding a replica");
     let during = load();
@@ -133,9 +133,9 @@ fn median(mut times: Vec<Duration>) -> Duration {
 
 /// Writes the state's values to a file and syncs it, as the source for timed copies.
 pub(crate) fn write_original(path: &Path, state_bytes: u64) {
-    let mut file = File::create(path).expect("a file of the bench's own");
+    let mut file = File::create(path).expect("the source file is created");
     for value in large_state::values(state_bytes) {
-        file.write_all(value.as_bytes()).expect("room");
+        file.write_all(value.as_bytes()).expect("the value is written");
     }
     file.sync_all().expect("synced");
 }
@@ -144,9 +144,9 @@ pub(crate) fn write_original(path: &Path, state_bytes: u64) {
 fn copy(from: &Path) -> Duration {
     let to = from.with_extension("copy");
     let begun = Instant::now();
-    fs::copy(from, &to).expect("room");
+    fs::copy(from, &to).expect("the file is copied");
     File::open(&to).and_then(|file| file.sync_all()).expect("synced");
     let took = begun.elapsed();
-    fs::remove_file(to).expect("a file of the bench's own");
+    fs::remove_file(to).expect("the copy is removed");
     took
 }

@@ -17,7 +17,7 @@ pub(super) struct Prometheus {
 }
 
 fn program(name: &str) -> Command {
-    quorate_end_to_end::prometheus(name).expect("`cargo xtask dashboard` gives it")
+    quorate_end_to_end::prometheus(name).expect("`cargo xtask dashboard` provides the Prometheus tools")
 }
 
 impl Prometheus {
@@ -31,12 +31,12 @@ impl Prometheus {
         };
         let targets: String = cluster.nodes().iter().map(target).collect();
         let folder = cluster.folder().join("prometheus");
-        fs::create_dir(&folder).expect("there is room for another folder");
+        fs::create_dir(&folder).expect("the directory is created");
         let file = folder.join("prometheus.yml");
         let configuration = format!(
             "global: {{ scrape_interval: 1s }}\nscrape_configs:\n  - job_name: quorate\n    static_configs:\n{targets}"
         );
-        fs::write(&file, configuration).expect("there is room for a file");
+        fs::write(&file, configuration).expect("the configuration is written");
         let ports = Ports::claim().expect("free ports");
         let address = ports.address(1);
         let process = program("prometheus")
@@ -45,7 +45,7 @@ impl Prometheus {
             .arg(format!("--web.listen-address={address}"))
             .arg("--log.level=warn")
             .spawn();
-        Self { process: process.expect("it has run before"), address, _ports: ports }
+        Self { process: process.expect("Prometheus starts"), address, _ports: ports }
     }
 
     /// Evaluates an expression from `from` to `until`, in seconds since the Unix epoch. Each series has one

@@ -37,17 +37,17 @@ pub(crate) struct NodeArguments {
 
 /// Runs a baseline process, which serves a single connection until it closes.
 pub(crate) fn node(arguments: &NodeArguments) {
-    let mut file = File::create(&arguments.file).expect("a file of the bench's own");
-    (0..FILE_BYTES / PIECE_BYTES).try_for_each(|_| file.write_all(&[0; PIECE_BYTES])).expect("room");
-    file.sync_all().expect("room");
+    let mut file = File::create(&arguments.file).expect("the file is created");
+    (0..FILE_BYTES / PIECE_BYTES).try_for_each(|_| file.write_all(&[0; PIECE_BYTES])).expect("the file is filled with zeros");
+    file.sync_all().expect("the file is synced");
     let mut written = FILE_BYTES;
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     line(&listener.local_addr().expect("an address").to_string());
     let mut followers: Vec<TcpStream> = arguments.follower.iter().map(connect).collect();
     let acknowledged = UdpSocket::bind("127.0.0.1:0").expect("a port");
-    acknowledged.set_read_timeout(Some(PATIENCE)).expect("a time");
-    let (mut from, _) = listener.accept().expect("somebody who sends");
-    from.set_nodelay(true).expect("a connection");
+    acknowledged.set_read_timeout(Some(PATIENCE)).expect("a valid timeout");
+    let (mut from, _) = listener.accept().expect("a client connects");
+    from.set_nodelay(true).expect("TCP_NODELAY is set");
     let port = acknowledged.local_addr().expect("an address").port();
     let mut message = Vec::new();
     while let Some(header) = read(&mut from, &mut message) {
@@ -56,10 +56,10 @@ pub(crate) fn node(arguments: &NodeArguments) {
         }
         written += message.len();
         if written > FILE_BYTES {
-            file.rewind().expect("a file of the bench's own");
+            file.rewind().expect("the file is seekable");
             written = message.len();
         }
-        file.write_all(&message).and_then(|()| file.sync_data()).expect("room");
+        file.write_all(&message).and_then(|()| file.sync_data()).expect("the message is written and synced");
         if followers.is_empty() {
             let to = SocketAddr::from(([127, 0, 0, 1], header.answer_to));
             acknowledged.send_to(&header.number.to_le_bytes(), to).expect("the leader listens");
@@ -68,15 +68,15 @@ pub(crate) fn node(arguments: &NodeArguments) {
         let mut number = [0; 8];
         // Skip the slower follower's acknowledgments of earlier messages.
         while u64::from_le_bytes(number) != header.number {
-            acknowledged.recv(&mut number).expect("a follower that answers");
+            acknowledged.recv(&mut number).expect("a follower acknowledges");
         }
-        from.write_all(&number).expect("somebody who waits");
+        from.write_all(&number).expect("the client is still connected");
     }
 }
 
 fn connect(address: &SocketAddr) -> TcpStream {
     let stream = TcpStream::connect(address).expect("the process listens");
-    stream.set_nodelay(true).expect("a connection");
+    stream.set_nodelay(true).expect("TCP_NODELAY is set");
     stream
 }
 
@@ -91,7 +91,7 @@ struct Header {
 fn write(to: &mut TcpStream, header: Header, message: &[u8]) {
     let bytes = u32::try_from(message.len()).expect("a message of less than 4 GiB");
     let head = [&bytes.to_le_bytes()[..], &header.number.to_le_bytes(), &header.answer_to.to_le_bytes()];
-    to.write_all(&[&head.concat(), message].concat()).expect("the process runs");
+    to.write_all(&[&head.concat(), message].concat()).expect("the receiving process is running");
 }
 
 /// Reads one message into `message`, and returns its header. Returns `None` when the connection closes.
@@ -114,18 +114,18 @@ pub(super) struct Nodes {
 
 impl Nodes {
     pub(super) fn start() -> Self {
-        let folder = TempDir::new().expect("a folder");
+        let folder = TempDir::new().expect("a temporary directory");
         let mut nodes = Vec::<(Child, SocketAddr)>::new();
         for number in 0..3 {
-            let mut command = Command::new(env::current_exe().expect("this program"));
+            let mut command = Command::new(env::current_exe().expect("the path of this program"));
             command.arg("floor-node").arg("--file").arg(folder.path().join(format!("log-{number}")));
             if number == 2 {
                 command.args(nodes.iter().map(|(_, address)| format!("--follower={address}")));
             }
-            let mut node = command.stdout(Stdio::piped()).spawn().expect("it starts");
+            let mut node = command.stdout(Stdio::piped()).spawn().expect("the process starts");
             let mut address = String::new();
-            let output = node.stdout.take().expect("its output");
-            BufReader::new(output).read_line(&mut address).expect("it says where it listens");
+            let output = node.stdout.take().expect("stdout is piped");
+            BufReader::new(output).read_line(&mut address).expect("the process prints its address");
             nodes.push((node, address.trim().parse().expect("an address")));
         }
         Self { nodes, _folder: folder }

@@ -87,7 +87,7 @@ pub(crate) async fn start(shape: &Shape, encrypted: bool) -> (Cluster, Subject) 
 pub(crate) async fn start_with(shape: &Shape, settings: Settings) -> (Cluster, Subject) {
     let cluster = Cluster::start_with(settings).await;
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
-    let client = || cluster.client(config).expect("addresses");
+    let client = || cluster.client(config).expect("valid addresses");
     let (owner, plugin) = (client(), "test/kv@1");
     let kv = fs::read(component("kv")).expect("the component can be read");
     owner.upload_plugin(plugin, kv, |_| {}).await.expect("uploaded");

@@ -53,7 +53,7 @@ impl Served {
     async fn start(loader: Option<Arc<dyn PluginLoader>>) -> Self {
         let listener = bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address").to_string();
-        let folder = TempDir::new().expect("a folder");
+        let folder = TempDir::new().expect("a temporary directory");
         let founders = vec![(NodeId(1), address.clone())];
         let config = NodeConfig::new("bench", NodeId(1), folder.path().join("data"), founders);
         let node = RunningNode::start_with(config, loader).await.expect("the node starts");
@@ -72,7 +72,7 @@ impl Served {
     async fn create(&self, subject: &Subject) {
         let reference = format!("{}@1", name(subject));
         let uploaded = self.client.upload_plugin(&reference, subject.bytes.clone(), |_| {}).await;
-        uploaded.expect("it is published");
+        uploaded.expect("the plugin is published");
         let request =
             CreateGroupRequest { name: name(subject), plugin: reference, ..CreateGroupRequest::default() };
         self.client.create_group(request).await.expect("a group");
@@ -86,23 +86,23 @@ impl Served {
         let mut waiting = FuturesUnordered::new();
         let (begun, mut answered) = (Instant::now(), 0_u32);
         while begun.elapsed() < time {
-            let command = next.next().expect("a cycle has no end").clone();
+            let command = next.next().expect("the cycle is infinite").clone();
             tokio::select! {
                 biased;
-                given = pipeline.submit(command) => waiting.push(given.expect("it is taken")),
+                given = pipeline.submit(command) => waiting.push(given.expect("the pipeline accepts the command")),
                 Some(answer) = waiting.next() => {
-                    answer.expect("it is answered");
+                    answer.expect("a reply");
                     answered += 1;
                 }
             }
             while let Some(Some(answer)) = futures::FutureExt::now_or_never(waiting.next()) {
-                answer.expect("it is answered");
+                answer.expect("a reply");
                 answered += 1;
             }
         }
         let per_second = f64::from(answered) / begun.elapsed().as_secs_f64();
         while let Some(answer) = waiting.next().await {
-            answer.expect("it is answered");
+            answer.expect("a reply");
         }
         pipeline.finish().await;
         per_second
@@ -110,7 +110,7 @@ impl Served {
 
     async fn stop(self) {
         self.stop.cancel();
-        self.serving.await.expect("it ends");
+        self.serving.await.expect("the server task does not panic");
     }
 }
 

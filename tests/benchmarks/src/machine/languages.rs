@@ -32,14 +32,14 @@ pub(super) fn measure(rounds: u32) -> Table {
             continue;
         }
         let bytes = component(&format!("{folder}-balance"));
-        let plugin = engine.compile(&bytes).expect("it compiles");
+        let plugin = engine.compile(&bytes).expect("the component compiles");
         let (mut command, mut instance) = (Duration::MAX, Duration::MAX);
         let mut driver = Driver::new(plugin.clone());
         let add = vec![Bytes::from_static(b"add 1"); IN_ENTRY];
         for _ in 0..rounds {
             command = command.min(driver.per_command(ENTRIES, &add));
             let begun = Instant::now();
-            drop(plugin.start(&group(), &GroupLimits::default()).expect("it starts"));
+            drop(plugin.start(&group(), &GroupLimits::default()).expect("the instance starts"));
             instance = instance.min(begun.elapsed());
         }
         let (compiled, loaded) = compile_and_load(&bytes, 1);

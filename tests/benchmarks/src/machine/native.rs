@@ -92,7 +92,7 @@ struct OverlayCells(RefCell<Overlay>);
 
 impl Cells for OverlayCells {
     fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
-        self.0.borrow().get(key).expect("no fault").map(Vec::from)
+        self.0.borrow().get(key).expect("no host fault").map(Vec::from)
     }
 
     fn put(&mut self, key: &[u8], value: &[u8]) {

@@ -26,12 +26,12 @@ pub(super) fn measure() -> Table {
             continue;
         }
         let plugin =
-            engine.compile(&component(&format!("probe-{}", language.to_lowercase()))).expect("it compiles");
+            engine.compile(&component(&format!("probe-{}", language.to_lowercase()))).expect("the component compiles");
         let digest = plugin.checked().digest;
-        let mut replica = InMemoryReplica::open(plugin, digest, GroupLimits::default()).expect("it starts");
+        let mut replica = InMemoryReplica::open(plugin, digest, GroupLimits::default()).expect("the replica opens");
         let mut apply = |method, args| {
             let entry = EntryBody::commands(1, [request(method, &args)]);
-            fuel(&replica.append(entry).expect("the host works").commands[0])
+            fuel(&replica.append(entry).expect("no host fault").commands[0])
         };
         for start in (0..1000).step_by(100) {
             apply(
@@ -42,7 +42,7 @@ pub(super) fn measure() -> Table {
         // The second call finds an existing row.
         let [_, add] = [1, 2].map(|amount| apply("add", json!({"name": "tea", "amount": amount})));
         let plan = apply("plan", json!({"route": "r", "id": "a", "at": "2030-01-01T00:00:00Z"}));
-        let mut query = |method, args| fuel(&replica.query(&request(method, &args)).expect("the host works"));
+        let mut query = |method, args| fuel(&replica.query(&request(method, &args)).expect("no host fault"));
         let get = query("get", json!({"route": "r", "name": "seat", "number": 1}));
         let [page, largest] = [100, 1000].map(|limit| query("list", json!({"route": "r", "limit": limit})));
         table.row([language.into(), get, add, plan, page, largest]);

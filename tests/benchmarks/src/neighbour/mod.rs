@@ -91,7 +91,7 @@ pub(crate) async fn run(arguments: &Arguments) {
             sleep(WARM_UP).await;
             program.push(steady.measure(pace).await);
             for program in &mut programs {
-                program.kill().and_then(|()| program.wait()).expect("it runs");
+                program.kill().and_then(|()| program.wait()).expect("the process is running");
             }
         }
         report(*load, [&alone, &beside, &program], kept);

@@ -58,16 +58,16 @@ impl SteadyTenant {
     pub(super) async fn start(addresses: Vec<String>) -> Self {
         let mut builder = Builder::new_multi_thread();
         drive_in_short_turns(&mut builder);
-        let runtime = builder.enable_all().build().expect("threads");
+        let runtime = builder.enable_all().build().expect("the runtime starts");
         let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
         let connecting = runtime.spawn(Client::connect_with(addresses, config));
-        let client = connecting.await.expect("it does not panic").expect("it answers");
+        let client = connecting.await.expect("the task does not panic").expect("the client connects");
         Self { runtime, client }
     }
 
     pub(super) async fn measure(&self, pace: Pace) -> Round {
         let measuring = self.runtime.spawn(submit(self.client.clone(), pace));
-        least_disturbed(measuring.await.expect("it does not panic"), pace.seconds)
+        least_disturbed(measuring.await.expect("the task does not panic"), pace.seconds)
     }
 
     /// Shuts down the client threads.
@@ -92,7 +92,7 @@ async fn submit(client: Client, pace: Pace) -> Vec<Second> {
             }
             let (client, command) = (client.clone(), format!("put key-{} value", number % KEYS));
             running.spawn(async move {
-                client.submit(GROUP, command).await.expect("a neighbour is not refused");
+                client.submit(GROUP, command).await.expect("the measured tenant's commands succeed");
                 due.elapsed()
             });
         }

@@ -55,7 +55,7 @@ pub(super) async fn replace_node(fleet: &mut Fleet, arguments: &Arguments, goals
         (ended - dead).as_secs_f64()
     ));
     goals.none(
-        "groups that are not whole",
+        "groups that are not fully repaired",
         fleet.groups().await.iter().filter(|group| !is_whole(group)).count(),
     );
     let before = samples.report("before the failure", began..killed);

@@ -12,8 +12,8 @@ const TENANT: &str = "test";
 /// Makes every node require tokens, and gives `clients` a token that may submit commands.
 pub(super) async fn ask_for_tokens(cluster: &Cluster, clients: &[Client]) {
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
-    let admin = cluster.client(config).expect("addresses");
-    admin.create_tenant(TENANT).await.expect("it is made");
+    let admin = cluster.client(config).expect("valid addresses");
+    admin.create_tenant(TENANT).await.expect("the tenant is created");
     let writer = token(&admin, TENANT, TokenRole::Write).await;
     for client in clients {
         client.replace_token(&writer).expect("a token");
@@ -21,7 +21,7 @@ pub(super) async fn ask_for_tokens(cluster: &Cluster, clients: &[Client]) {
     // Only an authenticated client may enable authentication.
     let own = token(&admin, "", TokenRole::Admin).await;
     admin.replace_token(&own).expect("a token");
-    admin.set_security(SecurityStep::Required).await.expect("all nodes can be asked for it");
+    admin.set_security(SecurityStep::Required).await.expect("all nodes are reachable");
     for node in cluster.nodes() {
         wait::until("every node requires tokens", async || {
             let security = admin.security_at(node.address()).await.map_err(|error| error.to_string())?;
@@ -42,5 +42,5 @@ async fn token(admin: &Client, tenant: &str, role: TokenRole) -> String {
         role: role.into(),
         ..CreateTokenRequest::default()
     };
-    admin.create_token(request).await.expect("it is made").text
+    admin.create_token(request).await.expect("the token is created").text
 }

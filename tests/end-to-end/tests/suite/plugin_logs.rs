@@ -56,7 +56,7 @@ async fn whoever_develops_a_plugin_reads_its_words_in_the_terminal_and_in_the_an
     dev.stdin(Stdio::null()).stdout(Stdio::null()).stderr(File::create(&terminal).expect("a file"));
     let _dev = Dev(dev.spawn().expect("the binary can be started"));
     let faulty = component("faulty").display().to_string();
-    wait::until("the node takes a plugin", || async {
+    wait::until("the node accepts a plugin", || async {
         let uploaded = quorate(address, &["plugin", "upload", "me/faulty@1", &faulty], "");
         if uploaded.code == 0 { Ok(()) } else { Err(uploaded.stderr) }
     })
@@ -67,7 +67,7 @@ async fn whoever_develops_a_plugin_reads_its_words_in_the_terminal_and_in_the_an
     assert_eq!(run(&["submit", "me/words", "log 1"]).code, 0);
     let trapped = run(&["submit", "me/words", "panic all is lost"]);
     assert!(trapped.stdout.contains("all is lost"), "{trapped:?}");
-    wait::until("the terminal shows both", || async {
+    wait::until("the terminal shows the log line and the panic message", || async {
         let said = fs::read_to_string(&terminal).map_err(|error| error.to_string())?;
         if said.contains("line 0") && said.contains("all is lost") { Ok(()) } else { Err(said) }
     })

@@ -36,7 +36,7 @@ impl Started {
         let mut shell = Command::new("sh");
         let shell =
             shell.args(["-c", &format!("exec {line}")]).stdin(input).stdout(Stdio::null()).stderr(errors);
-        let process = shell.spawn().expect("there is a shell");
+        let process = shell.spawn().expect("the shell starts");
         Self { cluster, process }
     }
 
@@ -61,7 +61,7 @@ impl Started {
 
     fn signal(&self, name: &str) {
         let sent = Command::new("kill").args(["-s", name, &self.process.id().to_string()]).status();
-        assert!(sent.is_ok_and(|status| status.success()), "the node runs");
+        assert!(sent.is_ok_and(|status| status.success()), "cannot send the signal");
     }
 
     /// Waits for the process to exit, and returns its exit code, or -1 if a signal killed it.
@@ -69,13 +69,13 @@ impl Started {
         let process = &mut self.process;
         let ended = async {
             loop {
-                if let Some(status) = process.try_wait().expect("a child") {
+                if let Some(status) = process.try_wait().expect("the process can be polled") {
                     return status.code().unwrap_or(-1);
                 }
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        tokio::time::timeout(wait::PATIENCE, ended).await.expect("it ends")
+        tokio::time::timeout(wait::PATIENCE, ended).await.expect("the process exits")
     }
 }
 
@@ -91,7 +91,7 @@ impl Drop for Started {
 async fn a_node_goes_on_when_whoever_reads_its_log_is_gone() {
     let mut node = Started::by("{quorate} --log debug {serve}", Stdio::null(), Stdio::piped());
     let mut log = BufReader::new(node.process.stderr.take().expect("piped"));
-    log.read_line(&mut String::new()).expect("it says something");
+    log.read_line(&mut String::new()).expect("the node logs a line");
     drop(log);
     node.answers().await;
     node.signal("TERM");
@@ -100,7 +100,7 @@ async fn a_node_goes_on_when_whoever_reads_its_log_is_gone() {
 
 #[tokio::test]
 async fn a_node_goes_on_when_nobody_reads_its_log_and_when_its_disk_is_full() {
-    let full = File::options().write(true).open("/dev/full").expect("Linux has it");
+    let full = File::options().write(true).open("/dev/full").expect("/dev/full exists on Linux");
     for errors in [Stdio::piped(), Stdio::from(full)] {
         // Trace logging writes far more than a pipe can buffer.
         let mut node = Started::by("{quorate} --log trace {serve}", Stdio::null(), errors);
@@ -145,7 +145,7 @@ async fn an_input_that_stays_open_does_not_delay_the_end() {
     node.signal("TERM");
     assert!(
         tokio::time::timeout(END_MAX, node.ended()).await.is_ok_and(|code| code == 0),
-        "it waits for its input"
+        "the node is waiting for its stdin to close"
     );
 }
 
@@ -180,7 +180,7 @@ async fn the_memory_that_compiling_a_plugin_took_is_given_back() {
     cluster.node_mut(1).set_environment([("QUORATE_COMPILED", compiled.into())]);
     cluster.node_mut(1).start();
     cluster.ready().await;
-    let process = cluster.node(1).process().expect("it runs");
+    let process = cluster.node(1).process().expect("the node is running");
     let before = memory::anonymous_bytes(process);
     cluster.upload("kv").await;
     wait::until("the compiler's threads return their memory", async || {
@@ -192,9 +192,9 @@ async fn the_memory_that_compiling_a_plugin_took_is_given_back() {
 
 /// Returns the CPU time that a process has used, over all cores.
 fn processor_time(process: u32) -> Duration {
-    let stat = fs::read_to_string(format!("/proc/{process}/stat")).expect("it runs");
+    let stat = fs::read_to_string(format!("/proc/{process}/stat")).expect("the process is running");
     // The process name may contain spaces. User and system time are the 12th and 13th fields after it.
-    let (_, fields) = stat.rsplit_once(')').expect("a name in brackets");
+    let (_, fields) = stat.rsplit_once(')').expect("a name in parentheses");
     let ticks = fields.split_whitespace().skip(11).take(2);
     let hundredths: u64 = ticks.map(|ticks| ticks.parse::<u64>().expect("a number")).sum();
     Duration::from_millis(10 * hundredths)
@@ -202,7 +202,7 @@ fn processor_time(process: u32) -> Duration {
 
 /// Sets the soft limit on open files of a running node. Files that are already open stay open.
 fn limit_files(node: &quorate_end_to_end::Node, files: &str) {
-    let process = node.process().expect("it runs").to_string();
+    let process = node.process().expect("the node is running").to_string();
     let limited = Command::new("prlimit").args(["--pid", &process, &format!("--nofile={files}:")]).status();
     assert!(limited.is_ok_and(|status| status.success()), "the limit cannot be set");
 }
@@ -217,10 +217,10 @@ async fn a_node_that_can_take_no_client_hands_over_what_it_leads_and_comes_back(
     let other = leader % 3 + 1;
 
     limit_files(cluster.node(leader), "16");
-    let process = cluster.node(leader).process().expect("it runs");
+    let process = cluster.node(leader).process().expect("the node is running");
     let (begun, used_before) = (Instant::now(), processor_time(process));
     // The port is still open, but the node cannot accept the connection.
-    let client = TcpStream::connect(cluster.node(leader).address()).expect("it listens");
+    let client = TcpStream::connect(cluster.node(leader).address()).expect("the node is listening");
     wait::until("another node leads", || async {
         let replica = cluster.replica(other, "count").await?;
         let is_led = ![0, leader].contains(&replica.leader_node);
@@ -230,7 +230,7 @@ async fn a_node_that_can_take_no_client_hands_over_what_it_leads_and_comes_back(
     cluster.has_logged(leader, "client connections are being refused").await;
     let (elapsed, used) = (begun.elapsed(), processor_time(process) - used_before);
     // Retrying a failing `accept` in a tight loop would keep a core busy.
-    assert!(used < elapsed / 2, "it used {used:?} of a core in {elapsed:?}");
+    assert!(used < elapsed / 2, "the node used {used:?} of CPU time in {elapsed:?}");
     wait::until("the group goes on", || async {
         let leads = cluster.replica(other, "count").await?.leader_node;
         if [0, leader].contains(&leads) {
@@ -252,7 +252,7 @@ fn a_plugin_is_checked_with_little_address_space_or_the_cure_is_named() {
         let (quorate, plugin) = (binary(), component("kv"));
         let check = format!("{} plugin check {}", quorate.display(), plugin.display());
         let line = format!("ulimit -v {kibibytes} && exec {check}");
-        let checked = Command::new("sh").args(["-c", &line]).output().expect("there is a shell");
+        let checked = Command::new("sh").args(["-c", &line]).output().expect("the shell starts");
         (checked.status.success(), String::from_utf8_lossy(&checked.stderr).into_owned())
     };
     let (succeeded, said) = check(60_000_000);

@@ -26,14 +26,14 @@ fn led(report: &Value, when: &str) -> Vec<u64> {
 }
 
 fn hand_overs(report: &Value) -> usize {
-    report["hand_overs"].as_array().expect("hand-overs").len()
+    report["hand_overs"].as_array().expect("a list of transfers").len()
 }
 
 async fn leaders(cluster: &Cluster) -> Vec<u64> {
     let mut led = vec![0; 3];
     for group in GROUPS {
         let leader = cluster.leader(group).await;
-        led[usize::try_from(leader - 1).expect("one of three")] += 1;
+        led[usize::try_from(leader - 1).expect("a valid node ID")] += 1;
     }
     led
 }
@@ -46,7 +46,7 @@ async fn leaderships_are_spread_one_by_one_within_a_bound() {
     };
     let planned = rebalance(&["--dry-run"]);
     assert_eq!((hand_overs(&planned), led(&planned, "before")), (4, vec![6, 0, 0]), "{planned}");
-    assert_eq!(leaders(&cluster).await, [6, 0, 0], "nothing was done");
+    assert_eq!(leaders(&cluster).await, [6, 0, 0], "a dry run changes nothing");
 
     let some = rebalance(&["--max", "1"]);
     assert_eq!(led(&some, "after").iter().filter(|led| **led == 1).count(), 1, "{some}");
@@ -65,10 +65,10 @@ async fn leaderships_are_spread_one_by_one_within_a_bound() {
 async fn a_node_that_is_down_is_handed_nothing() {
     let mut cluster = all_led_by_one().await;
     cluster.node_mut(3).kill();
-    let report = quorate_end_to_end::wait::until("the node that is down is missed", || async {
+    let report = quorate_end_to_end::wait::until("the killed node is reported as silent", || async {
         let output = cluster.quorate(&["group", "rebalance", "--dry-run", "--output", "json"]);
         let report = output.json();
-        let to_it = report["hand_overs"].as_array().expect("some").iter().any(|one| one["to_node"] == 3);
+        let to_it = report["hand_overs"].as_array().expect("a list of transfers").iter().any(|one| one["to_node"] == 3);
         if to_it || report["silent_nodes"] != serde_json::json!([3]) {
             Err(report.to_string())
         } else {

@@ -39,7 +39,7 @@ async fn a_client_without_our_files_can_find_every_service_and_its_methods() {
     }
     assert!(
         services.iter().all(|service| !service.contains("peer")),
-        "what nodes say is private: {services:?}"
+        "the peer protocol must not be listed: {services:?}"
     );
 
     let ask = MessageRequest::FileContainingSymbol("quorate.v1.Commands".to_owned());

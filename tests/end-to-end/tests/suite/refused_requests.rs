@@ -43,7 +43,7 @@ async fn what_is_unknown_or_taken_is_named_by_a_reason() {
         .await
         .expect_err("no such group");
     assert_eq!(reason_of(&refused), reason::GROUP_NOT_FOUND);
-    assert_eq!(cluster.reply("count", "add 1").await, "1", "nothing of this touched the group");
+    assert_eq!(cluster.reply("count", "add 1").await, "1", "the refused requests did not change the group");
 }
 
 /// The highest allowed value of a group's `command_bytes_max`.
@@ -64,7 +64,7 @@ async fn a_command_over_the_limit_is_refused_and_one_at_the_limit_is_not() {
     let limits = GroupLimits { command_bytes_max: Some(LARGEST), ..Default::default() };
     cluster.create_with("large", "kv", limits).await;
     let leader = cluster.leader("large").await;
-    let mut largest = "x".repeat(usize::try_from(LARGEST).expect("it fits"));
+    let mut largest = "x".repeat(usize::try_from(LARGEST).expect("fits in usize"));
     wait::until("the plugin answers", || async {
         let leader = cluster.leader("large").await;
         cluster.submit_to(leader, "large", &largest).await.map_err(|status| status.to_string())
@@ -84,11 +84,11 @@ async fn a_follower_names_the_leaders_address() {
     cluster.create("count", "counter").await;
     cluster.reply("count", "add 1").await;
     cluster.replicas_are_equal("count").await;
-    wait::until("a follower names the leader", || async {
+    wait::until("a follower returns the leader's address", || async {
         let leader = cluster.leader("count").await;
         let follower = if leader == 1 { 2 } else { 1 };
         let Err(refused) = cluster.submit_to(follower, "count", "add 1").await else {
-            return Err(format!("node {follower} leads by now"));
+            return Err(format!("node {follower} has become the leader"));
         };
         assert_eq!(reason_of(&refused), reason::NOT_LEADER, "{refused:?}");
         let info = refused.get_details_error_info().expect("an ErrorInfo");

@@ -119,7 +119,7 @@ async fn every_command_is_applied_once_while_leaders_are_killed() {
         cluster.replicas_are_equal(group).await;
         let sum: u64 = cluster.answer(group, query).await.parse().expect("a number");
         let done = done.load(Ordering::Relaxed);
-        assert_eq!(sum, done, "{group}: {} answers were repeats", repeated.load(Ordering::Relaxed));
+        assert_eq!(sum, done, "{group}: {} responses were deduplicated retries", repeated.load(Ordering::Relaxed));
     }
 }
 
@@ -147,7 +147,7 @@ async fn open(cluster: &Cluster, group: &str, timeout_ms: u64) -> SessionId {
         let request = request.clone();
         async move { node.open_session(request).await }
     });
-    opened.await.expect("room for one").into_inner().session.expect("an id")
+    opened.await.expect("the session opens").into_inner().session.expect("a session ID")
 }
 
 async fn once(
@@ -179,7 +179,7 @@ async fn a_repeat_is_answered_by_every_leader_also_after_a_snapshot_and_when_all
         assert!(!first.repeated);
         let again = SubmitResponse { repeated: true, ..first.clone() };
         let is_repeated = async |cluster: &Cluster| {
-            let mut told = once(cluster, group, command, ticket).await.expect("known");
+            let mut told = once(cluster, group, command, ticket).await.expect("the stored outcome");
             // A deduplicated command uses no fuel, so exclude the fuel from the comparison.
             let outcome = told.outcome.as_mut().expect("an outcome");
             outcome.fuel = again.outcome.as_ref().map_or(0, |outcome| outcome.fuel);
@@ -216,7 +216,7 @@ async fn a_repeat_is_answered_by_every_leader_also_after_a_snapshot_and_when_all
 async fn a_session_that_has_expired_is_refused_and_nothing_is_applied() {
     let cluster = cluster().await;
     for [group, _, command, query] in GROUPS {
-        let ticket = wait::until("a session lasts for its first command", async || {
+        let ticket = wait::until("a session survives until its first command", async || {
             let session = Some(open(&cluster, group, 1_000).await);
             let ticket = Ticket { session, sequence: 1, answered_below: 0 };
             match once(&cluster, group, command, ticket).await {
@@ -231,13 +231,13 @@ async fn a_session_that_has_expired_is_refused_and_nothing_is_applied() {
             // Avoid `submit`, which opens its own session.
             drop(cluster.submit_to(leader, group, command).await);
             let sessions = cluster.replica(leader, group).await?.sessions;
-            if sessions == 0 { Ok(()) } else { Err(format!("there are {sessions}")) }
+            if sessions == 0 { Ok(()) } else { Err(format!("{sessions} sessions remain")) }
         })
         .await;
         let applied = cluster.answer(group, query).await;
         for sequence in [1, 2] {
             let ticket = Ticket { sequence, ..ticket };
-            let status = once(&cluster, group, command, ticket).await.expect_err("it is over");
+            let status = once(&cluster, group, command, ticket).await.expect_err("the session has expired");
             assert_eq!(reason_of(&status), reason::SESSION_EXPIRED, "{status:?}");
         }
         let keep =
@@ -246,7 +246,7 @@ async fn a_session_that_has_expired_is_refused_and_nothing_is_applied() {
             let keep = keep.clone();
             async move { node.keep_session(keep).await }
         });
-        assert_eq!(reason_of(&kept.await.expect_err("it is over")), reason::SESSION_EXPIRED);
+        assert_eq!(reason_of(&kept.await.expect_err("the session has expired")), reason::SESSION_EXPIRED);
         assert_eq!(cluster.answer(group, query).await, applied);
         cluster.replicas_are_equal(group).await;
     }
@@ -273,7 +273,7 @@ async fn what_a_session_does_not_allow_is_refused_by_name() {
     assert_eq!(open_with(60_001).await.expect_err("too long"), reason::INVALID_ARGUMENT);
     assert_eq!(open_with(999).await.expect_err("too short"), reason::INVALID_ARGUMENT);
     let session = open_with(0).await.expect("a minute is allowed").into_inner().session;
-    assert_eq!(open_with(0).await.expect_err("one is all"), reason::SESSIONS_FULL);
+    assert_eq!(open_with(0).await.expect_err("only one session is allowed"), reason::SESSIONS_FULL);
     let told = async |command, sequence, answered_below| {
         let ticket = Ticket { session, sequence, answered_below };
         let submitted = once(&cluster, "narrow", command, ticket).await;
@@ -294,10 +294,10 @@ async fn what_a_session_does_not_allow_is_refused_by_name() {
             let close = close.clone();
             async move { node.close_session(close).await }
         });
-        closed.await.expect("closed, now or before");
+        closed.await.expect("closing is idempotent");
     }
     assert_eq!(told("add 1", 4, 2).await, reason::SESSION_EXPIRED);
-    open_with(0).await.expect("there is room again");
+    open_with(0).await.expect("closing freed the slot");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -306,7 +306,7 @@ async fn the_command_line_submits_once_and_shows_what_is_open() {
     let done = cluster.quorate(&["submit", "test/count", "add 3", "--once"]);
     assert_eq!((done.code, done.stdout.trim()), (0, "3"), "{done:?}");
     let described = cluster.quorate(&["group", "describe", "test/count"]);
-    assert!(described.code == 0 && !described.stdout.contains("sessions  "), "it is closed: {described:?}");
+    assert!(described.code == 0 && !described.stdout.contains("sessions  "), "the session is closed: {described:?}");
     open(&cluster, "count", 60_000).await;
     let described = cluster.quorate(&["group", "describe", "test/count"]);
     assert!(described.stdout.contains("sessions  1 open"), "{described:?}");
@@ -326,7 +326,7 @@ async fn a_recreated_group_refuses_the_sessions_of_its_predecessor() {
     let deleted = cluster.quorate(&["group", "delete", "test/count"]);
     assert_eq!(deleted.code, 0, "{deleted:?}");
     let new = first_ticket().await;
-    let refused = once(&cluster, "count", "add 1", old).await.expect_err("its group is gone");
+    let refused = once(&cluster, "count", "add 1", old).await.expect_err("the session's group was deleted");
     assert_eq!(reason_of(&refused), reason::SESSION_EXPIRED);
     assert!(!once(&cluster, "count", "add 1", new).await.expect("applied").repeated);
     assert_eq!(cluster.answer("count", "get").await, "1");

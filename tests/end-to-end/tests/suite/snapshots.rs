@@ -102,7 +102,7 @@ async fn snapshots_are_taken_when_time_has_passed_and_enough_is_new() {
     }
     for node in [1, 2, 3] {
         let quiet = cluster.replica(node, "quiet").await.expect("a replica");
-        assert_eq!(quiet.snapshot_index, 0, "too little is new: {quiet:?}");
+        assert_eq!(quiet.snapshot_index, 0, "too few entries for a snapshot: {quiet:?}");
     }
 }
 

@@ -118,7 +118,7 @@ async fn a_group_that_shrinks_to_one_replica_keeps_snapshots_and_rebuilds_its_ow
     run(&cluster, "group members remove test/pairs --node 3");
     run(&cluster, "group members remove test/pairs --node 2");
     wait::until("the idle replica has a snapshot", async || {
-        snapshots(&cluster, 1).await.pop().ok_or_else(|| "it has none".to_owned())
+        snapshots(&cluster, 1).await.pop().ok_or_else(|| "the replica has no snapshot".to_owned())
     })
     .await;
     let before = running(&cluster, 1).await;
@@ -157,7 +157,7 @@ async fn state_databases_that_all_nodes_set_aside_can_be_put_back() {
     for node in NODES {
         let state = cluster.node(node).data().join("state");
         fs::remove_dir_all(&state).expect("the empty database");
-        fs::rename(state.with_extension("damaged"), &state).expect("the database that was set aside");
+        fs::rename(state.with_extension("damaged"), &state).expect("the quarantined database");
         fs::remove_file(state.join("DAMAGED")).expect("the marker");
         cluster.node_mut(node).start();
     }

@@ -7,7 +7,7 @@ fn each_kind_does_what_its_script_says(language: &str) {
     if skipped(language) {
         return;
     }
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let run = |line: &str| {
         let arguments: Vec<&str> = line.split(' ').collect();
         let output = quorate_in(folder.path(), "127.0.0.1:1", &arguments, "");
@@ -21,12 +21,12 @@ fn each_kind_does_what_its_script_says(language: &str) {
         let tested = run(&format!("plugin test {name}.wasm {name}/tests.toml --output json")).json();
         assert_eq!(tested["cases"], 3, "{tested}");
         let again = run(&format!("plugin build {name} --output json")).json();
-        assert_eq!(again["digest"], built["digest"], "the same source is the same plugin");
+        assert_eq!(again["digest"], built["digest"], "the build is reproducible");
     }
     // Check that a script with a wrong expectation fails.
     let script = folder.path().join("wrong.toml");
     fs::write(&script, "[[case]]\nname = \"wrong\"\nsteps = [{ apply = \"tea\", reply = \"7\" }]\n")
-        .expect("room");
+        .expect("the script is written");
     let failed =
         quorate_in(folder.path(), "127.0.0.1:1", &["plugin", "test", "words.wasm", "wrong.toml"], "");
     assert_eq!(failed.code, 1, "{failed:?}");
@@ -86,20 +86,20 @@ fn a_module_that_a_plugin_in_python_imports_too_late_is_named_with_the_cure() {
     if skipped("python") {
         return;
     }
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let run = |arguments: &[&str]| {
         let output = quorate_in(folder.path(), "127.0.0.1:1", arguments, "");
         assert_eq!(output.code, 0, "{arguments:?}: {output:?}");
     };
     run(&["plugin", "new", "late", "--lang", "python"]);
     let machine = folder.path().join("late/machine.py");
-    let source = fs::read_to_string(&machine).expect("it was made");
+    let source = fs::read_to_string(&machine).expect("the template created the file");
     let first = "        asked = word(command)\n";
     assert!(source.contains(first), "{source}");
     let late = format!("        if command == b\"tea\":\n            import colorsys\n{first}");
-    fs::write(&machine, source.replacen(first, &late, 1)).expect("room");
+    fs::write(&machine, source.replacen(first, &late, 1)).expect("the source is written");
     run(&["plugin", "build", "late"]);
     let script = "[[case]]\nname = \"late\"\nsteps = [{ apply = \"tea\", trapped = \"import it at the top of machine.py\" }]\n";
-    fs::write(folder.path().join("late.toml"), script).expect("room");
+    fs::write(folder.path().join("late.toml"), script).expect("the script is written");
     run(&["plugin", "test", "late.wasm", "late.toml"]);
 }

@@ -147,7 +147,7 @@ async fn a_memory_machine_fires_after_its_leader_died_and_all_nodes_were_down() 
     cluster.replicas_are_equal("memory").await;
     let all = cluster.answer("memory", "noted").await;
     let timers: Vec<&str> = all.lines().filter(|line| line.starts_with("timer")).collect();
-    assert_eq!(timers, ["timer 1", "timer 2"], "each once");
+    assert_eq!(timers, ["timer 1", "timer 2"], "each timer fires exactly once");
 }
 
 /// Waits until the `faulty` plugin's `noted` query returns the line `expected`.
@@ -186,7 +186,7 @@ async fn watch(cluster: &Cluster, node: u64, group: &str) -> Streaming<WatchResp
     };
     let client = CommandsClient::new(cluster.channel(node).await);
     // Creation returns once a majority has the group, so this node may not have opened its replica yet.
-    let mut events = wait::until(&format!("node {node} lets {group} be watched"), || async {
+    let mut events = wait::until(&format!("node {node} accepts a watch of {group}"), || async {
         let watched = client.clone().watch(request.clone()).await;
         watched.map(tonic::Response::into_inner).map_err(|status| status.to_string())
     })
@@ -198,7 +198,7 @@ async fn watch(cluster: &Cluster, node: u64, group: &str) -> Streaming<WatchResp
 
 async fn next(events: &mut Streaming<WatchResponse>) -> watch_response::Message {
     let message = tokio::time::timeout(wait::PATIENCE, events.message()).await;
-    let message = message.expect("an event in time").expect("the watch goes on").expect("it does not end");
+    let message = message.expect("an event in time").expect("the watch does not fail").expect("the watch does not end");
     message.message.expect("a message")
 }
 

@@ -14,7 +14,7 @@ async fn a_leadership_is_handed_to_the_node_that_is_named_and_no_command_is_lost
             count += 1;
             assert_eq!(cluster.reply("count", "add 1").await, count.to_string());
             // The node that reports the leader may learn of the transfer later than the previous leader.
-            wait::until("the others know who leads", || async {
+            wait::until("the other nodes know the new leader", || async {
                 cluster.hand_to("count", node).await;
                 match cluster.leader("count").await {
                     leader if leader == node => Ok(()),
@@ -80,7 +80,7 @@ async fn the_node_of_the_highest_priority_leads_whenever_it_lives() {
     assert!(members.iter().map(priority).any(|one| one == (Some(wanted), Some(200))), "{described}");
 
     cluster.node_mut(wanted).kill();
-    assert_eq!(cluster.reply("count", "add 1").await, "2", "another leads as long as it is gone");
+    assert_eq!(cluster.reply("count", "add 1").await, "2", "another node leads while the preferred node is down");
     cluster.node_mut(wanted).start();
     leads(&cluster).await;
     assert_eq!(cluster.reply("count", "add 1").await, "3");
@@ -94,7 +94,7 @@ async fn the_node_of_the_highest_priority_leads_whenever_it_lives() {
 async fn catalog_leader(cluster: &Cluster) -> u64 {
     wait::until("the catalog has a leader", || async {
         match cluster.status(1).await?.catalog_leader_node {
-            0 => Err("it has none".to_owned()),
+            0 => Err("the catalog has no leader".to_owned()),
             node => Ok(node),
         }
     })

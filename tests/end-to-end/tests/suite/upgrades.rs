@@ -64,7 +64,7 @@ impl Load {
                             answered.fetch_add(1, Ordering::Relaxed);
                         }
                         Err(error) if error.outcome_unknown() => told.unknown += 1,
-                        Err(error) => panic!("no client meets another error: {error:?}"),
+                        Err(error) => panic!("unexpected client error: {error:?}"),
                     }
                 }
                 told
@@ -89,7 +89,7 @@ impl Load {
         self.stop.store(true, Ordering::Relaxed);
         let mut all = Vec::new();
         for client in self.clients {
-            all.push(client.await.expect("no client meets an error"));
+            all.push(client.await.expect("no client panics"));
         }
         all
     }
@@ -114,15 +114,15 @@ async fn nothing_is_lost_or_doubled(cluster: &Cluster, plugin: &str, all: &[Told
     let held: u64 = cluster.answer("group", query).await.parse().expect("a number");
     let applied = all.iter().map(|told| told.applied).sum::<u64>();
     let unknown = all.iter().map(|told| told.unknown).sum::<u64>();
-    assert!(held >= applied, "{applied} were acknowledged and {held} are there");
-    assert!(held <= applied + unknown, "{held} are there, {applied} acknowledged, {unknown} unknown");
+    assert!(held >= applied, "{applied} commands were acknowledged, but only {held} were applied");
+    assert!(held <= applied + unknown, "{held} commands were applied, but only {applied} were acknowledged and {unknown} are unknown");
     held
 }
 
 /// Returns the current term of the group's leader.
 async fn term(cluster: &Cluster) -> u64 {
     let leader = cluster.leader("group").await;
-    cluster.replica(leader, "group").await.expect("it holds one").term
+    cluster.replica(leader, "group").await.expect("a replica").term
 }
 
 fn upgrade(cluster: &Cluster, reference: &str) {
@@ -158,7 +158,7 @@ async fn upgraded_and_rolled_back_under_load(plugin: &'static str) {
     let all = load.end().await;
     cluster.replicas_are_equal("group").await;
     let is_known = all.iter().all(|told| told.unknown == 0);
-    assert!(is_known || term(&cluster).await > began_in, "no leader has gone, but answers have: {all:?}");
+    assert!(is_known || term(&cluster).await > began_in, "outcomes are unknown although the leader did not change: {all:?}");
     let held = nothing_is_lost_or_doubled(&cluster, plugin, &all).await;
 
     let history = cluster.quorate(&["group", "history", "test/group", "--output", "json"]).json();
@@ -187,7 +187,7 @@ async fn upgraded_and_rolled_back_under_load(plugin: &'static str) {
 async fn versions(cluster: &Cluster) -> Vec<String> {
     let mut versions = Vec::new();
     for node in 1..=3 {
-        let replica = cluster.replica(node, "group").await.expect("it holds one");
+        let replica = cluster.replica(node, "group").await.expect("a replica");
         versions.push(replica.plugin_digest.iter().map(|byte| format!("{byte:02x}")).collect());
     }
     versions
@@ -237,9 +237,9 @@ async fn a_replica_that_was_away_and_one_that_is_new_run_the_right_version() {
         let added = cluster.quorate(&learner);
         assert_eq!(added.code, 0, "{added:?}");
         cluster.replicas_are_equal("group").await;
-        let leader = cluster.replica(1, "group").await.expect("it holds one");
+        let leader = cluster.replica(1, "group").await.expect("a replica");
         for node in 2..=4 {
-            let replica = cluster.replica(node, "group").await.expect("it holds one");
+            let replica = cluster.replica(node, "group").await.expect("a replica");
             assert_eq!(replica.plugin_digest, leader.plugin_digest, "node {node}");
         }
         let described = cluster.quorate(&["group", "describe", "test/group"]);
@@ -268,7 +268,7 @@ async fn migrated_under_load_while_leaders_die(plugin: &'static str) {
     cluster.ready().await;
     cluster.replicas_are_equal("group").await;
     for node in 1..=3 {
-        let replica = cluster.replica(node, "group").await.expect("it holds one");
+        let replica = cluster.replica(node, "group").await.expect("a replica");
         assert_eq!(replica.state_version, 2, "node {node}");
     }
     let held = nothing_is_lost_or_doubled(&cluster, plugin, &all).await;
@@ -310,7 +310,7 @@ async fn a_version_whose_migration_traps_is_not_taken() {
         assert!(failed.stderr.contains("UPGRADE_FAILED"), "{failed:?}");
         let told = &failed.stderr;
         assert!(told.contains("the plugin trapped") && told.contains(WORDS), "{failed:?}");
-        assert_eq!(cluster.answer("group", query).await, before, "the first version goes on");
+        assert_eq!(cluster.answer("group", query).await, before, "the first version keeps running");
         cluster.replicas_are_equal("group").await;
         for node in 1..=3 {
             cluster.node_mut(node).kill();
@@ -324,7 +324,7 @@ async fn a_version_whose_migration_traps_is_not_taken() {
         cluster.reply("group", mend).await;
         upgrade(&cluster, &second);
         cluster.replicas_are_equal("group").await;
-        let replica = cluster.replica(1, "group").await.expect("it holds one");
+        let replica = cluster.replica(1, "group").await.expect("a replica");
         assert_eq!(replica.state_version, 2);
     }
 }
@@ -352,7 +352,7 @@ async fn a_group_freezes_after_traps_and_is_unfrozen_by_an_operator_or_an_upgrad
         cluster.submit("group", "trap").await;
         let refused = wait::until("the leader refuses a command", || async {
             let leader = cluster.leader("group").await;
-            let refused = cluster.submit_to(leader, "group", "add 1").await.expect_err("it is frozen");
+            let refused = cluster.submit_to(leader, "group", "add 1").await.expect_err("the group is frozen");
             // The node that reported the leader may not have learned of an election yet.
             if reason_of(&refused) == "NOT_LEADER" { Err(refused.to_string()) } else { Ok(refused) }
         })
@@ -360,7 +360,7 @@ async fn a_group_freezes_after_traps_and_is_unfrozen_by_an_operator_or_an_upgrad
         assert_eq!(reason_of(&refused), "GROUP_FROZEN", "{refused:?}");
     };
     frozen(&cluster).await;
-    assert_eq!(cluster.answer("group", "get").await, "2", "it answers queries");
+    assert_eq!(cluster.answer("group", "get").await, "2", "a frozen group answers queries");
     let described = cluster.quorate(&["group", "describe", "test/group"]);
     assert!(described.stdout.contains("frozen since entry"), "{described:?}");
     for node in 1..=3 {
@@ -368,7 +368,7 @@ async fn a_group_freezes_after_traps_and_is_unfrozen_by_an_operator_or_an_upgrad
         cluster.node_mut(node).start();
     }
     cluster.ready().await;
-    assert_eq!(cluster.answer("group", "get").await, "2", "it has a leader again");
+    assert_eq!(cluster.answer("group", "get").await, "2", "the group has a leader again");
     let refused = cluster.quorate(&["submit", "test/group", "add 1"]);
     assert!(refused.stderr.contains("GROUP_FROZEN"), "{refused:?}");
 

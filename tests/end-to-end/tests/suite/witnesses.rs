@@ -71,7 +71,7 @@ async fn a_witness_holds_no_command_and_a_data_node_may_be_lost() {
     let needle = "under-the-old-oak";
     assert_eq!(files_with(&cluster, 3, needle), Vec::<String>::new());
     cluster.replicas_are_equal_on("group", &[1, 2]).await;
-    assert_ne!(files_with(&cluster, 1, needle), Vec::<String>::new(), "where it is it can be found");
+    assert_ne!(files_with(&cluster, 1, needle), Vec::<String>::new(), "the search finds the command on a data replica");
 
     let witness = cluster.replica(3, "group").await.expect("a witness");
     assert_eq!((witness.role(), witness.applied, witness.snapshot_bytes), (ReplicaRole::Witness, 0, 0));
@@ -134,7 +134,7 @@ async fn a_witness_names_the_leader_and_never_leads() {
     ]);
     assert!(output.stderr.contains("never leads"), "{output:?}");
     let mut client = NodesClient::new(cluster.channel(3).await);
-    let status = client.status(NodeStatusRequest::default()).await.expect("its status").into_inner();
+    let status = client.status(NodeStatusRequest::default()).await.expect("the node's status").into_inner();
     assert!(status.replicas.iter().any(|replica| replica.role() == ReplicaRole::Witness));
 }
 

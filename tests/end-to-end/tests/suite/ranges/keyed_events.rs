@@ -20,7 +20,7 @@ async fn ids_survive_splits_and_restarts_and_a_watch_selects_one_key() {
     let mut cluster = cluster(1).await;
     create_kv(&cluster, "rooms", "--ordered --split-at m");
     let group = handle(&cluster, "rooms");
-    let mut live = group.watch(WatchOptions::default().key("bob")).await.expect("it starts");
+    let mut live = group.watch(WatchOptions::default().key("bob")).await.expect("the watch starts");
     for key in KEYS {
         group.for_key(key).submit(format!("put {key} 0")).await.expect("applied");
     }
@@ -67,8 +67,8 @@ async fn the_events_of_scheduled_calls_have_their_key_in_every_language() {
         // In a hashed group, a key differs from the position under which its calls are stored.
         json(&cluster, &format!("group create test/{probe} --plugin {reference} --hashed 1"));
         let group = handle(&cluster, probe);
-        let mut all = group.watch(WatchOptions::default()).await.expect("it starts");
-        let mut of_zoe = group.watch(WatchOptions::default().key("zoë")).await.expect("it starts");
+        let mut all = group.watch(WatchOptions::default()).await.expect("the watch starts");
+        let mut of_zoe = group.watch(WatchOptions::default().key("zoë")).await.expect("the watch starts");
         for key in ["ada", "zoë"] {
             let args = serde_json::json!({ "route": key, "id": "a", "at": "2020-01-01T00:00:00.000Z" });
             let plan = serde_json::json!({ "method": "plan", "args": args }).to_string();
@@ -87,10 +87,10 @@ async fn the_watch_of_a_deleted_group_says_that_it_is_gone() {
         create_kv(&cluster, name, options);
         let request = quorate_proto::v1::WatchRequest { group: format!("test/{name}"), ..Default::default() };
         let mut commands = quorate_proto::v1::commands_client::CommandsClient::new(cluster.channel(1).await);
-        let mut watch = commands.watch(request).await.expect("it starts").into_inner();
-        watch.message().await.expect("it has started");
+        let mut watch = commands.watch(request).await.expect("the watch starts").into_inner();
+        watch.message().await.expect("the first message arrives");
         json(&cluster, &format!("group delete test/{name}"));
-        let ended = watch.message().await.expect_err("it ends");
+        let ended = watch.message().await.expect_err("the watch ends");
         assert_eq!(quorate_end_to_end::ask::reason_of(&ended), reason::GROUP_NOT_FOUND, "{name}: {ended:?}");
     }
 }
