@@ -1,4 +1,4 @@
-//! Switches the planted bugs on for this package alone.
+//! Enables the planted bugs for this package only.
 
 fn main() {
     println!("cargo::rustc-cfg=planted");

@@ -1,20 +1,20 @@
-//! A node's clocks: neither shows the true time.
+//! Simulates a node's monotonic clock and wall clock, both of which deviate from the true time.
 
 use crate::{faults::Faults, random::Random};
 use std::time::Duration;
 
-/// What a wall clock that is right shows when a run begins.
+/// The true Unix time at the start of a run.
 pub(crate) const EPOCH_MS: u64 = 1_700_000_000_000;
 
 /// The clocks of one node.
 #[derive(Clone, Debug)]
 pub(crate) struct Clock {
-    /// How much faster than the true time, in parts of a million.
+    /// How much faster than the true time the clocks run, in parts per million.
     drift_ppm: i64,
     wall_offset_ms: i64,
-    /// When the process began, or the clock was last made to run at another speed, and what it showed then.
+    /// The true time and the monotonic reading when the process started, or when the clock was last adjusted.
     began: (Duration, Duration),
-    /// A bug: how fast the monotonic clock runs for the time being.
+    /// The rate that temporarily replaces `drift_ppm` for the monotonic clock. Set only by a planted bug.
     slowed_ppm: Option<i64>,
 }
 
@@ -25,12 +25,12 @@ impl Clock {
         Self { drift_ppm, wall_offset_ms: offset(random), began: Default::default(), slowed_ppm: None }
     }
 
-    /// The process begins.
+    /// Resets the monotonic clock when the process starts.
     pub(crate) fn begin(&mut self, now: Duration) {
         (self.began, self.slowed_ppm) = ((now, Duration::ZERO), None);
     }
 
-    /// Since the process began, as its clock shows it.
+    /// Returns the time since the process started, as measured by this clock.
     pub(crate) fn monotonic(&self, now: Duration) -> Duration {
         let (began, shown) = self.began;
         shown + at_rate(now.saturating_sub(began), self.rate())
@@ -41,7 +41,7 @@ impl Clock {
         (EPOCH_MS + passed).saturating_add_signed(self.wall_offset_ms)
     }
 
-    /// Somebody sets the wall clock.
+    /// Sets the wall clock to a new random offset.
     pub(crate) fn jump(&mut self, random: &mut Random) {
         self.wall_offset_ms = offset(random);
     }
@@ -52,24 +52,25 @@ impl Clock {
         (self.drift_ppm, self.wall_offset_ms) = (0, 0);
     }
 
-    /// A bug: the monotonic clock is set ahead.
+    /// Moves the monotonic clock forward. Used only by a planted bug.
     pub(crate) fn set_ahead(&mut self, now: Duration, ahead_ms: u64) {
         self.began = (now, self.monotonic(now) + Duration::from_millis(ahead_ms));
     }
 
-    /// A bug: the monotonic clock has stood still since then.
+    /// Makes the monotonic clock skip the time between `since` and `now`. Used only by a planted bug.
     pub(crate) fn leave_out(&mut self, since: Duration, now: Duration) {
         self.began = (now, self.monotonic(since));
     }
 
-    /// A bug: the monotonic clock all but stands still, or runs again.
+    /// Slows the monotonic clock to a tenth of the true speed, or restores its speed. Used only by a planted
+    /// bug.
     pub(crate) fn slow(&mut self, now: Duration, slow: bool) {
         self.began = (now, self.monotonic(now));
         self.slowed_ppm = slow.then_some(-900_000);
     }
 
-    /// The true time that passes until this clock shows this much more. Rounded up: who waits so long finds
-    /// that it has.
+    /// Returns the true time that it takes this clock to advance by `reading`. Rounds up, so that a timer
+    /// never fires early.
     pub(crate) fn true_time(&self, shown: Duration) -> Duration {
         let nanos = u64::try_from(shown.as_nanos()).unwrap_or(u64::MAX);
         let rate = u128::from(1_000_000_u64.saturating_add_signed(self.rate()));
@@ -88,7 +89,7 @@ fn at_rate(passed: Duration, ppm: i64) -> Duration {
     Duration::from_nanos(u64::try_from(u128::from(nanos) * rate / 1_000_000).unwrap_or(nanos))
 }
 
-/// How wrong a wall clock is: most are set right.
+/// Draws the error of a wall clock in milliseconds. Most clocks are nearly correct.
 fn offset(random: &mut Random) -> i64 {
     let most_ms = if random.chance(600) { 100 } else { 4_000 };
     i64::try_from(random.below(2 * most_ms)).unwrap_or(0) - i64::try_from(most_ms).unwrap_or(0)

@@ -1,4 +1,4 @@
-//! What is yet to happen, in the order of virtual time.
+//! The simulation's events, and the queue that orders them by virtual time.
 
 use crate::{control::HostWork, disk::WrittenSnapshot, placement::DriverEvent, ranges::RangeEvent};
 use quorate_catalog::Group;
@@ -7,70 +7,72 @@ use quorate_node::applying::Wake;
 use quorate_types::{Attestation, CodeId, GroupId, NodeId, PluginDigest, ReplicaId};
 use std::{collections::BTreeMap, time::Duration};
 
-/// Something that happens. What names a life is dropped when the node has gone down since.
+/// A scheduled event. An event with an `incarnation` is dropped if its node has crashed since it was
+/// scheduled.
 #[derive(Debug)]
 pub(crate) enum Event {
-    /// The shard's timer.
+    /// A node's Raft workers receive a tick.
     Tick { node: NodeId, life: u64 },
-    /// The shard takes what is in its inbox.
+    /// A node's Raft workers process their inbox.
     Wake { node: NodeId, life: u64 },
-    /// A message arrives.
+    /// A Raft message arrives at its target node.
     Deliver { from: NodeId, message: Box<RaftMessage> },
-    /// A snapshot arrives, with its message.
+    /// A snapshot arrives at its target node, together with its Raft message.
     SnapshotArrives { transfer: u64, snapshot: Box<WrittenSnapshot>, message: Box<RaftMessage> },
-    /// An operator moves the leadership to this replica, or to any other.
+    /// An operator transfers the leadership to the replica `to`, or to any other replica if that is `None`.
     MoveLeader { group: GroupId, to: Option<ReplicaId> },
-    /// The shard is told something.
+    /// A node's Raft workers receive an input.
     Tell { node: NodeId, life: u64, input: Box<Input> },
-    /// What the log writer was writing is on disk.
+    /// The log writer's write in flight completes.
     LogWritten { node: NodeId, life: u64 },
-    /// Entries are read back.
+    /// A read of log entries from the disk completes.
     Fetch { node: NodeId, life: u64, group: GroupId, first: u64, last: u64, bytes_max: usize },
-    /// Apply does the next thing it was given.
+    /// A replica's applier processes its next queued input.
     Apply { node: NodeId, life: u64, group: GroupId },
-    /// The observer does the next thing it was given.
+    /// A replica's observer processes its next queued work item.
     Observe { node: NodeId, life: u64, group: GroupId },
-    /// A store machine's snapshot is written.
+    /// The write of a store machine's snapshot completes.
     SnapshotWritten { node: NodeId, life: u64, group: GroupId },
     /// A sync of a store machine's state ends.
     StateSynced { node: NodeId, life: u64, group: GroupId },
     /// A measurement of a store machine's state ends.
     StateMeasured { node: NodeId, life: u64, group: GroupId },
-    /// A checkpoint in the background is done, up to its taking over.
+    /// A background checkpoint is prepared, and ready to take over.
     CheckpointPrepared { node: NodeId, life: u64, group: GroupId },
-    /// A plugin is compiled.
+    /// The compilation of a plugin ends.
     Compiled { node: NodeId, life: u64, plugin: CodeId },
-    /// The bytes of a plugin come, if one of these nodes has them.
+    /// The fetch of a plugin ends. It succeeds if one of the nodes in `from` has the plugin.
     Fetched { node: NodeId, life: u64, plugin: PluginDigest, from: Vec<NodeId> },
-    /// A replica breaks while the members of its group change.
+    /// A replica is corrupted or damaged during a membership change of its group.
     HurtAmidChange { group: GroupId },
     /// A node's state database is damaged.
     DamageStates { node: NodeId },
-    /// The node looks at the catalog.
+    /// A node runs its periodic reconciliation pass.
     Look { node: NodeId, life: u64 },
-    /// Apply hears that an observer has failed.
+    /// A replica's applier is notified that its observer has failed.
     ObserverFailed { node: NodeId, life: u64, group: GroupId },
-    /// A replica is made on disk, or one that is there is started.
+    /// A replica is created on disk, or an existing replica is opened.
     Host { node: NodeId, life: u64, group: Box<Group>, replica: ReplicaId, work: HostWork },
-    /// Somebody restarts a node on which a replica has stopped, also when faults are over.
+    /// An operator restarts a node on which a replica has stopped. This happens even after the faults have
+    /// ended.
     Restart { node: NodeId, life: u64 },
-    /// A node goes down.
+    /// A node crashes.
     Crash { node: NodeId, life: u64 },
-    /// A node that is down comes back.
+    /// A node that is down starts again.
     Start { node: NodeId, life: u64 },
-    /// A machine that was suspended since then goes on.
+    /// A machine that has been suspended since the time `since` resumes.
     Resume { node: NodeId, life: u64, since: Duration },
-    /// A node has room for instances again.
+    /// A node has capacity for plugin instances again.
     RoomAgain { node: NodeId, life: u64 },
-    /// What a replica has noted of its state arrives at its leader.
+    /// A replica's attestation of its state digest arrives at its leader.
     Attested { from: NodeId, to: NodeId, attestation: Attestation },
-    /// An applier is woken, unless it has asked for another time since.
+    /// An applier's timer fires, unless the applier has rescheduled it.
     Woken { node: NodeId, life: u64, group: GroupId, wake: Wake, number: u64 },
-    /// A controller hears what came of what it asked for.
+    /// A controller receives the result of its request.
     Answer { node: NodeId, request: RequestId },
-    /// A client that reads has waited as long as it should before something is done about that.
+    /// The attempt timeout or retry delay of a client read expires.
     ReadDue { node: NodeId, read: RequestId, turn: u32 },
-    /// An operator looks at a group that has lost a majority of its voters.
+    /// The operator checks a group that has lost a majority of its voters.
     Operate,
     /// Every backup and restore client takes a step.
     BackupRound,
@@ -80,14 +82,14 @@ pub(crate) enum Event {
     OperatePlacement,
     /// A timer or a message of the ranges scenario.
     Ranges(Box<RangeEvent>),
-    /// Somebody asks for something.
+    /// A random client or operator action is performed.
     Act,
-    /// Something goes wrong.
+    /// A random fault is injected.
     Upset,
 }
 
 impl Event {
-    /// The node whose machine must run for this to happen.
+    /// Returns the node that this event runs on. The event is deferred while that node is suspended.
     pub(crate) fn needs(&self) -> Option<NodeId> {
         match self {
             Self::Tick { node, .. }
@@ -132,7 +134,7 @@ impl Event {
     }
 }
 
-/// All that is yet to happen.
+/// The pending events, ordered by time and then by insertion.
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     events: BTreeMap<(Duration, u64), Event>,

@@ -14,11 +14,11 @@ use std::{
     time::Instant,
 };
 
-/// Lines of a trace that are printed unless all are asked for.
+/// The number of trace lines that are printed without `--trace`.
 const TRACE_LINES: usize = 60;
 
-/// A planted bug is looked for in at least so many seeds. The rarest show in one of 500, and any change to what nodes do
-/// moves which.
+/// The minimum number of seeds to try for each planted bug. The rarest bugs show up in one seed of 500, and
+/// any change to the nodes' behavior changes which seeds those are.
 const PLANTED_SEEDS_MIN: u64 = 3_000;
 
 #[derive(Parser)]
@@ -30,13 +30,13 @@ struct Arguments {
     /// How many seeds to run
     #[arg(long, default_value_t = 100)]
     seeds: u64,
-    /// The first of them
+    /// The first seed to run
     #[arg(long, default_value_t = 1)]
     first: u64,
     /// How many steps each run takes before the faults stop
     #[arg(long, default_value_t = 10_000)]
     steps: u64,
-    /// Fail, too, when no seed gets to one of the states that are counted
+    /// Also fail if a coverage counter is not reached by any seed
     #[arg(long, conflicts_with_all = ["seed", "planted"])]
     everywhere: bool,
     /// Run this one seed, and print the end of its trace
@@ -45,7 +45,7 @@ struct Arguments {
     /// With --seed: print the whole trace
     #[arg(long, requires = "seed")]
     trace: bool,
-    /// Do not look for a smaller run that fails as well
+    /// Do not search for a smaller run that also fails
     #[arg(long)]
     no_shrink: bool,
     /// Plant every bug in turn, and show how each is caught
@@ -54,10 +54,10 @@ struct Arguments {
     /// Plant this bug
     #[arg(long)]
     bug: Option<Bug>,
-    /// Switch these kinds of faults off
+    /// Disable these kinds of faults
     #[arg(long, value_delimiter = ',')]
     without: Vec<FaultKind>,
-    /// How many seeds run at a time; one a core unless given
+    /// How many seeds to run in parallel; by default one per core
     #[arg(long)]
     threads: Option<usize>,
 }
@@ -77,7 +77,7 @@ impl Arguments {
 }
 
 fn main() -> ExitCode {
-    // What panics is told of with its seed, and raft's panics are caught where they happen.
+    // Silence the hook: a panic is reported with its seed, and Raft's panics are caught where they happen.
     std::panic::set_hook(Box::new(|_| {}));
     let arguments = Arguments::parse();
     let good = match (arguments.planted, arguments.seed) {
@@ -113,7 +113,7 @@ fn many(arguments: &Arguments) -> bool {
     show("");
     println!("{}", campaign.coverage);
     for (place, (settings, outcome)) in campaign.failures.iter().enumerate() {
-        // The first is enough to begin with.
+        // Shrink only the first failure, which is enough to start debugging.
         report(settings, outcome, place == 0 && !arguments.no_shrink);
     }
     let (failed, took) = (campaign.failures.len(), began.elapsed().as_secs_f64());
@@ -129,7 +129,8 @@ fn many(arguments: &Arguments) -> bool {
 fn planted(arguments: &Arguments) -> bool {
     let began = Instant::now();
     let bugs: Vec<Bug> = arguments.bug.map_or_else(|| Bug::ALL.to_vec(), |bug| vec![bug]);
-    // The last ones first, since they are the rarest: no thread is to begin with one when the others have ended.
+    // Start with the last bugs, which are the rarest, so that no thread begins a long search when the others
+    // have finished.
     let waiting = Mutex::new(bugs);
     let caught = Mutex::new(Vec::new());
     let next = || waiting.lock().ok().and_then(|mut waiting| waiting.pop());
@@ -179,12 +180,12 @@ fn report(settings: &Settings, outcome: &Outcome, shrinks: bool) {
     }
 }
 
-/// One line that the next one replaces; none when nobody looks.
+/// Shows a progress line that replaces the previous line. Prints nothing if stderr is not a terminal.
 fn show(line: &str) {
     let mut output = std::io::stderr();
     if output.is_terminal() {
         eprint!("\r\x1b[2K{line}");
-        // A line that is not shown is no harm.
+        // Failing to show progress is harmless.
         let _ = output.flush();
     }
 }

@@ -1,4 +1,5 @@
-//! What a disk or a memory does to a replica without a word: its state is changed, or its log is gone.
+//! Injects silent corruption of a replica's state and the loss of its log, and checks that the group repairs
+//! itself.
 
 use super::Disaster;
 use crate::{
@@ -11,15 +12,17 @@ use quorate_replica::{Overlay, ReplicaFault};
 use quorate_types::{GroupId, MachineKind, Member, MemberRole, NodeId, ReplicaId};
 use std::{collections::BTreeSet, time::Duration};
 
-/// The number that is made wrong, to which clients add now and then.
+/// The name of the counter that corruption changes. Clients occasionally add to it, which exposes the
+/// corruption.
 pub(crate) const PROBE: &str = "probe";
-/// What is wrong about it.
+/// The amount that corruption adds to the `PROBE` counter.
 const WRONG_BY: i64 = 1_000_003;
-/// So many voters with data a group has when one of them is made wrong: the others must be a majority.
+/// The minimum number of data voters in a group whose replica is corrupted, so that the healthy voters form a
+/// majority.
 pub(crate) const VOTERS_MIN: usize = 3;
 
-/// Whether a group with these voters goes on when this replica is gone, and nothing is lost with it: what
-/// only that one and witnesses have would be.
+/// Returns whether the group stays available and loses no data without `replica`. Data would be lost if
+/// `replica` and the witnesses alone can form a quorum.
 pub(super) fn can_spare(members: &[Member], replica: ReplicaId) -> bool {
     let voters = members.iter().filter(|member| member.role.votes()).count();
     let witnesses = members.iter().filter(|member| member.role == MemberRole::Witness).count();
@@ -30,9 +33,9 @@ pub(super) fn can_spare(members: &[Member], replica: ReplicaId) -> bool {
 }
 
 impl Simulation {
-    /// Whether a replica of this group is corrupted or damaged, and not replaced yet.
+    /// Returns whether the group has a corrupted or damaged replica that has not been replaced yet.
     pub(crate) fn is_hurt(&self, group: GroupId) -> bool {
-        // A node that was removed hears of nothing any more, and keeps what is on its disk.
+        // A removed node receives no more updates, so it never cleans up its disk.
         let mut holders = self
             .nodes
             .values()
@@ -41,7 +44,8 @@ impl Simulation {
         is_damaged || self.checks.is_any_corrupted(group)
     }
 
-    /// The members of a group in which nothing is under way, and which are all as they should be.
+    /// Returns the group's configuration, unless a membership change or a recovery is in progress, a replica
+    /// is broken, or the catalog does not manage members in this run.
     pub(super) fn well_members(&self, group: GroupId) -> Option<Configuration> {
         let catalog = self.catalog();
         let is_settled = catalog.group(group).is_some_and(|group| group.change.is_none());
@@ -50,7 +54,7 @@ impl Simulation {
         (is_free && self.plan.members_by_catalog).then_some(current)
     }
 
-    /// The state of one replica is wrong from now on, and nobody is told.
+    /// Silently corrupts the state of a random voter.
     pub(super) fn corrupt(&mut self, group: GroupId) {
         let Some(current) = self.well_members(group) else { return };
         let voters: Vec<Member> =
@@ -66,11 +70,11 @@ impl Simulation {
         self.checks.corrupt(group, member.replica);
     }
 
-    /// What a replica has on disk cannot be read any more.
+    /// Makes the on-disk data of a random member unreadable.
     pub(super) fn damage(&mut self, group: GroupId) {
         let Some(current) = self.well_members(group) else { return };
         let Some(member) = self.random.upsets.pick(&current.members) else { return };
-        // Else an operator is needed.
+        // Losing any other replica would require a manual recovery.
         if can_spare(&current.members, member.replica) {
             self.damage_member(group, member);
         }
@@ -88,8 +92,8 @@ impl Simulation {
         self.push(Duration::from_millis(down), Event::Start { node, life });
     }
 
-    /// A replica breaks while members change: one that stays, or one that is to become a member, before it
-    /// votes.
+    /// Breaks a replica during a membership change: either a member that stays, or a new member that does not
+    /// vote yet.
     pub(crate) fn hurt_amid_change(&mut self, group: GroupId) {
         let Some(current) = self.configuration(group).filter(|current| !current.is_joint()) else { return };
         let is_free = self.plan.members_by_catalog && self.disaster.is_none() && !self.is_hurt(group);
@@ -120,8 +124,8 @@ impl Simulation {
         }
     }
 
-    /// What a member has on disk cannot be read any more that is to stay one: it is replaced when the change is
-    /// done.
+    /// Makes the on-disk data of a member that stays in the group unreadable. The member is replaced after
+    /// the membership change.
     fn damage_staying(&mut self, group: &Group, current: &Configuration) {
         let all = [&current.members[..], &group.members, group.wanted()];
         let may_go = |member: &&Member| all.iter().all(|members| can_spare(members, member.replica));
@@ -131,7 +135,8 @@ impl Simulation {
         }
     }
 
-    /// A replica has met a fault. One whose state is wrong is given up; to any other it must not happen.
+    /// Handles a replica fault. A deliberately corrupted replica is discarded. For any other replica, the
+    /// fault is a violation.
     pub(crate) fn replica_fault(&mut self, id: NodeId, group: GroupId, fault: &ReplicaFault) {
         let replica = self.local(id, group).map(|local| local.replica_id);
         if replica.is_some_and(|replica| self.checks.is_corrupted(group, replica)) {
@@ -148,7 +153,8 @@ impl Simulation {
         self.checks.violate(invariant, format!("node {id}, group {group}: {fault}"));
     }
 
-    /// Whether what this replica holds is nothing to compare others with.
+    /// Returns whether this replica is fenced or corrupted, so that its state must not be compared with that
+    /// of other replicas.
     pub(crate) fn is_excused(&mut self, id: NodeId, group: GroupId) -> bool {
         let replica = self.local(id, group).map(|local| local.replica_id);
         replica.is_some_and(|replica| {
@@ -161,8 +167,8 @@ impl Simulation {
         replica.is_some_and(|replica| self.checks.is_corrupted(group, replica))
     }
 
-    /// A corrupted leader is to send its state. Until it is found out that would make others as wrong as it
-    /// is, so that nobody could tell any more: it is made to hand over instead.
+    /// Transfers the leadership away from a corrupted leader that is about to send a snapshot. The snapshot
+    /// would spread the corruption to other replicas, which would make it undetectable.
     pub(crate) fn keep_corruption(&mut self, id: NodeId, group: GroupId) {
         let Some(local) = self.local(id, group) else { return };
         let members = local.applied().configuration.members.clone();
@@ -171,14 +177,14 @@ impl Simulation {
             Some(running.replicas.get(&group)?.applied().index)
         };
         let others = members.iter().filter(|member| member.role == MemberRole::Voter && member.node != id);
-        // Named: also one whose clock is wrong will do.
+        // With an explicit target, even a node with a wrong clock can take over.
         let to = others.max_by_key(|member| applied(member)).map(|member| member.replica);
         let request = self.request(id);
         self.tell(id, [Input::request(group, request, Request::TransferLeader { to })]);
     }
 
-    /// What is still wrong with a group that was corrupted or damaged; a command meets what is wrong, if none
-    /// has yet.
+    /// Describes why a corrupted or damaged group is not repaired yet. Periodically submits a command that
+    /// exposes undetected corruption.
     pub(crate) fn hurt(&mut self, group: GroupId, leader: NodeId, looks: u64) -> Option<String> {
         for id in self.plan.node_ids() {
             if self.is_corrupted(id, group)
@@ -207,8 +213,8 @@ impl Simulation {
         Some("a replica of it is corrupted or damaged, and not replaced".into())
     }
 
-    /// Members that were to go have gone since one was corrupted or damaged, and without that one the others
-    /// are no majority: the operator has the group go on with them.
+    /// Starts a recovery if a membership change has removed so many members that the group has no quorum
+    /// without its corrupted or damaged replica.
     pub(crate) fn recover_without_hurt(&mut self, group: GroupId) {
         let Some(current) = self.configuration(group).filter(|current| !current.is_joint()) else { return };
         if self.disaster.is_some() || !self.is_hurt(group) {
@@ -227,9 +233,9 @@ impl Simulation {
         self.begin_disaster(Disaster::new((group, current.epoch), survivors, lost, BTreeSet::new()));
     }
 
-    /// Members that were to go have gone since one was corrupted, and what is left is no majority that
-    /// agrees. The leader has said so, and that is all it can do: the operator, who knows which is wrong, has
-    /// the group go on without it.
+    /// Removes the corrupted replica, as an operator would who knows which replica it is. This is needed when
+    /// a membership change has left too few voters to outvote it, so that the leader can only report the
+    /// divergence.
     fn decide(&mut self, group: GroupId) {
         let catalog = self.catalog();
         let Some(group) = catalog.group(group).filter(|group| group.change.is_none()) else { return };

@@ -1,4 +1,4 @@
-//! Changes of members, as an operator makes them.
+//! Requests membership and priority changes, as an operator would.
 
 use crate::{cluster::Simulation, control::HostWork, disk::lock, events::Event};
 use quorate_catalog::{Change, MembersEdit};
@@ -7,13 +7,14 @@ use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
 use std::{collections::BTreeMap, time::Duration};
 
 impl Simulation {
-    /// The members of a group, as anybody knows them to be committed.
+    /// Returns the group's newest committed configuration, or its members in the catalog if none has been
+    /// committed.
     pub(super) fn configuration(&self, group: GroupId) -> Option<Configuration> {
         let committed = self.checks.configuration(group).cloned();
         committed.or_else(|| Some(Configuration::new(self.catalog().group(group)?.members.clone())))
     }
 
-    /// Asks for other members, some of them on nodes that hold no replica yet.
+    /// Requests a random membership directly from Raft. New members may be on nodes that have no replica yet.
     pub(super) fn change_members(&mut self, group: GroupId) {
         let Some(leader) = self.leader_of(group).filter(|_| !group.is_catalog()) else { return };
         let Some(current) = self.configuration(group).filter(|current| !current.is_joint()) else { return };
@@ -27,8 +28,8 @@ impl Simulation {
             }
             let as_witness = self.random.upsets.chance(250);
             if let Some((replica, is_witness)) = self.replica_for(node, group, &current, as_witness) {
-                // A voter that has nothing yet could keep its group from committing what it needs to get
-                // something.
+                // A new voter with an empty log could keep its group from committing the entries that the
+                // voter needs to catch up.
                 let may_vote = promote_when_caught_up || current.member(replica).is_some();
                 let role = match (votes && may_vote, is_witness) {
                     (true, false) => MemberRole::Voter,
@@ -49,7 +50,8 @@ impl Simulation {
         self.tell(leader, [change]);
     }
 
-    /// The replica that a node has, or one that it makes now to join; and whether that is a witness.
+    /// Returns the node's replica of the group and whether it is a witness. Creates a joining replica if the
+    /// node has none.
     fn replica_for(
         &mut self,
         id: NodeId,
@@ -60,11 +62,11 @@ impl Simulation {
         let number = self.replicas + 1;
         let node = self.node(id);
         let running = node.running.as_ref()?;
-        // What the node could not start it would not run.
+        // A node cannot open a replica of a group that is not in its copy of the catalog.
         running.catalog.state().group(group)?;
         if let Some(log) = node.disk.log(group) {
             let log = lock(log);
-            // One that was a member and is none any more is about to be destroyed.
+            // A former member is about to be destroyed, so it cannot be reused.
             let is_new = log.last().index == 0;
             return (is_new || current.member(log.replica).is_some())
                 .then_some((log.replica, log.is_witness));
@@ -72,7 +74,7 @@ impl Simulation {
         if running.busy.contains(&group) {
             return None;
         }
-        // A member that the node has not made yet, it will.
+        // The node is about to create this member's replica itself.
         if current.members.iter().any(|member| member.node == id) {
             return None;
         }
@@ -89,8 +91,8 @@ impl Simulation {
         Some((replica, as_witness))
     }
 
-    /// Wants other members of a group, or other voters of the catalog, in the catalog: whoever leads brings
-    /// it about.
+    /// Requests random members for a group, or random voters for the catalog, through the catalog. The
+    /// controller on the leader's node carries out the change.
     pub(super) fn want_members(&mut self, group: GroupId) {
         let catalog = self.catalog();
         if group.is_catalog() {
@@ -136,8 +138,8 @@ impl Simulation {
         }
     }
 
-    /// Undoes what keeps members from ever leading: where none may that are to vote, no change of members
-    /// goes on.
+    /// Resets every priority of 0 to the default. A membership change cannot finish if none of the new voters
+    /// is allowed to lead.
     pub(crate) fn let_all_lead(&mut self, group: GroupId, leader: NodeId) {
         let Some(current) = self.configuration(group).filter(|current| !current.is_joint()) else { return };
         let never = current.priorities.iter().filter(|(_, priority)| **priority == 0);
@@ -149,7 +151,7 @@ impl Simulation {
         }
     }
 
-    /// Says how much a group prefers some of its members.
+    /// Assigns random leader priorities to some members of the group.
     pub(crate) fn change_priorities(&mut self, group: GroupId) {
         let Some(leader) = self.leader_of(group) else { return };
         let Some(current) = self.configuration(group).filter(|current| !current.members.is_empty()) else {
@@ -167,15 +169,15 @@ impl Simulation {
         self.tell(leader, [Input::request(group, request, Request::ChangePriorities(priorities))]);
     }
 
-    /// Whether most voters know on their disks that these are the members: until then a replica that is none
-    /// any more may be needed for its vote.
+    /// Returns whether a majority of the voters has durably committed the configuration `current`. Until
+    /// then, the vote of a removed replica may still be needed.
     fn is_known_to_most(&self, group: GroupId, current: &Configuration) -> bool {
         let voters: Vec<_> = current.members.iter().filter(|member| member.role.votes()).collect();
         let knows = |member: &&&Member| self.knows(member, group, current);
         voters.iter().filter(knows).count() > voters.len() / 2
     }
 
-    /// Destroys replicas that are members no longer.
+    /// Destroys replicas that are no longer members of their groups.
     pub(crate) fn destroy_removed(&mut self) {
         let groups: Vec<GroupId> = self.catalog().groups().map(|group| group.id).collect();
         for group in groups {
@@ -191,7 +193,7 @@ impl Simulation {
                     let log = lock(log);
                     (log.replica, log.last().index == 0)
                 };
-                // One that is to join is in no configuration yet.
+                // A joining replica is not in any configuration yet, and must not be destroyed.
                 if !is_new && current.member(replica).is_none() && self.random.actions.chance(300) {
                     self.retire(id, group, replica);
                 }

@@ -1,4 +1,4 @@
-//! Tenants have stored all that they may, and free room.
+//! Marks groups as full, as if their tenants had reached the storage quota, and clears the mark again.
 
 use crate::{
     cluster::Simulation,
@@ -7,13 +7,13 @@ use crate::{
 use quorate_node::quotas::can_be_full;
 use quorate_types::GroupId;
 
-/// So often somebody looks at what a group stores.
+/// The share of actions that also check a group's storage quota.
 const LOOKS_PER_MILLE: u64 = 40;
-/// So often it is found to be too much.
+/// The share of quota checks that find the quota exceeded.
 const FULL_PER_MILLE: u64 = 600;
 
 impl Simulation {
-    /// Now and then a group comes to be full, or has room again.
+    /// Occasionally marks the group as full or as not full.
     pub(super) fn look_at_quotas(&mut self, group: GroupId) {
         if self.random.quotas.chance(LOOKS_PER_MILLE) {
             let is_full = self.random.quotas.chance(FULL_PER_MILLE);
@@ -21,7 +21,7 @@ impl Simulation {
         }
     }
 
-    /// Tells the leader of a group whether it is full, once all nodes read that.
+    /// Notifies the group's leader whether the group is full, if the cluster's level supports that.
     pub(crate) fn say_full(&mut self, group: GroupId, is_full: bool) {
         let Some(leader) = self.leader_of(group) else {
             return;

@@ -1,4 +1,5 @@
-//! Groups lose a majority of their voters for good, and an operator has those that are left go on.
+//! Makes groups permanently lose a majority of their voters, and recovers them from the survivors as an
+//! operator would.
 
 use crate::{Bug, checks::Invariant, cluster::Simulation, disk::lock, events::Event};
 use quorate_catalog::holders;
@@ -6,31 +7,31 @@ use quorate_consensus::{Configuration, EntryBody, Input, Refusal, Request, Reque
 use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
 use std::{collections::BTreeSet, time::Duration};
 
-/// The operator looks again after at most so many milliseconds.
+/// The longest interval between the operator's checks of a group that has lost its quorum.
 const LOOK_MS_MAX: u64 = 1_500;
-/// A node whose disks are whole comes back at most so many milliseconds after the group has been recovered.
+/// The longest time after a recovery until a stopped node restarts.
 const BACK_MS_MAX: u64 = 3_000;
 
-/// After so many refusals the operator names the survivors without witnesses.
+/// The number of refused recoveries after which the operator leaves the witnesses out of the survivors.
 const REFUSALS_MAX: u32 = 6;
-/// So long nothing has kept nodes from hearing each other when an operator who is wrong must be refused.
+/// How long all nodes must have been connected before a needless recovery is certain to be refused.
 const UNDISTURBED: Duration = Duration::from_secs(2);
 
-/// A group that has lost a majority of its voters.
+/// A group that has lost a majority of its voters, and the progress of its recovery.
 #[derive(Debug)]
 pub(crate) struct Disaster {
     group: GroupId,
-    /// The epoch before.
+    /// The group's epoch before the recovery.
     epoch: u64,
     survivors: Vec<Member>,
     lost: Vec<ReplicaId>,
-    /// Where the configuration of the survivors stands in the log of the one that made it, on this node.
+    /// The first node that applied the survivors' configuration, and the index of that entry.
     recovered: Option<(NodeId, u64)>,
-    /// The nodes of those that are lost: nobody starts them until the group is recovered.
+    /// The nodes of the lost voters. They stay down until the group is recovered.
     down: BTreeSet<NodeId>,
-    /// How often it was refused.
+    /// The number of recovery requests that were refused.
     refused: u32,
-    /// What the operator waits for.
+    /// The recovery request in flight, and the node that received it.
     asked: Option<(NodeId, RequestId)>,
 }
 
@@ -46,24 +47,24 @@ impl Disaster {
 }
 
 impl Simulation {
-    /// Whether nobody starts this node for now.
+    /// Returns whether the node must not be restarted for now.
     pub(crate) fn is_kept_down(&self, id: NodeId) -> bool {
         self.gone.contains(&id) || self.disaster.as_ref().is_some_and(|disaster| disaster.down.contains(&id))
     }
 
-    /// Whether the group is waiting for its recovery.
+    /// Returns whether the group is waiting for its recovery.
     pub(super) fn has_lost_majority(&self, group: GroupId) -> bool {
         self.disaster.as_ref().is_some_and(|disaster| disaster.group == group)
     }
 
-    /// Whether the operator has asked this replica to go on without those that are lost.
+    /// Returns whether the operator's recovery request for the group is in flight at this node.
     pub(crate) fn recovers(&self, id: NodeId, group: GroupId) -> bool {
         self.disaster.as_ref().is_some_and(|disaster| {
             disaster.group == group && disaster.asked.is_some_and(|(node, _)| node == id)
         })
     }
 
-    /// Whether this replica's disk knows that these are the members.
+    /// Returns whether `current` is the newest committed configuration on the member's disk.
     pub(crate) fn knows(&self, member: &Member, group: GroupId, current: &Configuration) -> bool {
         let Some(log) = self.nodes[&member.node].disk.log(group) else { return false };
         let log = lock(log);
@@ -77,8 +78,8 @@ impl Simulation {
         log.replica == member.replica && newest.as_ref().unwrap_or(&log.configuration) == current
     }
 
-    /// A majority of the voters of a group go down. Their disks are lost for this group, but for one of them
-    /// now and then, which comes back when the group has gone on without it.
+    /// Crashes a majority of the group's voters and destroys their replicas. Sometimes one of the replicas
+    /// stays intact, and returns after the group has been recovered without it.
     pub(crate) fn lose_majority(&mut self, group: GroupId) {
         let is_settled = self.catalog().group(group).is_some_and(|group| group.change.is_none());
         let current = self.configuration(group).filter(|current| !current.is_joint());
@@ -111,7 +112,7 @@ impl Simulation {
             }
         }
         let comes_back = self.random.upsets.chance(500).then(|| self.random.upsets.pick(&lost)).flatten();
-        // One that knows other members could find itself to be enough.
+        // A returning replica with an outdated configuration could consider itself a quorum.
         let comes_back = comes_back.filter(|back| {
             current.voters().count() > 2 && back.role.votes() && self.knows(back, group, &current)
         });
@@ -131,8 +132,8 @@ impl Simulation {
         }
     }
 
-    /// Whether those that are left have the plugin of their group, or will find it where they look for it:
-    /// else nobody could run it any more.
+    /// Returns whether every surviving data replica has the group's plugin or can fetch it. Otherwise, the
+    /// recovered group could not run.
     fn survivors_have_plugin(&self, group: GroupId, survivors: &[Member], down: &BTreeSet<NodeId>) -> bool {
         let catalog = self.catalog();
         let Some(known) = catalog.group(group) else { return false };
@@ -144,8 +145,8 @@ impl Simulation {
         })
     }
 
-    /// Whether most voters of the catalog are on other nodes: a node that starts again learns of its groups
-    /// from them.
+    /// Returns whether the catalog keeps its quorum without the nodes in `down`. A restarted node needs the
+    /// catalog to learn about its groups.
     fn catalog_serves_without(&self, down: &BTreeSet<NodeId>) -> bool {
         let committed = self.checks.configuration(GroupId::CATALOG).filter(|current| !current.is_joint());
         let voters: Vec<NodeId> = committed.map_or_else(
@@ -159,8 +160,8 @@ impl Simulation {
             && self.catalog().own_members().voters.iter().all(|voter| voters.contains(voter))
     }
 
-    /// The operator looks at the group that has lost its majority, and has it go on if nothing else is tried
-    /// just now.
+    /// Checks the group that has lost its quorum, and requests a recovery unless a request is already in
+    /// flight.
     pub(crate) fn operate(&mut self) {
         let Some(disaster) = &self.disaster else { return };
         let (group, survivors) = (disaster.group, disaster.survivors.clone());
@@ -169,7 +170,7 @@ impl Simulation {
             return self.end_disaster();
         }
         if let Some((node, index)) = disaster.recovered {
-            // What was done is on disk by the time the operator hears of it.
+            // The operator learns of a successful recovery only after it is durable.
             let log = self.nodes[&node].disk.log(group).map(|log| lock(log).hard_state.commit);
             if log.is_some_and(|commit| commit >= index) {
                 self.coverage.recoveries += 1;
@@ -199,8 +200,8 @@ impl Simulation {
         self.tell(node, [Input::request(group, request, Request::Recover { survivors, is_range })]);
     }
 
-    /// An operator who is wrong asks for it while all is well. Whether it was refused is seen when it is
-    /// answered.
+    /// Requests the recovery of a healthy group, as a mistaken operator would. `check_recovery_was_needed`
+    /// reports a violation if the request succeeds.
     pub(super) fn recover_needlessly(&mut self, group: GroupId) {
         let Some(leader) = self.leader_of(group).filter(|_| !group.is_catalog()) else { return };
         let Some(current) = self.configuration(group).filter(|current| !current.is_joint()) else { return };
@@ -227,13 +228,13 @@ impl Simulation {
         }
     }
 
-    /// Whether all nodes have heard each other for a while.
+    /// Returns whether all nodes have been connected, and no disk has stalled, for at least `STABLE_PERIOD`.
     pub(crate) fn is_undisturbed(&self) -> bool {
         let stalled = self.nodes.values().map(|node| node.stalled_until).max().unwrap_or_default();
         self.now > self.disturbed.max(stalled) + UNDISTURBED && self.network.is_whole()
     }
 
-    /// A recovery, or something else, was refused.
+    /// Handles the refusal of any request, and updates the recovery if it was the recovery request.
     pub(crate) fn recovery_refused(&mut self, request: RequestId, reason: &Refusal) {
         self.needless.remove(&request);
         if let Some(disaster) = &mut self.disaster
@@ -244,7 +245,7 @@ impl Simulation {
                 self.coverage.recoveries_refused += 1;
                 disaster.refused += 1;
                 if disaster.refused >= REFUSALS_MAX && disaster.recovered.is_none() {
-                    // One of them has more than those that could lead.
+                    // A witness has a longer log than every survivor that could lead.
                     let (witnesses, others): (Vec<Member>, Vec<Member>) =
                         disaster.survivors.iter().partition(|survivor| survivor.role.is_witness());
                     disaster.survivors = others;
@@ -254,8 +255,8 @@ impl Simulation {
         }
     }
 
-    /// A replica has come to lead. If that is because it recovers its group, whatever it lacks is lost, and
-    /// nobody else is listened to any more.
+    /// Starts a new history if this replica has become the leader through a recovery. The committed entries
+    /// that it lacks are lost, and all replicas other than the survivors are fenced.
     pub(crate) fn branch_if_recovering(&mut self, id: NodeId, group: GroupId) {
         if !self.recovers(id, group) {
             return;
@@ -267,11 +268,11 @@ impl Simulation {
         self.history.end_era(group);
         self.sessions.end_era(group);
         self.reads.end_era(group);
-        // Other keys from now on: what clients saw of these is no history of what goes on.
+        // Switch to new keys, because the earlier operations on the old keys are not part of the new history.
         *self.operations.entry(group).or_default() += super::clients::OPERATIONS_PER_KEYS;
         let Some(disaster) = &self.disaster else { return };
         let survivors: Vec<ReplicaId> = disaster.survivors.iter().map(|member| member.replica).collect();
-        // Also those that have yet to be made.
+        // This includes lost replicas that have not been created yet.
         for lost in &disaster.lost {
             self.checks.fence(group, *lost);
         }
@@ -284,7 +285,7 @@ impl Simulation {
         }
     }
 
-    /// A configuration is applied. If it is that of the survivors the group is recovered.
+    /// Records that a configuration was applied. A higher epoch means that the group has been recovered.
     pub(crate) fn note_epoch(&mut self, id: NodeId, group: GroupId, (index, epoch): (u64, u64)) {
         if let Some(disaster) = &mut self.disaster
             && disaster.group == group
@@ -307,20 +308,21 @@ impl Simulation {
         }
     }
 
-    /// Whether the member of a group that was recovered without it has been told so.
+    /// Returns whether the replica failed with `cause` because it learned that its group was recovered
+    /// without it.
     pub(crate) fn is_superseded(&mut self, id: NodeId, group: GroupId, cause: &str) -> bool {
         let replica = self.node(id).disk.replicas().get(&group).copied();
         replica.is_some_and(|replica| self.checks.is_fenced(group, replica))
             && cause.contains("was recovered without this replica")
     }
 
-    /// Whether the replica of this node is one that its group went on without.
+    /// Returns whether the node's replica was excluded from its group by a recovery.
     pub(crate) fn is_fenced(&mut self, id: NodeId, group: GroupId) -> bool {
         let replica = self.local(id, group).map(|local| local.replica_id);
         replica.is_some_and(|replica| self.checks.is_fenced(group, replica))
     }
 
-    /// A member that its group went on without neither leads nor answers what must be fresh.
+    /// Checks that a replica that a recovery has excluded neither leads nor answers linearizable reads.
     pub(crate) fn check_fenced(&mut self, id: NodeId, group: GroupId, role: Role) {
         if role == Role::Leader && self.is_fenced(id, group) {
             let what =
@@ -329,7 +331,7 @@ impl Simulation {
         }
     }
 
-    /// What an operator who is wrong has asked for must not be done.
+    /// Reports a violation if the committed `request` is the recovery of a healthy group.
     pub(crate) fn check_not_needless(&mut self, group: GroupId, request: RequestId) {
         if self.needless.remove(&request) {
             let what = format!("group {group}: a replica goes on alone, and all others live");

@@ -1,14 +1,14 @@
-//! An operator upgrades nodes, puts the previous release back, and finalizes.
+//! Upgrades nodes, rolls them back to the previous release, and finalizes the upgrade, as an operator would.
 
 use crate::cluster::Simulation;
 use quorate_node::finalization::{blockers, raise_level};
 use quorate_types::{GroupId, Level, NodeId, PlacementMode};
 
-/// How often a node of an older release restarts with the newest.
+/// The share of restarts that upgrade a node to the newest release.
 const UPGRADED_PER_MILLE: u64 = 400;
-/// How often a node restarts with the previous release, as long as it may.
+/// The share of restarts that roll a node back to the previous release, while that is still allowed.
 const ROLLED_BACK_PER_MILLE: u64 = 150;
-/// How often an action includes an attempt to finalize.
+/// The share of actions that also try to finalize the upgrade.
 const FINALIZED_PER_MILLE: u64 = 15;
 
 impl Simulation {
@@ -25,7 +25,7 @@ impl Simulation {
         }
     }
 
-    /// Now and then asks the catalog's leader to finalize.
+    /// Occasionally requests the finalization of the upgrade from the catalog's leader.
     pub(super) fn maybe_finalize(&mut self) {
         let is_due = self.plan.begins_old && self.random.settings.chance(FINALIZED_PER_MILLE);
         let Some(leader) = self.leader_of(GroupId::CATALOG).filter(|_| is_due) else { return };

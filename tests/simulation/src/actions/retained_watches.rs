@@ -15,7 +15,8 @@ use std::collections::BTreeMap;
 const BREAKS_PER_MILLE: u64 = 250;
 /// The share of connections for which a watcher chooses a new starting point.
 const RESTARTS_PER_MILLE: u64 = 200;
-/// The share of connections for which it takes another watcher's cursor, such as one of the source of a fork.
+/// The share of connections for which a watcher takes another watcher's cursor, such as a cursor from the
+/// source of a fork.
 const FOREIGN_CURSORS_PER_MILLE: u64 = 150;
 /// How far before the newest entry a watch from an index may start.
 const INDEXES_BEHIND_MAX: u64 = 8;
@@ -27,7 +28,7 @@ pub(crate) type RetainedWatchers = BTreeMap<(GroupName, ConsumerName), RetainedW
 
 #[derive(Debug, Default)]
 pub(crate) struct RetainedWatcher {
-    /// The last cursor that it received, and the same position in the model.
+    /// The last cursor that the watcher received, and the same position in the model.
     position: Option<(Cursor, Place)>,
     connection: Option<Connection>,
 }
@@ -52,7 +53,7 @@ enum Stage {
 }
 
 impl Simulation {
-    /// A watcher connects, waits or reads a page. Returns its cursor.
+    /// Advances a watcher by one step, in which it connects, waits or reads a page. Returns its cursor.
     pub(super) fn step_retained_watcher(
         &mut self,
         group: GroupId,
@@ -169,7 +170,8 @@ impl Simulation {
         }
     }
 
-    /// Where a watch must start in the state at `applied`. `place` is that of the watcher's cursor.
+    /// Returns where a watch must start in the state at `applied`. `model_cursor` is the watcher's cursor in
+    /// the model.
     fn expected_start(
         &self,
         group: GroupId,

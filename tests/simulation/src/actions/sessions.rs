@@ -1,4 +1,4 @@
-//! Clients with sessions: what they ask for they ask for again, at once, later, and at other nodes.
+//! Simulates clients with sessions, which retry their commands immediately, later, and at other nodes.
 
 use crate::{
     checks::{Invariant, number},
@@ -15,16 +15,16 @@ use quorate_replica::ports::{Outcome, SessionAnswer, SessionRefusal};
 use quorate_types::{GroupId, NodeId, SessionId};
 use std::collections::BTreeMap;
 
-/// Sessions of one group at a time.
+/// The maximum number of open sessions per group.
 const SESSIONS_MAX: usize = 3;
-/// Commands that are done and may still be repeated.
+/// The number of answered commands that a client remembers, and may still repeat.
 const DONE_MAX: usize = 4;
-/// How far a session goes ahead of what it has not heard of.
+/// How far a session's sequence number may run ahead of its oldest unanswered command.
 const AHEAD_MAX: u64 = 12;
-/// Time-outs of sessions, in milliseconds: some that end in the midst of it.
+/// The session timeouts to choose from. The short ones expire while the session is in use.
 const TIMEOUTS_MS: [u64; 3] = [1_500, 6_000, 600_000];
 
-/// What clients with sessions know.
+/// The client-side state of all sessions.
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
     open: BTreeMap<GroupId, Vec<ClientSession>>,
@@ -45,15 +45,15 @@ struct ClientSession {
     commands: BTreeMap<u64, OnceAsked>,
 }
 
-/// A command, whose answer is known or not.
+/// A command of a session, and its reply once that is known.
 #[derive(Debug)]
 struct OnceAsked {
     command: Bytes,
     place: OperationId,
-    /// All up to here was finished when it was asked first.
+    /// The highest index that completed operations had observed when the command was first sent.
     floor: u64,
     value: Option<i64>,
-    /// Where it was applied, as its first answer said.
+    /// The index and ordinal at which the command was applied, according to its first reply.
     position: Option<(u64, u32)>,
 }
 
@@ -63,7 +63,7 @@ impl ClientSession {
         pending.map_or(self.next, |(sequence, _)| *sequence)
     }
 
-    /// Those that are done and too many will not be repeated.
+    /// Drops the oldest answered commands beyond `ANSWERED_MAX`, so that they are not repeated.
     fn forget(&mut self) {
         let done = self.commands.iter().filter(|(_, asked)| asked.value.is_some());
         let done: Vec<u64> = done.map(|(sequence, _)| *sequence).collect();
@@ -84,18 +84,18 @@ impl Sessions {
         }
     }
 
-    /// Nobody will answer this request.
+    /// Forgets a request that will never be answered.
     pub(crate) fn lost(&mut self, request: RequestId) {
         self.opening.remove(&request);
         self.attempts.remove(&request);
     }
 
-    /// A group goes on from what its survivors have: clients begin with new sessions.
+    /// Forgets the sessions of a group that is being recovered, so that its clients open new sessions.
     pub(crate) fn end_era(&mut self, group: GroupId) {
         self.open.remove(&group);
     }
 
-    /// The commands of a group of which no answer is known.
+    /// Returns the session and sequence number of each unanswered command of the group.
     fn unresolved(&self, group: GroupId) -> Vec<(SessionId, u64)> {
         let open = self.open.get(&group).into_iter().flatten();
         let pending = open.flat_map(|session| {
@@ -107,7 +107,8 @@ impl Sessions {
 }
 
 impl Simulation {
-    /// A client with a session does something: a new command, one again, or something about the session.
+    /// Performs a random session action: sends a new command, retries a command, or opens, renews or closes a
+    /// session.
     pub(super) fn use_session(&mut self, group: GroupId) {
         let Some(node) = self.session_target(group) else { return };
         if group.is_catalog() {
@@ -132,7 +133,7 @@ impl Simulation {
                 self.sessions.end(group, id);
                 self.tell_about(node, group, Command::CloseSession { session: id });
             }
-            // Of a session that nobody has opened.
+            // Send a command in a session that was never opened.
             _ => {
                 let session = SessionId { term: id.term + 1, ..id };
                 self.attempt(
@@ -169,7 +170,7 @@ impl Simulation {
         let key = self.key(group);
         let floor = self.checks.finished(group);
         self.amounts += 1;
-        // The amount tells the command from all others.
+        // The amount makes every command unique.
         let amount = i64::try_from(SESSION_AMOUNTS + self.amounts).unwrap_or(i64::MAX);
         let Some(session) = self.sessions.get(group, id) else { return };
         if session.next - session.answered_below() >= AHEAD_MAX {
@@ -196,7 +197,8 @@ impl Simulation {
         self.repeat(node, group, id, sequence, is_late);
     }
 
-    /// The same command again; one that was on its way for long says what was true then.
+    /// Resends a command. With `is_delayed`, it carries an outdated `answered_below`, like a message that was
+    /// in flight for a long time.
     fn repeat(&mut self, node: NodeId, group: GroupId, id: SessionId, sequence: u64, is_late: bool) {
         let Some(session) = self.sessions.get(group, id) else { return };
         let Some(command) = session.commands.get(&sequence).map(|asked| asked.command.clone()) else {
@@ -213,7 +215,7 @@ impl Simulation {
         self.sessions.attempts.insert(request, Attempt { session, sequence });
     }
 
-    /// A request of a client with a session is answered. Whether it is one.
+    /// Handles the answer to a session request. Returns `false` if `request` is not a session request.
     pub(crate) fn answer_in_session(&mut self, group: GroupId, request: RequestId, answer: &Answer) -> bool {
         if let Some(group) = self.sessions.opening.remove(&request) {
             if let Answer::Submitted(Submitted {
@@ -237,7 +239,7 @@ impl Simulation {
                 self.resolve((group, session, sequence), place, number(reply));
             }
             Answer::SessionRefused(SessionRefusal::Unknown { .. }) => {
-                // What is not known by now never will be.
+                // The outcomes of the session's unanswered commands will never be known.
                 if self.sessions.get(group, session).is_some() {
                     self.coverage.sessions_expired += 1;
                 }
@@ -255,7 +257,7 @@ impl Simulation {
         value: Option<i64>,
     ) {
         let known = self.sessions.get(group, session).and_then(|session| session.commands.get_mut(&sequence));
-        // The client may have given it up.
+        // The client may have dropped the command or its session.
         let (Some(asked), Some(value)) = (known, value) else { return };
         if let Some(told) = asked.value {
             if asked.position != Some(place) {
@@ -280,7 +282,8 @@ impl Simulation {
         self.checks.finish(group, floor, place.0, false);
     }
 
-    /// Faults are over: what is not known is asked for again, at the leader. How many commands that are.
+    /// Returns the number of unanswered session commands of the group. With `should_retry`, resends them to
+    /// the leader. Called after the faults have ended.
     pub(crate) fn ask_for_unresolved(&mut self, group: GroupId, asks: bool) -> usize {
         let unresolved = self.sessions.unresolved(group);
         if let Some(leader) = self.leader_of(group).filter(|_| asks) {
@@ -292,5 +295,5 @@ impl Simulation {
     }
 }
 
-/// Amounts of commands of sessions are above all others.
+/// The lowest amount that a session command adds. It is higher than the amount of any other command.
 const SESSION_AMOUNTS: u64 = 1 << 32;

@@ -10,7 +10,7 @@ use crate::{
 use quorate_types::{GroupId, NodeId};
 use std::time::Duration;
 
-/// The share of upsets that also damage a state database.
+/// The share of fault injections that also damage a state database.
 const DAMAGES_PER_MILLE: u64 = 80;
 const DOWNTIME_MS_MAX: u64 = 1_000;
 
@@ -38,7 +38,8 @@ impl Simulation {
         }
     }
 
-    /// A node compacts a log without a snapshot. Faults at random times would rarely follow that, so one may now.
+    /// Called when a node compacts a log without a snapshot. May inject a fault right away, because randomly
+    /// timed faults would rarely hit that moment.
     pub(crate) fn compacted_behind_state(&mut self, id: NodeId, group: GroupId) {
         self.coverage.logs_cut_behind_state += 1;
         let life = self.node(id).life;
@@ -61,7 +62,8 @@ impl Simulation {
         if groups.is_empty() {
             return;
         }
-        // Decided first, because this node may be the only one that knows the newest catalog.
+        // Pick the groups before the crash, because this node may be the only one that has the newest
+        // catalog.
         let groups: Vec<_> =
             groups.into_iter().map(|group| (group, self.is_replaceable(id, group))).collect();
         self.crash(id);

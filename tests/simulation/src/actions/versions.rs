@@ -9,7 +9,8 @@ use quorate_catalog::Change;
 use quorate_types::{ExecutionVersion, GroupId, Level, SettingsEdit};
 
 impl Simulation {
-    /// Wants another version of a group, the one before, or what is under way no more.
+    /// Requests an upgrade of the group to a random version, a rollback to its previous version, or the
+    /// cancellation of its upgrade.
     pub(super) fn want_version(&mut self, group: GroupId) {
         let catalog = self.catalog();
         let Some(group) = catalog.group(group) else { return };

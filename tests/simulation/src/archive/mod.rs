@@ -28,7 +28,7 @@ pub(crate) enum Object {
 pub(crate) struct Manifest {
     identity: ReplayIdentity,
     header: Bytes,
-    /// `None` if the base is the start of the log.
+    /// The chunks of the state. `None` if the base is the start of the log.
     chunks: Option<Vec<ChunkName>>,
     end: Position,
 }
@@ -74,7 +74,7 @@ impl Archive {
         history
     }
 
-    /// The last restorable entry.
+    /// Returns the position of the last restorable entry.
     pub(crate) fn tip(&self, history: &History) -> Option<Position> {
         let index = history.ranges().pop()?.last;
         self.objects(&history.id).find_map(|object| match object {
@@ -86,7 +86,7 @@ impl Archive {
         })
     }
 
-    /// A chunk that a listed base needs, but that does not exist.
+    /// Returns a chunk that a listed base needs, but that does not exist.
     pub(crate) fn missing_chunk(&self, history: &History) -> Option<ChunkName> {
         let manifests = history.bases.iter().filter_map(|base| self.manifest(&history.id, *base));
         manifests.flat_map(Manifest::chunks).find(|chunk| self.chunk(&history.id, *chunk).is_none())

@@ -9,7 +9,7 @@ use quorate_backup_plan::{
 use quorate_consensus::{EntryBody, LogEntry};
 use std::collections::BTreeSet;
 
-/// Small enough that a state has several chunks, of which the next base reuses some.
+/// The chunk size. It is small, so that a state has several chunks, some of which the next base reuses.
 const CHUNK_BYTES: usize = 48;
 
 impl Write {

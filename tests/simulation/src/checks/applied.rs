@@ -1,4 +1,4 @@
-//! What replicas make of the log.
+//! Checks that all replicas get the same results from applying the log, and that those match the model.
 
 use super::{
     Checks, Invariant,
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 const FIRST: u64 = 2;
 
-/// What the first replica that applied an entry made of it: so must all others.
+/// The result of an entry on the first replica that applied it. All other replicas must get the same result.
 #[derive(Debug)]
 pub(super) struct Applied {
     pub(super) point: AppliedPoint,
@@ -25,7 +25,7 @@ pub(super) struct Applied {
 
 #[derive(Debug, Default)]
 pub(super) struct Reference {
-    /// The beginning of an imported group.
+    /// The starting point of an imported group.
     start: Option<Applied>,
     initial_model: Model,
     applied: Vec<Applied>,
@@ -33,7 +33,7 @@ pub(super) struct Reference {
     abandoned: Vec<Applied>,
     model: Model,
     snapshots: BTreeMap<u64, u64>,
-    /// The last entry with a command that adds to the number that corruption makes wrong.
+    /// The index of the last entry that adds to the `PROBE` counter, which corruption changes.
     pub(super) probed: Option<u64>,
 }
 
@@ -43,22 +43,22 @@ impl Reference {
         (self.initial_model, self.model) = (model.clone(), model);
     }
 
-    /// The point at which the group was imported.
+    /// Returns the point at which the group was imported.
     pub(super) fn start(&self) -> Option<&AppliedPoint> {
         self.start.as_ref().map(|start| &start.point)
     }
 
-    /// The index of the first entry.
+    /// Returns the index of the first entry.
     fn first(&self) -> u64 {
         self.start().map_or(FIRST, |start| start.index + 1)
     }
 
-    /// The index of the first entry that no replica has applied.
+    /// Returns the index of the first entry that no replica has applied.
     pub(super) fn next_index(&self) -> u64 {
         self.first() + self.applied.len() as u64
     }
 
-    /// Every point that a client may have seen.
+    /// Returns every point that a client may have seen.
     pub(super) fn points(&self) -> impl Iterator<Item = &AppliedPoint> {
         self.start.iter().chain(&self.applied).chain(&self.abandoned).map(|applied| &applied.point)
     }
@@ -69,7 +69,7 @@ impl Reference {
         candidates.find(|applied| (applied.point.index, applied.point.term) == (index, term))
     }
 
-    /// Whether such a command came behind this entry.
+    /// Returns whether an entry after `index` added to the `PROBE` counter.
     pub(super) fn probed_behind(&self, index: u64) -> bool {
         self.probed.is_some_and(|probed| probed > index)
     }
@@ -81,7 +81,7 @@ impl Reference {
         }
     }
 
-    /// Forgets all from `end` on, and applies the others once more.
+    /// Discards the entries from index `end` on, and rebuilds the model from the remaining entries.
     pub(super) fn cut<'a>(
         &mut self,
         end: u64,
@@ -107,7 +107,7 @@ fn differs(who: &str, expected: &AppliedPoint, found: &AppliedPoint) -> (Invaria
 }
 
 impl Checks {
-    /// A replica has applied an entry.
+    /// Checks an entry that a replica has applied. The first replica to apply it sets the reference.
     pub(crate) fn applied(
         &mut self,
         group: GroupId,
@@ -164,8 +164,8 @@ impl Checks {
         });
     }
 
-    /// A replica stands at this point without having applied up to there just now: it was opened, or it has
-    /// loaded a snapshot. `state` is a number for its numbers, where they can be seen.
+    /// Checks a replica that reached `point` by opening its state or loading a snapshot, rather than by
+    /// applying entries. `state` is the fingerprint of its counters, if they can be read.
     pub(crate) fn stands_at(&mut self, group: GroupId, who: &str, point: &AppliedPoint, state: Option<u64>) {
         let state = state.filter(|_| !self.is_sharded);
         self.check(group, |checks| {
@@ -191,7 +191,7 @@ impl Checks {
         });
     }
 
-    /// A replica has taken a snapshot.
+    /// Checks a replica's new snapshot against those of other replicas, and against the model.
     pub(crate) fn snapshot(
         &mut self,
         group: GroupId,
@@ -210,7 +210,8 @@ impl Checks {
                 let what = format!("{who}: the snapshot at entry {index} is another than that of others");
                 return Err((Invariant::SnapshotsEqual, what));
             }
-            // What the plugin saved may be older: the entries since stand behind it.
+            // The plugin's saved state may be older than the snapshot. The entries since then follow it as
+            // the tail.
             let tail = snapshot.info.header.tail.as_ref();
             let saved_at = tail.map_or(index, |tail| tail.saved.index);
             let saved_bytes = tail.map_or(u64::MAX, |tail| tail.saved_bytes);
@@ -227,7 +228,7 @@ impl Checks {
         });
     }
 
-    /// The index and ordinal of the first command after this one that emitted an event.
+    /// Returns the index and ordinal of the first command after `after` that emitted an event.
     pub(crate) fn next_event(&self, group: GroupId, after: (u64, u32)) -> Option<(u64, u32)> {
         let reference = &self.groups.get(&group)?.reference;
         let entries = (after.0.max(reference.first())..).map_while(|index| reference.at(index));
@@ -236,7 +237,7 @@ impl Checks {
         calls.find(|(place, call)| *place > after && !call.events.is_empty()).map(|(place, _)| place)
     }
 
-    /// The points of a group's current history, in order.
+    /// Returns the points of a group's current history, in order.
     pub(crate) fn points(&self, group: GroupId) -> impl Iterator<Item = &AppliedPoint> {
         self.groups
             .get(&group)
@@ -245,13 +246,13 @@ impl Checks {
             .map(|applied| &applied.point)
     }
 
-    /// A number for how a group stands: for traces.
+    /// Returns a hash of the group's last applied index and digest, for the trace.
     pub(crate) fn digest(&self, group: GroupId) -> u64 {
         let last = self.groups.get(&group).and_then(|checks| checks.reference.applied.last());
         last.map_or(0, |last| mix(&[last.point.index, fingerprint(&last.point.digest.0)]))
     }
 
-    /// All answers of the machine of a group, for coverage.
+    /// Returns the number of calls that trapped in all groups, for the coverage report.
     pub(crate) fn traps(&self) -> u64 {
         let references = self.groups.values().flat_map(|checks| &checks.reference.applied);
         let calls = references.flat_map(|applied| &applied.calls);
@@ -260,12 +261,13 @@ impl Checks {
     }
 }
 
-/// The reply of a call that gave a number.
+/// Parses a reply as an integer.
 pub(crate) fn number(reply: &Bytes) -> Option<i64> {
     std::str::from_utf8(reply).ok()?.parse().ok()
 }
 
-/// Whether a command has met the number that corruption changes. One that a frozen group refused has not.
+/// Returns whether the command added to the `PROBE` counter. A refused command, as in a frozen group, does
+/// not count.
 fn is_probe(command: &Command, call: &Call) -> bool {
     let is_asked = command.bytes().is_some_and(|bytes| bytes.starts_with(b"add probe "));
     is_asked && matches!(call.outcome, Outcome::Reply(_))

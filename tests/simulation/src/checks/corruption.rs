@@ -1,17 +1,18 @@
-//! Replicas whose state was made wrong: what they say proves nothing, and no other may be taken for one.
+//! Tracks deliberately corrupted replicas. Their results are exempt from checks, and no other replica may be
+//! reported as diverged.
 
 use super::Checks;
 use quorate_replica::ports::AppliedPoint;
 use quorate_types::{GroupId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Those that are corrupted now, and groups that ever had one.
+/// The replicas that are corrupted now, and the groups that have ever had a corrupted replica.
 #[derive(Debug, Default)]
 pub(super) struct Corruption {
-    /// With the entry up to which their groups had come.
+    /// The corrupted replicas, each with its group's commit index at the time of the corruption.
     now: BTreeMap<(GroupId, ReplicaId), u64>,
     ever: BTreeSet<GroupId>,
-    /// Groups whose leader has said that nobody can tell which of its replicas is right.
+    /// Groups whose leader has reported that the replicas diverge, and that no majority agrees.
     undecided: BTreeSet<GroupId>,
 }
 
@@ -23,7 +24,7 @@ impl Checks {
         self.corruption.ever.insert(group);
     }
 
-    /// The leader of a group says that its replicas differ and nobody can tell which is right.
+    /// Records that the group's leader has reported a divergence in which no majority agrees.
     pub(crate) fn undecided(&mut self, group: GroupId) {
         self.corruption.undecided.insert(group);
     }
@@ -44,13 +45,13 @@ impl Checks {
         self.corruption.ever.contains(&group)
     }
 
-    /// The replica is gone.
+    /// Stops tracking a corrupted replica that has been removed.
     pub(crate) fn forget_corrupted(&mut self, group: GroupId, replica: ReplicaId) {
         self.corruption.now.remove(&(group, replica));
     }
 
-    /// A memory machine that was made again from its checkpoint has lost what was wrong with it: its digest
-    /// is that of the others behind a command that has met the number in question.
+    /// Stops tracking a corrupted replica whose digest matches the reference after a later probe command.
+    /// This happens when a memory machine is rebuilt from its checkpoint, which undoes the corruption.
     pub(crate) fn forgive_if_sound(&mut self, group: GroupId, replica: ReplicaId, point: &AppliedPoint) {
         let Some(since) = self.corruption.now.get(&(group, replica)) else { return };
         let reference = self.groups.get(&group).map(|checks| &checks.reference);

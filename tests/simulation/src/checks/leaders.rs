@@ -1,4 +1,4 @@
-//! Leaders and votes.
+//! Checks Raft's election invariants: one leader per term, one vote per term, and leader completeness.
 
 use super::{Checks, Invariant};
 use quorate_consensus::{RaftMessage, RaftMessageType};
@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub(super) struct Leaders {
     by_term: BTreeMap<u64, ReplicaId>,
-    /// Of a replica in a term: whom it told that it votes for it.
+    /// The candidate that each replica voted for in each term.
     votes: BTreeMap<(ReplicaId, u64), u64>,
 }
 
 impl Checks {
-    /// A replica leads; `term_at` tells the term of an entry of its log.
+    /// Checks a newly elected leader. `term_at` returns the term of an entry in its log.
     pub(crate) fn leads(
         &mut self,
         group: GroupId,
@@ -40,7 +40,7 @@ impl Checks {
         });
     }
 
-    /// A message leaves a node.
+    /// Checks, for each message that a node sends, that no replica votes for two candidates in one term.
     pub(crate) fn sent(&mut self, message: &RaftMessage) {
         if message.r#type() != RaftMessageType::RequestVoteResponse || message.reject {
             return;

@@ -1,4 +1,4 @@
-//! What must always hold, checked as things happen.
+//! Defines the invariants, and checks them as the simulation runs.
 
 mod applied;
 mod backups;
@@ -33,7 +33,7 @@ pub(crate) use time::Stamp;
 
 macro_rules! invariants {
     ($($(#[$doc:meta])* $name:ident = $words:literal;)*) => {
-        /// What must always hold.
+        /// A property that must hold in every run.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Invariant {
             $($(#[$doc])* $name,)*
@@ -52,41 +52,42 @@ macro_rules! invariants {
 invariants! {
     /// A group has at most one leader in a term.
     OneLeader = "one leader a term";
-    /// A replica votes for one candidate in a term.
+    /// A replica votes for at most one candidate in a term.
     OneVote = "one vote a term";
     /// A leader has every entry that was committed in earlier terms.
     LeaderComplete = "a leader has all that is committed";
-    /// Entries of the same index and term are the same, and so is all before them.
+    /// If two logs have an entry with the same index and term, they are identical up to that entry.
     LogMatching = "logs match";
-    /// What is committed at an index stays.
+    /// A committed entry never changes.
     Committed = "what is committed stays";
-    /// Stamps never go back.
+    /// The timestamps of committed entries never decrease.
     Stamps = "stamps never go back";
-    /// The time of a group advances by what elapses, whoever leads and whatever wall clocks show.
+    /// A group's log time advances with the elapsed time, regardless of leader changes and wall clocks.
     Time = "time is what elapses";
-    /// Every entry is applied in order and once.
+    /// Every entry is applied exactly once, and in order.
     AppliedOnce = "applied in order and once";
-    /// Replicas that have applied the same are the same.
+    /// Replicas that have applied the same entries have the same state.
     ReplicasEqual = "replicas are equal";
-    /// A snapshot is the state at its index.
+    /// A snapshot equals the state at its index.
     SnapshotsEqual = "a snapshot is the state";
-    /// A command of a session is applied once, and answered the same however often it is asked for.
+    /// A session command is applied once, and every retry gets the same reply.
     ExactlyOnce = "commands of sessions are applied once";
-    /// What a client was told is done stays done.
+    /// A command that was acknowledged to a client is never lost.
     Acknowledged = "what is acknowledged stays";
-    /// A read sees all that was finished before it began.
+    /// A read sees every operation that completed before the read began.
     ReadsFresh = "reads are never stale";
-    /// What clients saw could have happened one after the other.
+    /// The history of client operations is linearizable.
     Linearizable = "histories are linearizable";
     /// Every request is answered at most once.
     AnsweredOnce = "answered once";
-    /// Every request is answered, refused or known to be lost in the end.
+    /// Every request is eventually answered, refused or reported as lost.
     RequestsEnd = "every request ends";
     /// A leader sends one snapshot at a time to a follower.
     OneTransfer = "one snapshot transfer per follower";
     /// A watcher receives every event in order, or is notified of the gap.
     GapsReported = "gaps in watches are reported";
-    /// A watcher of retained events sees the model's events once and in order, or an error that the model justifies.
+    /// A watcher of retained events sees the model's events once and in order, or gets an error that the
+    /// model justifies.
     WatchedOnce = "watchers see every event once";
     /// A group accepts and retains events until they reach its limit of time or size.
     EventsRetained = "events are retained up to the limits";
@@ -104,7 +105,7 @@ invariants! {
     Restorable = "every listed index restores";
     /// No entry is compacted under a hold, and holds are bounded in time and in bytes.
     Holds = "holds are honored and bounded";
-    /// A name leads to a group whose replicas all have the imported state, or to none.
+    /// A group's name refers either to no group, or to a group whose replicas all have the imported state.
     WholeGroup = "a name leads to a whole group";
     /// Neither a restore nor an undelete makes the indexes or terms of a name decrease.
     IndexesRise = "a name's indexes never decrease";
@@ -112,40 +113,41 @@ invariants! {
     ForksAgree = "replicas of a fork agree";
     /// A deleted group keeps its record and its replicas until it expires or is purged.
     Undelete = "undelete loses nothing";
-    /// A witness votes and holds no content.
+    /// A witness only votes, and stores no commands or state.
     Witness = "witnesses only vote";
-    /// A group that lost a majority goes on with its survivors, and those it went on without neither lead nor
-    /// answer.
+    /// After a recovery, the excluded replicas neither lead nor answer linearizable reads.
     Fenced = "lost members stay aside";
-    /// Nobody goes on alone while the others live.
+    /// A recovery is refused while a majority of the voters is alive.
     RecoveryRefused = "no recovery while a majority lives";
-    /// No replica is taken for corrupted that is not.
+    /// A healthy replica is never reported as diverged.
     FalseAlarm = "no false alarm";
-    /// A plugin is told of its replica's life in the order in which it happened.
+    /// A plugin receives lifecycle callbacks in the order in which the events happened.
     CallbacksInOrder = "callbacks come in order";
-    /// A version is activated when most of those that are to run it have compiled it.
+    /// A plugin version is activated only after a majority of the voters is ready to run it.
     VersionsReady = "versions are ready when activated";
     /// Until the operator finalizes an upgrade, nothing is written that the previous release cannot read.
     WayBack = "the previous release can be put back";
-    /// Who is let vote has caught up.
+    /// A member is promoted to voter only after it has caught up.
     MembersReady = "members vote when they have caught up";
-    /// A change of members is done when most voters know of it.
+    /// A membership change is reported as complete only after a majority of the voters has durably committed
+    /// it.
     MembersKnown = "a change is done when most know of it";
-    /// Whoever asks for the vote of a replica that has stopped hears so.
+    /// A vote request to a stopped replica gets a reply that says that the replica has stopped.
     StoppedTold = "who has stopped is known to have";
-    /// Nothing is written that a node cannot read.
+    /// No entry is written in a format that a node cannot read.
     Readable = "nodes read what is written";
-    /// A node that was removed is needed by nobody, and heard by nobody who knows it.
+    /// A removed node holds no replica and no catalog vote, and nodes that know of the removal reject its
+    /// messages.
     Removed = "removed nodes take no part";
-    /// Whoever a group is handed to may lead it.
+    /// A leadership transfer at shutdown targets a replica that is allowed to lead.
     Successor = "a successor may lead";
-    /// What failed is not tried again at once.
+    /// A failed plugin compilation is retried only after a backoff.
     Patience = "what failed has its pause";
-    /// No replica meets what cannot be.
+    /// A replica fails only because of an injected fault.
     ReplicasRun = "replicas do not fail";
     /// A log is compacted only up to a snapshot or the synced state.
     CompactedIsDurable = "compacted entries are durable";
-    /// What is written to a log follows what is there.
+    /// Every write to a log continues the existing log.
     DiskOrder = "logs are written in order";
     /// The placement driver's moves respect the bounds, pauses and disk limits.
     MovesBounded = "moves respect their limits";
@@ -153,38 +155,40 @@ invariants! {
     Restraint = "brief faults move no replica";
     /// Without faults and under a steady load, repairs and drains finish, and the driver stops deciding.
     DecisionsCease = "placement converges";
-    /// At most one range serves a position, and only a resharding in flight takes it away, into a slice.
+    /// At most one range serves a position. A position is unserved only while a resharding in flight holds it
+    /// in a slice.
     OneOwner = "each position has one owner";
     /// A key's state continues where its previous range left it.
     RangesEqualModel = "ranges equal an unsharded model";
-    /// A key's time never falls, and rises when the key moves. Its deadlines fire once, and not early.
+    /// A key's time never decreases, and increases when the key moves. Its deadlines fire once, and not
+    /// early.
     KeyTime = "a key's time and deadlines move with it";
-    /// Without faults a cluster heals and serves.
+    /// Once the faults end, the cluster heals and serves requests.
     Available = "a cluster without faults serves";
     /// Nothing panics.
     Panic = "nothing panics";
 }
 
-/// What did not hold.
+/// A violation of an invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Which invariant.
+    /// The invariant that was violated.
     pub invariant: Invariant,
-    /// What was seen.
+    /// A description of the offending observation.
     pub what: String,
-    /// At which step.
+    /// The simulation step at which the violation was detected.
     pub step: u64,
 }
 
-/// What has been seen of one group.
+/// The observations that the checks have recorded for one group.
 #[derive(Debug, Default)]
 struct GroupChecks {
     leaders: Leaders,
     committed: Committed,
     reference: Reference,
-    /// The last stamp that was given out while all replicas knew the time.
+    /// The last timestamp that a leader assigned while all replicas knew the log time.
     stamp: Option<Stamp>,
-    /// The highest index that an operation that is finished has seen.
+    /// The highest index that any completed client operation has observed.
     finished: u64,
     /// The term of every entry that was ever archived, by epoch and index.
     archived_terms: BTreeMap<(u64, u64), u64>,
@@ -192,22 +196,23 @@ struct GroupChecks {
     requested_voters: usize,
 }
 
-/// All that has been seen.
+/// The state of all invariant checks, and the first violation.
 #[derive(Debug, Default)]
 pub(crate) struct Checks {
     groups: BTreeMap<GroupId, GroupChecks>,
-    /// Replicas that their groups went on without.
+    /// Replicas that a recovery has excluded from their groups.
     fenced: BTreeSet<(GroupId, ReplicaId)>,
     corruption: Corruption,
     lifecycles: Lifecycles,
-    /// Whether the groups are ranges, which have one model together instead of one each.
+    /// Whether the groups are the ranges of a sharded group, which share one model instead of having one
+    /// each.
     pub(crate) is_sharded: bool,
     pub(crate) step: u64,
     violation: Option<Violation>,
 }
 
 impl Checks {
-    /// Something did not hold. The first is what counts.
+    /// Records a violation. Only the first violation of a run is kept.
     pub(crate) fn violate(&mut self, invariant: Invariant, what: String) {
         let step = self.step;
         self.violation.get_or_insert(Violation { invariant, what, step });
@@ -237,17 +242,19 @@ impl Checks {
         }
     }
 
-    /// The committed entries of a group.
+    /// Returns the bodies of the group's committed entries.
     pub(crate) fn bodies(&self, group: GroupId) -> impl Iterator<Item = &quorate_replica::EntryBody> {
         self.groups.get(&group).into_iter().flat_map(|checks| checks.committed.bodies())
     }
 
-    /// How far an operation that begins now must see.
+    /// Returns the highest index that completed operations have observed. An operation that begins now must
+    /// see it.
     pub(crate) fn finished(&self, group: GroupId) -> u64 {
         self.groups.get(&group).map_or(0, |group| group.finished)
     }
 
-    /// A read was answered from the state at `index`, and may not miss anything up to `floor`.
+    /// Checks that a bounded-staleness read, answered from the state at `index`, includes all entries up to
+    /// `floor_index`.
     pub(crate) fn answered_stale(&mut self, group: GroupId, floor: u64, index: u64) {
         if index < floor {
             let what = format!("group {group}: a read saw entry {index}, and may not miss {floor}");
@@ -255,7 +262,8 @@ impl Checks {
         }
     }
 
-    /// An operation that began when all up to `floor` was finished has seen the state at `index`.
+    /// Records and checks an operation that completed at `index`. `floor_index` is the highest index that
+    /// other operations had observed when it began.
     pub(crate) fn finish(&mut self, group: GroupId, floor: u64, index: u64, is_read: bool) {
         self.check(group, |checks| {
             checks.finished = checks.finished.max(index);

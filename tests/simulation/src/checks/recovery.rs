@@ -1,12 +1,13 @@
-//! What a recovery may undo: a group that goes on with its survivors alone has the history that they have,
-//! and no other.
+//! Adjusts the checks to a recovery, after which a group's history consists only of the entries that the
+//! survivors have.
 
 use super::{Checks, committed::FIRST};
 use quorate_types::{GroupId, ReplicaId};
 
 impl Checks {
-    /// A group goes on from this log, whose first entry stands behind `begins`: what is committed and not in
-    /// it is lost, and nobody is blamed for that. How many entries that are.
+    /// Records that the group was recovered from the log that `term_at` describes, which starts after
+    /// `compacted_index`. Committed entries that are missing from that log are lost, which is not a
+    /// violation. Returns their number.
     pub(crate) fn recovered(
         &mut self,
         group: GroupId,
@@ -25,7 +26,8 @@ impl Checks {
         lost
     }
 
-    /// The group has gone on without this replica: what it holds says nothing, and it may not lead or answer.
+    /// Records that a recovery has excluded this replica. Its state is no longer checked, and it must not
+    /// lead or answer reads.
     pub(crate) fn fence(&mut self, group: GroupId, replica: ReplicaId) {
         self.fenced.insert((group, replica));
     }

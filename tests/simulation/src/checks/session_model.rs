@@ -1,4 +1,5 @@
-//! What must come of commands of sessions, by somebody who is not the room that is tested.
+//! A reference model of sessions. It determines the required outcomes of session commands independently of
+//! the code under test.
 
 use quorate_consensus::{Command, Ticket};
 use quorate_replica::ports::{Call, Outcome, SessionAnswer, SessionRefusal};
@@ -17,7 +18,8 @@ struct Open {
     timeout_ms: u64,
     used_ms: u64,
     answered_below: u64,
-    /// What came of the commands that were applied, also of those whose answers are forgotten.
+    /// The outcomes of the applied commands by sequence number, including those whose replies the replica has
+    /// dropped.
     applied: BTreeMap<u64, Outcome>,
 }
 
@@ -29,13 +31,13 @@ fn refused(call: &Call) -> Option<SessionRefusal> {
 }
 
 impl SessionModel {
-    /// Whether the machine must not have been asked for this command, by an entry of this time; says what is
-    /// wrong with what came of it.
+    /// Applies a command of an entry with the timestamp `time_ms`. Returns whether the command must have
+    /// bypassed the plugin, or an error if its outcome contradicts the model.
     pub(super) fn is_spared(&mut self, command: &Command, time_ms: u64, call: &Call) -> Result<bool, String> {
         self.open.retain(|_, open| time_ms <= open.used_ms + open.timeout_ms);
         match command {
             Command::Apply { ticket: None, .. } => Ok(false),
-            // The model of retention checks these.
+            // The retention model checks these commands.
             Command::ApplyKeyed(_) | Command::Consumer(_) => {
                 Ok(call.repeats.is_some() || matches!(call.outcome, Outcome::Retention(_)))
             }
@@ -68,7 +70,8 @@ impl SessionModel {
         Ok(())
     }
 
-    /// The session, if it is open.
+    /// Renews the session and returns it, or returns `None` if it is not open. Fails if the outcome of `call`
+    /// disagrees.
     fn used(
         &mut self,
         session: SessionId,

@@ -1,29 +1,32 @@
-//! What time a group says it is.
+//! Checks that a group's log time advances with the elapsed time.
 
 use super::{Checks, Invariant};
 use quorate_types::GroupId;
 use std::time::Duration;
 
-/// Whoever leads next may have heard the time as late as this, and the entry that is stamped takes a while.
+/// How far the log time may fall behind. The next leader may have learned the time with this much delay, and
+/// the timestamped entry also takes time.
 const LATE_MAX: Duration = Duration::from_secs(1);
-/// Milliseconds are rounded, and the time is drawn towards wall clocks.
+/// How far the log time may run ahead, because of rounding to milliseconds and the gradual adjustment toward
+/// wall clocks.
 const EARLY_MAX: Duration = Duration::from_millis(20);
 
-/// A stamp that is given out.
+/// A timestamp that a leader assigned to an entry.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Stamp {
     pub(crate) time_ms: u64,
     pub(crate) term: u64,
     pub(crate) now: Duration,
-    /// Whether all replicas have heard of their leader for a while, and so know the time.
+    /// Whether all replicas have been in contact with their leader for long enough to know the log time.
     pub(crate) is_known: bool,
-    /// How often nodes have lost what they knew.
+    /// Counts the events in which a node may have lost track of the log time: restarts, opened replicas and
+    /// suspensions.
     pub(crate) losses: u64,
 }
 
 impl Checks {
-    /// A leader stamps an entry, while clocks drift by no more than this. As long as all replicas know the
-    /// time, nothing but what elapses changes it, whoever leads.
+    /// Checks a timestamp that a leader assigned, given that clocks drift by at most `drift_ppm_max`. As long
+    /// as all replicas know the log time, it must advance by the elapsed time, even across leader changes.
     pub(crate) fn stamped(&mut self, group: GroupId, stamp: Stamp, drift_ppm_max: u64) {
         // An adoption can advance a range's time.
         if self.is_sharded && !group.is_catalog() {
@@ -32,7 +35,7 @@ impl Checks {
         self.check(group, |checks| {
             let before = checks.stamp.filter(|before| before.losses == stamp.losses);
             if before.is_some_and(|before| stamp.term < before.term) {
-                // It leads no more and has not heard so: nobody will see this stamp.
+                // This leader has been deposed without knowing it, so no replica will apply this timestamp.
                 return Ok(());
             }
             if stamp.is_known || before.is_none() {

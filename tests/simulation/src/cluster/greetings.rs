@@ -1,4 +1,4 @@
-//! Whom nodes hear: what they say of themselves decides that, wherever they are.
+//! Simulates the handshake, in which a node accepts or rejects a peer by the identity that the peer presents.
 
 use super::Simulation;
 use quorate_node::admission;
@@ -6,17 +6,18 @@ use quorate_types::{Admission, ClusterIdentity, FolderId, Greeting, Level, NodeI
 use std::collections::BTreeMap;
 
 impl Simulation {
-    /// Whether what one node sends is heard by another: the way is open, and each takes the other for one of
-    /// its cluster.
+    /// Returns whether a message from `from` reaches `to`: the network path is open, and each node accepts
+    /// the other as a peer.
     pub(crate) fn hears(&self, from: NodeId, to: NodeId) -> bool {
         let is_spoken_to = || matches!(self.admits(from, to), Admission::Welcome | Admission::Unknown);
         self.network.hears(from, to) && self.admits(to, from) == Admission::Welcome && is_spoken_to()
     }
 
-    /// What a node thinks of another one that greets it.
+    /// Returns the decision of node `by` on a handshake from node `other`.
     pub(crate) fn admits(&self, by: NodeId, other: NodeId) -> Admission {
         let node = &self.nodes[&by];
-        // The first version asks nobody what he reads. What comes from one that is down was sent before.
+        // The first release does not check its peers' levels. If the node is down, its messages were sent
+        // before it crashed.
         let Some(running) = node.running.as_ref().filter(|_| node.reads >= Level::NAMED) else {
             return Admission::Welcome;
         };
@@ -27,14 +28,14 @@ impl Simulation {
             folder: FolderId(other.0),
             cluster: nodes[&other].cluster,
             reads: nodes[&other].reads,
-            // No data folder is copied here.
+            // The simulator never copies a data directory, so incarnations need not be distinguished.
             run: 0,
         };
         admission(&running.catalog.state(), own.as_ref(), &greeting)
     }
 
-    /// A node that came before its cluster had an id asks others for that: it is a stranger to them until it
-    /// says it, if the catalog does not know it.
+    /// Lets a node that started before its cluster had an ID learn the ID from a peer. Until it presents the
+    /// ID, peers treat it as unknown, unless it is in the catalog.
     pub(crate) fn learn_cluster(&mut self, id: NodeId) {
         let node = &self.nodes[&id];
         if node.cluster.is_some() || node.reads < Level::NAMED || self.known_catalog(id).node(id).is_some() {
@@ -46,7 +47,7 @@ impl Simulation {
         self.node(id).cluster = cluster;
     }
 
-    /// Nodes that the others do not hear any more because of their version start again with the newest.
+    /// Restarts, with the newest release, every node that its peers reject because its release is too old.
     pub(super) fn upgrade_those_behind(&mut self) {
         let level = self.catalog().level();
         for id in self.plan.node_ids() {

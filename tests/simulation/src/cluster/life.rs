@@ -1,4 +1,4 @@
-//! Nodes start and go down.
+//! Starts, ticks and crashes nodes.
 
 use super::Simulation;
 use crate::{
@@ -24,15 +24,15 @@ use std::{
     time::Duration,
 };
 
-/// So often a crash tears what is on its way to the disk.
+/// The share of crashes that tear the writes in flight.
 const TORN_PER_MILLE: u64 = 600;
 
 impl Simulation {
-    /// A node with an empty disk, which starts.
+    /// Adds a node with an empty disk, and starts it.
     pub(crate) fn add_node(&mut self, id: NodeId) {
         let clock = Clock::draw(&mut self.random.clocks, &self.faults);
         let disk = Disk::new(self.plan.snapshots_kept, self.settings.bug);
-        // Uploads come to the first node.
+        // Plugins are uploaded to the first node.
         let uploaded = plugins().map(|plugin| plugin.digest).filter(|_| id == NodeId(1));
         let plugins = uploaded.collect();
         let is_old = self.plan.begins_old && self.plan.founder_ids().any(|founder| founder == id);
@@ -57,8 +57,8 @@ impl Simulation {
         self.start(id);
     }
 
-    /// The replicas on the disk of a node, without the catalog's own. Not even the numbers of damaged ones
-    /// may be known.
+    /// Returns the replicas on a node's disk, except for the catalog's. The IDs of damaged replicas may be
+    /// unknown.
     fn held_replicas(&mut self, id: NodeId) -> BTreeMap<GroupId, HeldReplica> {
         let has_numbers = self.random.disk.chance(500);
         let disk = &self.nodes[&id].disk;
@@ -70,7 +70,7 @@ impl Simulation {
         disk.replicas().into_iter().filter(|(group, _)| !group.is_catalog()).map(held).collect()
     }
 
-    /// A node that is down comes back.
+    /// Starts a node that is down.
     pub(crate) fn start(&mut self, id: NodeId) {
         let now = self.now;
         if self.node(id).running.is_some() || self.is_kept_down(id) {
@@ -90,7 +90,7 @@ impl Simulation {
             node: id,
             address: format!("10.0.0.{id}:7600"),
             engine_fingerprint: ENGINE.into(),
-            // No node of a simulation loses its disk for good.
+            // A simulated node never loses its data directory, so the directory ID is constant.
             folder: FolderId(id.0),
             cluster: "simulated".to_owned(),
             listed: self.plan.listed(),
@@ -134,7 +134,7 @@ impl Simulation {
         self.push(first, Event::Look { node: id, life });
     }
 
-    /// The shard's timer.
+    /// Ticks the node's Raft workers, and schedules the next tick.
     pub(super) fn tick(&mut self, id: NodeId) {
         let heartbeat = self.plan.heartbeat();
         let node = self.node(id);
@@ -148,7 +148,7 @@ impl Simulation {
         self.check_isolated_watches(id);
     }
 
-    /// The node loses everything that is not on disk.
+    /// Crashes a node, which loses everything that is not on disk.
     pub(crate) fn crash(&mut self, id: NodeId) {
         self.disturbed = self.now;
         let survives = self.random.disk.chance(500);

@@ -1,11 +1,12 @@
-//! What must hold of what a node's controller decides, whatever comes of it.
+//! Checks the decisions of a node's controller when they are made, regardless of their outcome.
 
 use crate::{checks::Invariant, cluster::Simulation, disk::lock};
 use quorate_consensus::Order;
 use quorate_types::{CodeId, GroupId, Member, MemberRole, NodeId};
 
 impl Simulation {
-    /// A version is activated when a majority goes on with it: witnesses, and those that can run it.
+    /// Checks that a version is activated only when a majority of the voters is ready. A voter is ready if it
+    /// has compiled the version or is a witness.
     pub(super) fn check_activation(&mut self, id: NodeId, group: GroupId, order: &Order) {
         let catalog = self.known_catalog(id);
         let Some(known) = catalog.group(group) else { return };
@@ -27,8 +28,8 @@ impl Simulation {
         }
     }
 
-    /// Who is let vote has nearly all that the leader has. One whose disk has lost it since is no sign of a
-    /// wrong decision.
+    /// Checks that a member is promoted to voter only when it has nearly all of the leader's log. A member
+    /// whose disk has lost the replica since the decision is exempt.
     pub(super) fn check_promotion(&mut self, id: NodeId, group: GroupId, members: &[Member]) {
         let Some(status) = self.status(id, group) else { return };
         let lag_max = self.plan.control.catch_up_lag_entries_max;
@@ -50,8 +51,8 @@ impl Simulation {
         }
     }
 
-    /// A group is said to have its members when most voters know that they are, also after
-    /// a crash: then others are destroyed.
+    /// Checks that a membership change is reported as complete only after a majority of the voters has
+    /// durably committed it, because the removed replicas are then destroyed.
     pub(super) fn check_completion(&mut self, id: NodeId, group: GroupId) {
         let Some(current) = self.status(id, group).map(|status| status.configuration) else { return };
         let voters: Vec<Member> =

@@ -1,4 +1,5 @@
-//! A node's controller at work: shown what the node knows, and what it decides carried out as a node does.
+//! Runs each node's controller: gives it the node's view of the cluster, and executes its effects in place of
+//! the runtime.
 
 mod decisions;
 mod hosting;
@@ -24,12 +25,12 @@ use std::{
     time::Duration,
 };
 
-/// What every node's engine is.
+/// The engine fingerprint of every simulated node.
 pub(crate) const ENGINE: &str = "native";
 
 impl Simulation {
-    /// The controller of a node looks at everything, and says after how long to look again. None: the
-    /// node has stopped. `is_fresh`: it has just learned how the catalog is now.
+    /// Runs one pass of a node's controller. Returns the delay until the next pass, or `None` if the node is
+    /// down. `is_fresh` means that the node has just confirmed that its catalog is current.
     pub(crate) fn run_controller(&mut self, id: NodeId, is_fresh: bool) -> Option<Duration> {
         let (catalog, mut leading) = (self.known_catalog(id), self.leading(id));
         let reachable = self.reachable(id);
@@ -66,7 +67,7 @@ impl Simulation {
         Some(pause)
     }
 
-    /// Tells the controller of a node something. It looks at what follows from that the next time it looks.
+    /// Passes an input to a node's controller, which acts on it in its next pass.
     pub(crate) fn tell_controller(&mut self, id: NodeId, input: ControlInput) {
         let now = self.now;
         let node = self.node(id);
@@ -141,7 +142,7 @@ impl Simulation {
             ControlEffect::RemovePlugins(plugins) => {
                 self.node(id).plugins.retain(|plugin| !plugins.contains(plugin));
             }
-            // Nobody looks into it here.
+            // The simulator does not inspect evidence, so there is nothing to store.
             ControlEffect::KeepEvidence { group, .. } => {
                 self.tell_controller(id, ControlInput::EvidenceKept(group));
             }
@@ -158,7 +159,7 @@ impl Simulation {
         }
     }
 
-    /// The replica of this node is of no use any more.
+    /// Stops the node's replica, and reports it to the controller as broken.
     pub(crate) fn give_up(&mut self, id: NodeId, group: GroupId, why: String) {
         let Some(replica) = self.local(id, group).map(|local| local.replica_id) else { return };
         self.coverage.given_up += 1;
@@ -167,7 +168,7 @@ impl Simulation {
         self.set_aside(id, group);
     }
 
-    /// The replicas of a node that lead their groups.
+    /// Returns the node's replicas that lead their groups.
     fn leading(&mut self, id: NodeId) -> Vec<LeadingReplica> {
         let (catalog, by_catalog) = (self.known_catalog(id), self.plan.members_by_catalog);
         let Some(running) = self.running(id) else { return Vec::new() };
@@ -180,7 +181,7 @@ impl Simulation {
         facts.collect()
     }
 
-    /// The nodes that this one hears of, itself among them.
+    /// Returns the running nodes that can exchange messages with this node, including itself.
     pub(crate) fn reachable(&self, id: NodeId) -> BTreeSet<NodeId> {
         let is_reachable = |other: &NodeId| {
             self.nodes[other].running.is_some() && self.hears(id, *other) && self.hears(*other, id)
@@ -198,8 +199,8 @@ impl Simulation {
     }
 }
 
-/// The point of a replica whose members are changed by what is asked of raft alone, as if they were those
-/// that the catalog wants.
+/// Returns `applied` with the members that the catalog expects. In runs that change members directly through
+/// Raft, this keeps the controller from reverting those changes.
 fn as_wanted(catalog: &CatalogState, group: GroupId, applied: Arc<AppliedPoint>) -> Arc<AppliedPoint> {
     let Some(group) = catalog.group(group) else { return applied };
     let now = &applied.configuration;

@@ -1,11 +1,11 @@
-//! Whether nodes have brought about all that the catalog wants.
+//! Checks whether the nodes have converged to the desired state in the catalog.
 
 use crate::cluster::Simulation;
 use quorate_placement::same_members;
 use quorate_types::GroupId;
 
 impl Simulation {
-    /// What keeps a group's members from being those that the catalog wants.
+    /// Describes how a group's members differ from those in the catalog, if they do.
     pub(crate) fn unsettled(&mut self, group: GroupId) -> Option<String> {
         if !self.plan.members_by_catalog {
             return None;
@@ -26,7 +26,7 @@ impl Simulation {
             .then(|| format!("its members are {now:?}, the catalog has {:?}", group.members))
     }
 
-    /// What keeps a group from running the version that is wanted.
+    /// Describes how a group's plugin version or settings differ from those in the catalog, if they do.
     pub(crate) fn unversioned(&mut self, group: GroupId) -> Option<String> {
         let catalog = self.catalog();
         let known = catalog.group(group)?;
@@ -53,7 +53,8 @@ impl Simulation {
         None
     }
 
-    /// What is left on any disk of what the catalog knows to be gone.
+    /// Describes a replica or state that is still on a disk although the catalog has removed it, if there is
+    /// one.
     pub(crate) fn leftovers(&mut self) -> Option<String> {
         let catalog = self.catalog();
         for id in self.plan.node_ids().filter(|id| !catalog.was_removed(*id)) {

@@ -1,8 +1,8 @@
-//! What waits for a node's log writer, and what it is writing.
+//! Simulates a node's log writer, with its queue and its write in flight.
 //!
-//! A write survives a crash as a whole or not at all, also one of which some pages got to the disk: it is one
-//! record with a checksum, and every write is synced before the next begins. So the storage knows a torn write
-//! when it opens, and cuts it off. Nobody was promised anything of it.
+//! A write survives a crash completely or not at all, even if some of its pages reached the disk. It is one
+//! record with a checksum, and every write is synced before the next begins. The storage layer therefore
+//! detects a torn write at startup, and truncates it. No part of a torn write has been acknowledged.
 
 use super::{Disk, lock};
 use crate::planted::Bug;
@@ -11,10 +11,10 @@ use quorate_node::{LogTurns, LogWriter, RefusedWrite, WriteOutcome};
 use quorate_types::{GroupId, ReplicaId};
 use std::collections::VecDeque;
 
-/// Work for the writer of the log.
+/// A work item for the log writer.
 pub(crate) type LogWork = quorate_node::LogWork<()>;
 
-/// The work of a node's log writer.
+/// The queued and in-flight work of a node's log writer.
 #[derive(Debug, Default)]
 pub(crate) struct LogQueue {
     writer: LogWriter,
@@ -23,7 +23,7 @@ pub(crate) struct LogQueue {
     writing: Vec<LogWork>,
 }
 
-/// What is on disk of the write that was under way when the power failed.
+/// How much of the write in flight reached the disk when the power failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Remains {
     Whole,
@@ -31,12 +31,12 @@ pub(crate) enum Remains {
     Nothing,
 }
 
-/// What a write led to.
+/// The result of a completed write.
 #[derive(Debug, Default)]
 pub(crate) struct Written {
     pub(crate) outcome: WriteOutcome,
     pub(crate) removed: Vec<(GroupId, ReplicaId)>,
-    /// What was appended, with the entry before it.
+    /// The appended entries of each group, with the entry that precedes them.
     pub(crate) appended: Vec<(GroupId, LogPoint, Vec<LogEntry>)>,
 }
 
@@ -45,17 +45,18 @@ impl LogQueue {
         Self { turns: LogTurns::new(write_bytes), ..Self::default() }
     }
 
-    /// Takes work; whether a write is to begin.
+    /// Queues a work item. Returns whether the writer is idle, so that the caller must begin a write.
     pub(crate) fn push(&mut self, work: LogWork) -> bool {
         self.waiting.push_back(work);
         self.writing.is_empty()
     }
 
-    /// Takes up to `pieces_max` new pieces, and begins a write. Whether there is anything to write.
+    /// Begins a write, passing up to `items_max` queued items to the scheduler at a time. Returns whether
+    /// there is anything to write.
     pub(crate) fn begin(&mut self, pieces_max: usize) -> bool {
         while self.writing.is_empty() && !(self.waiting.is_empty() && self.turns.is_empty()) {
             let pieces = pieces_max.min(self.waiting.len());
-            // A tenant for each group reorders the most.
+            // Giving each group its own tenant causes the most reordering.
             let work =
                 self.turns.next(self.waiting.drain(..pieces).collect(), |group| (group.to_string(), 1));
             self.writing = self.writer.begin(work);
@@ -63,7 +64,7 @@ impl LogQueue {
         !self.writing.is_empty()
     }
 
-    /// The groups whose entries or hard states are being written.
+    /// Returns the groups whose entries or hard states are being written.
     pub(crate) fn groups(&self) -> Vec<GroupId> {
         let group = |work: &LogWork| match work {
             LogWork::Persist(persist) => Some(persist.group),
@@ -72,7 +73,7 @@ impl LogQueue {
         self.writing.iter().filter_map(group).collect()
     }
 
-    /// What is being written is on disk now, but for the part of a group that was refused.
+    /// Completes the write in flight. The part that belongs to the group `refused` is not written.
     pub(crate) fn finish(&mut self, disk: &mut Disk, refused: Option<GroupId>) -> Result<Written, String> {
         let mut written = Written::default();
         for work in self.writing.drain(..) {
@@ -111,7 +112,7 @@ impl LogQueue {
         Ok(written)
     }
 
-    /// The power fails: what is being written may have got there, what waits has not.
+    /// Simulates a power failure. The write in flight may have reached the disk, but the queued work is lost.
     pub(crate) fn crash(&mut self, disk: &mut Disk, remains: Remains) -> Result<Written, String> {
         self.waiting.clear();
         self.turns = LogTurns::default();
@@ -125,7 +126,8 @@ impl LogQueue {
         }
     }
 
-    /// A bug: what can be read of a torn write is used. The pages are missing on which its first entries were.
+    /// For `Bug::UseTornWrite`: drops the first entries of the write, as if their pages were missing, and
+    /// keeps the rest.
     fn lose_first_entries(&mut self) {
         let first = self.writing.iter_mut().find_map(|work| match work {
             LogWork::Persist(persist) if !persist.entries.is_empty() => Some(persist),
@@ -136,7 +138,8 @@ impl LogQueue {
         }
     }
 
-    /// The write has failed on a node with replicas of these groups. Gives what its shard is to hear.
+    /// Fails the write on a node that has replicas of `groups`. Returns the resulting inputs for the node's
+    /// Raft workers.
     pub(crate) fn fail(&mut self, groups: impl IntoIterator<Item = GroupId>) -> Vec<Input> {
         self.writing.clear();
         self.writer.failed(groups)

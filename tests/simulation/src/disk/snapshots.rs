@@ -1,5 +1,6 @@
-//! A replica's snapshots: one that is there is whole, and only the newest are kept. A power cut tears none: each
-//! is synced before it gets its name, and what has no name is removed when the node starts.
+//! Simulates a replica's snapshot files, of which only the newest are retained. A power failure never tears a
+//! snapshot, because each is synced before it gets its final name, and temporary files are removed at
+//! startup.
 
 use super::lock;
 use crate::planted::Bug;
@@ -15,7 +16,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-/// A snapshot that is whole.
+/// A completely written snapshot.
 #[derive(Clone, Debug)]
 pub(crate) struct WrittenSnapshot {
     pub(crate) info: SnapshotInfo,
@@ -26,8 +27,8 @@ pub(crate) struct WrittenSnapshot {
 #[derive(Clone, Debug)]
 pub(crate) struct SnapshotIndex {
     stored: Arc<Mutex<BTreeMap<u64, WrittenSnapshot>>>,
-    /// Of those that were received and are nobody's own yet: how many deliveries wait for raft's word on
-    /// them.
+    /// For each received snapshot that is not installed yet: the number of deliveries that await Raft's
+    /// decision.
     deliveries: Arc<Mutex<BTreeMap<u64, u32>>>,
     /// Snapshots whose deletion a power failure can undo.
     discarded: Arc<Mutex<BTreeMap<u64, WrittenSnapshot>>>,
@@ -48,7 +49,7 @@ impl SnapshotIndex {
         lock(&self.stored).values().next_back().map(|snapshot| snapshot.info.clone())
     }
 
-    /// The index of the newest snapshot whose last entry satisfies the predicate.
+    /// Returns the index of the newest snapshot whose last entry satisfies the predicate.
     pub(super) fn newest_where(&self, belongs: impl Fn(LogPoint) -> bool) -> Option<u64> {
         let stored = lock(&self.stored);
         let mut points = stored.values().map(|snapshot| &snapshot.info.header.point);
@@ -57,7 +58,7 @@ impl SnapshotIndex {
             .map(|point| point.index)
     }
 
-    /// The power fails, which may undo the last deletion.
+    /// Simulates a power failure, which may undo the last deletion.
     pub(super) fn crash(&self, undoes_deletion: bool) {
         let discarded = std::mem::take(&mut *lock(&self.discarded));
         if undoes_deletion {
@@ -65,13 +66,14 @@ impl SnapshotIndex {
         }
     }
 
-    /// Places one, and removes those of the replica's own that it makes superfluous. The one just placed
-    /// stays even if it is older; one that was received and is not loaded yet makes none superfluous.
+    /// Stores a snapshot, and removes the oldest snapshots beyond the retention limit. The new snapshot stays
+    /// even if it is among the oldest. Received snapshots that are not installed yet do not count toward the
+    /// limit.
     pub(crate) fn place(&self, snapshot: WrittenSnapshot) {
         let index = snapshot.info.header.point.index;
         let mut stored = lock(&self.stored);
         let mut deliveries = lock(&self.deliveries);
-        // Naming a snapshot syncs the directory.
+        // Renaming a snapshot syncs the directory, which makes earlier deletions durable.
         lock(&self.discarded).clear();
         deliveries.remove(&index);
         stored.insert(index, snapshot);
@@ -82,7 +84,7 @@ impl SnapshotIndex {
         }
     }
 
-    /// Places one that came from another node: it is kept until raft has said what it thinks of it.
+    /// Stores a snapshot from another node, and retains it until Raft has accepted or rejected it.
     pub(crate) fn receive(&self, snapshot: WrittenSnapshot) {
         let index = snapshot.info.header.point.index;
         let mut stored = lock(&self.stored);
@@ -93,7 +95,8 @@ impl SnapshotIndex {
         }
     }
 
-    /// Raft has no use for a delivery of the snapshot at this index. Whether it is gone now.
+    /// Releases one delivery of the snapshot at `index` that Raft does not need. Returns whether this removed
+    /// the snapshot.
     pub(crate) fn remove_unused(&self, index: u64) -> bool {
         let mut deliveries = lock(&self.deliveries);
         let Some(waiting) = deliveries.get_mut(&index) else { return false };
@@ -105,7 +108,7 @@ impl SnapshotIndex {
         lock(&self.stored).remove(&index).is_some()
     }
 
-    /// The snapshot is loaded in place of the state: it is this replica's own from now on.
+    /// Marks a received snapshot as installed, so that it is retained like a local snapshot.
     fn adopt(&self, index: u64) {
         let was_received = lock(&self.deliveries).contains_key(&index);
         if let Some(snapshot) = self.get(index).filter(|_| was_received) {
@@ -113,7 +116,7 @@ impl SnapshotIndex {
         }
     }
 
-    /// What is written of a header.
+    /// Returns the header as it is stored. Planted bugs drop parts of it.
     pub(crate) fn written(&self, header: &SnapshotHeader) -> SnapshotHeader {
         let mut header = header.clone();
         let AppliedPoint { configuration, tables, .. } = &mut header.point;
@@ -128,7 +131,8 @@ impl SnapshotIndex {
         header
     }
 
-    /// Removes those that do not belong to the log, when the replica is opened. Gives their indexes.
+    /// Removes the snapshots that do not belong to the log, when the replica is opened. Returns their
+    /// indexes.
     pub(crate) fn remove_foreign(&self, belongs: impl Fn(LogPoint) -> bool) -> Vec<u64> {
         lock(&self.deliveries).clear();
         let is_foreign = |_: &u64, stored: &mut WrittenSnapshot| {

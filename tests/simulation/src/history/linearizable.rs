@@ -1,54 +1,56 @@
-//! Whether what clients saw of a counter could have happened one operation after the other: a search of the
-//! kind of Wing and Gong, with Lowe's memory of what was tried.
+//! Checks whether the history of a counter is linearizable, using the search of Wing and Gong with Lowe's
+//! memoization.
 //!
-//! A counter only grows, which makes the search short: a finished operation whose answer fits the state as it
-//! is comes next, since it would not fit any later one. Only operations whose outcome nobody knows are tried
-//! in turn.
+//! A counter only grows, which keeps the search short. A completed operation whose result matches the current
+//! state must come next, because it cannot match any later state. The search branches only on operations with
+//! an unknown outcome.
 
 use std::collections::HashSet;
 
-/// What an operation asked for.
+/// The kind of an operation on a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Add this much, which is more than nothing; the answer is the sum.
+    /// Adds a positive amount, and returns the new sum.
     Add(i64),
-    /// The answer is the sum.
+    /// Returns the current sum.
     Read,
 }
 
-/// What a client did.
+/// One client operation in a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// What it asked for.
+    /// The kind of the operation.
     pub action: Action,
-    /// When it asked; no two things happen at the same moment.
+    /// The logical time of the invocation. All times in a history are distinct.
     pub invoked: u64,
-    /// When it had its answer; none when it never did, and the operation may have been done at any time or
-    /// not at all.
+    /// The logical time of the response. `None` if there was no response, so that the operation may have
+    /// taken effect at any later time, or never.
     pub returned: Option<u64>,
-    /// The answer. None in an operation that returned: it was done, and that is all.
+    /// The returned sum. `None` in an operation that has returned means that it took effect, but its result
+    /// is unknown.
     pub value: Option<i64>,
 }
 
-/// What the search found.
+/// The result of the linearizability check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Linearizability {
-    /// There is an order.
+    /// A valid sequential order exists.
     Linearizable,
-    /// There is none.
+    /// No valid sequential order exists.
     Impossible,
-    /// There are too many to try.
+    /// The search reached its limit of states without a result.
     Undecided,
 }
 
-/// States that are tried before the search gives up.
+/// The number of states after which the search is abandoned.
 const STATES_MAX: usize = 200_000;
 
-/// Searches for an order in which these operations explain each other.
+/// Searches for a sequential order of the operations that explains their results and respects their real-time
+/// order.
 #[must_use]
 pub fn check(operations: &[Operation]) -> Linearizability {
     let mut operations: Vec<&Operation> = operations.iter().collect();
-    // A read without an answer says nothing.
+    // A read without a result constrains nothing.
     operations.retain(|operation| operation.action != Action::Read || operation.value.is_some());
     operations.sort_by_key(|operation| operation.invoked);
     let mut seen = HashSet::new();
@@ -86,21 +88,21 @@ pub fn check(operations: &[Operation]) -> Linearizability {
     Linearizability::Impossible
 }
 
-/// The moment by which one of the operations that are finished and not yet placed had returned; none when all
-/// are placed.
+/// Returns the earliest response time of the completed operations that are not linearized yet, or `None` if
+/// there are none.
 fn end(operations: &[&Operation], done: &[u64]) -> Option<u64> {
     let open = operations.iter().enumerate().filter(|(place, _)| !is_set(done, *place));
     open.filter_map(|(_, operation)| operation.returned).min()
 }
 
-/// An operation that can come next, and can come at no later state.
+/// Returns an operation that can be linearized next, and that matches no later state.
 fn forced(operations: &[&Operation], done: &[u64], sum: i64) -> Option<usize> {
     let end = end(operations, done)?;
     let open = operations.iter().enumerate().take_while(|(_, operation)| operation.invoked < end);
     let mut next = None;
     for (place, operation) in open.filter(|(place, _)| !is_set(done, *place)) {
         match operation.action {
-            // Before all that changes the state it saw.
+            // A read must come before every addition that changes the state that it saw.
             Action::Read if operation.value == Some(sum) => return Some(place),
             Action::Add(amount) if operation.value == Some(sum + amount) => next = next.or(Some(place)),
             _ => {}
@@ -109,7 +111,7 @@ fn forced(operations: &[&Operation], done: &[u64], sum: i64) -> Option<usize> {
     next
 }
 
-/// The sum may not pass what an operation that has an answer has yet to see.
+/// Returns the upper bound for the sum: the lowest value that an operation with a result has yet to observe.
 fn ceiling(operations: &[&Operation], done: &[u64]) -> i64 {
     let open = operations.iter().enumerate().filter(|(place, _)| !is_set(done, *place));
     let seen = open.filter_map(|(_, operation)| {
@@ -154,16 +156,16 @@ mod tests {
         let good: [&[Operation]; 8] = [
             &[],
             &[add(1, 1, 2, 1), add(2, 3, 4, 3), read(5, 6, 3)],
-            // At the same time, in either order.
+            // Concurrent operations can take effect in either order.
             &[add(1, 1, 4, 3), add(2, 2, 3, 2)],
-            // A read during an addition sees it or not.
+            // A read that is concurrent with an addition may or may not see it.
             &[add(5, 1, 6, 5), read(2, 3, 0), read(4, 5, 5)],
-            // Lost: done late, or never.
+            // An addition with an unknown outcome takes effect late, or never.
             &[lost(7, 1), read(2, 3, 0), read(4, 5, 7)],
             &[lost(7, 1), add(1, 2, 3, 1), read(4, 5, 1)],
-            // Two lost ones, of which the second is done.
+            // Of two additions with unknown outcomes, only the second takes effect.
             &[lost(7, 1), lost(9, 2), read(3, 4, 9), add(1, 5, 6, 10)],
-            // Done, nobody told its sum.
+            // An addition is acknowledged without its sum.
             &[told(3, 1, 2), read(3, 4, 3)],
         ];
         for history in good {
@@ -176,21 +178,21 @@ mod tests {
         let bad: [&[Operation]; 9] = [
             // A stale read.
             &[add(1, 1, 2, 1), read(3, 4, 0)],
-            // A read of what was never there.
+            // A read of a value that never existed.
             &[add(1, 1, 2, 1), read(3, 4, 2)],
-            // A read from the future.
+            // A read sees an addition that is invoked only after the read has returned.
             &[read(1, 2, 1), add(1, 3, 4, 1)],
-            // Lost after it was acknowledged.
+            // An acknowledged addition is lost.
             &[add(1, 1, 2, 1), add(2, 3, 4, 2)],
-            // Applied twice.
+            // An addition is applied twice.
             &[add(1, 1, 2, 1), read(3, 4, 2), add(1, 5, 6, 3)],
-            // Two reads that saw two additions in two orders.
+            // A read returns an older value than the read before it.
             &[add(1, 1, 9, 1), add(2, 2, 10, 3), read(3, 4, 1), read(5, 6, 3), read(7, 8, 1)],
-            // Both first.
+            // Two additions both report that they came first.
             &[add(1, 1, 4, 1), add(2, 2, 3, 2)],
-            // Lost ones explain no sum that they do not make up.
+            // No subset of the additions with unknown outcomes gives the sum that was read.
             &[lost(7, 1), lost(9, 2), read(3, 4, 8)],
-            // Acknowledged, and not there.
+            // An addition is acknowledged without its sum, but a later read does not see it.
             &[told(3, 1, 2), read(3, 4, 0)],
         ];
         for history in bad {
@@ -201,7 +203,7 @@ mod tests {
     #[test]
     fn a_search_that_cannot_end_gives_up() {
         let mut history: Vec<Operation> = (0..40).map(|place| lost(1 << place, place + 1)).collect();
-        // Half an amount is made up by none.
+        // No subset of the amounts gives this sum, so the search would have to try them all.
         history.push(read(100, 101, (1 << 40) + 1));
         assert_eq!(check(&history), Linearizability::Undecided);
     }

@@ -24,10 +24,11 @@ pub(super) const ZONES: u64 = 3;
 const RACKS_PER_ZONE: u64 = 10;
 const CATALOG_VOTERS: u64 = 5;
 const DISK_BYTES: u64 = 4 << 40;
-/// The means. A group deviates by up to a quarter.
+/// The mean size and load of a group. Each group deviates by up to a quarter.
 const GROUP_BYTES: u64 = 512 << 20;
 const GROUP_LOAD_MICROS_PER_SECOND: u64 = 4_000;
-/// Long rounds let a node die in a few of them under the default settings.
+/// The duration of a survey round. It is long, so that a node is declared dead within a few rounds under the
+/// default settings.
 const ROUND: Duration = Duration::from_secs(300);
 const ROUNDS: u32 = 4;
 
@@ -99,8 +100,8 @@ impl Cluster {
         DriverView { catalog: &self.catalog, catalog_members: &self.catalog_members, wall_ms: EPOCH_MS }
     }
 
-    /// A driver that knows every group's load and which nodes are dead, and its time. It only advises, so the catalog
-    /// stays as it is.
+    /// Returns a driver that knows every group's load and which nodes are dead, together with the driver's
+    /// current time. It runs in advise mode, so the catalog does not change.
     pub(super) fn informed_driver(&self, is_dead: impl Fn(NodeId) -> bool) -> (Driver, Duration) {
         let live: Vec<NodeId> =
             self.catalog.nodes().map(|node| node.id).filter(|node| !is_dead(*node)).collect();

@@ -12,13 +12,13 @@ use quorate_placement::{PlanOptions, plan};
 use quorate_types::NodeId;
 use std::time::{Duration, Instant};
 
-/// Each time is the median of this many runs.
+/// Each timing is the median of this many runs.
 const RUNS: usize = 7;
 
 /// The result of [`measure`].
 #[derive(Clone, Debug)]
 pub struct Measurements {
-    /// For a balanced cluster, a dead node, a dead zone and a new node, in this order.
+    /// The timings for a balanced cluster, a dead node, a dead zone and a new node, in this order.
     pub timings: Vec<Timing>,
     pub join: Join,
 }
@@ -66,7 +66,7 @@ fn time(situation: &'static str, cluster: &Cluster, is_dead: impl Fn(NodeId) -> 
     Timing { situation, facts: facts_time, plan: plan_time, decisions: plan.decisions.len() }
 }
 
-/// The median time of `work`, including that to free its result, and one result.
+/// Returns the median duration of `work`, including the time to drop its result, and one of the results.
 fn median<T>(mut work: impl FnMut() -> T) -> (Duration, T) {
     let mut times: [Duration; RUNS] = std::array::from_fn(|_| {
         let began = Instant::now();

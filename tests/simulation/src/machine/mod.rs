@@ -1,7 +1,9 @@
-//! The machine that groups run: numbers by name, in native code whose cost depends on its instance's history,
-//! as a WebAssembly plugin's does. It has versions: each says which it is when it is asked (`version`), and
-//! no two cost the same. The command `draw` adds a number that depends on the group's ID and name and on the index, as
-//! a plugin's random numbers do.
+//! The state machine that simulated groups run: named counters, implemented in native code. As with a
+//! WebAssembly plugin, the cost of a call depends on the instance's history.
+//!
+//! The machine has several versions, each with different costs. The command `version` returns the running
+//! version. The command `draw` adds a number that depends on the group's ID and name and on the index, as a
+//! plugin's random numbers do.
 
 mod versions;
 
@@ -28,20 +30,21 @@ use std::{
 
 type SharedInstance = Arc<Mutex<Box<dyn Instance>>>;
 
-/// The plugin as one replica's host has it, with a hold on the instance that applies: for bugs that call it.
+/// One replica's plugin. It keeps a handle to the apply instance, so that planted bugs and injected
+/// corruption can call that instance.
 #[derive(Clone)]
 pub(crate) struct HeldPlugin {
     plugin: NativePlugin,
-    /// Takes the place of `plugin` in the ranges scenario.
+    /// Replaces `plugin` in the ranges scenario.
     counters: Option<CounterPlugin>,
     version: u32,
-    /// The execution version that decides the cost of its calls.
+    /// The execution version that determines the cost of calls.
     costs: ExecutionVersion,
-    /// Whether the node has room for no further instance.
+    /// Whether the node has no capacity for more instances.
     is_full: Arc<AtomicBool>,
-    /// Whether what is started now is for an observer.
+    /// Whether instances that start now belong to an observer.
     observing: Arc<AtomicBool>,
-    /// Whether no instance can be started.
+    /// Whether starting an instance fails.
     fails: Arc<AtomicBool>,
     applying: Arc<Mutex<Option<SharedInstance>>>,
 }
@@ -60,7 +63,7 @@ impl HeldPlugin {
         }
     }
 
-    /// Runs this, with what is started in it being for an observer.
+    /// Runs `work`, and treats every instance that it starts as an observer's instance.
     pub(crate) fn observe<T>(&self, work: impl FnOnce() -> T) -> T {
         self.observing.store(true, Ordering::Relaxed);
         let value = work();
@@ -68,7 +71,7 @@ impl HeldPlugin {
         value
     }
 
-    /// Runs this, with no instance being started in it.
+    /// Runs `work`, and fails its attempts to start an instance.
     pub(crate) fn fail<T>(&self, work: impl FnOnce() -> T) -> T {
         self.fails.store(true, Ordering::Relaxed);
         let value = work();
@@ -76,7 +79,7 @@ impl HeldPlugin {
         value
     }
 
-    /// The instance that applies, which nobody but apply may call.
+    /// Returns the apply instance. In a correct host, only the applier calls it.
     pub(crate) fn applying(&self) -> Option<SharedInstance> {
         lock(&self.applying).clone()
     }
@@ -138,7 +141,7 @@ impl Plugin for HeldPlugin {
     }
 }
 
-/// An instance of one version.
+/// An instance of one plugin version.
 struct HeldInstance {
     shared: SharedInstance,
     /// A hash of the group's ID and name.
@@ -147,12 +150,12 @@ struct HeldInstance {
     costs: ExecutionVersion,
 }
 
-/// What a call costs more for every version.
+/// The extra fuel that a call costs per version number.
 const VERSION_FUEL: u64 = 3;
 
-/// Migrations fail as the numbers of these names ask for, as long as there are any.
+/// Migrations trap or are refused while a counter with one of these names exists.
 const BREAKS: [&str; 2] = ["break-migrate", "refuse-migrate"];
-/// To this number is added from which version a state was migrated.
+/// The counter to which each migration adds the state version that it migrated from.
 const MIGRATED: &str = "migrated";
 
 fn broken(name: &str) -> CallFailure {
@@ -193,7 +196,7 @@ impl Instance for HeldInstance {
         };
         let (mut call, store) = lock(&self.shared).apply(position, &asked, store)?;
         match (&mut call.outcome, own_reply) {
-            // It is charged for all that it might have burnt.
+            // A trapped call has already been charged its whole fuel limit.
             (Outcome::Trapped(_), _) => return Ok((call, store)),
             (Outcome::Reply(reply), Some(own)) => *reply = own.to_string().into(),
             _ => {}

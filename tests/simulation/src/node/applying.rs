@@ -1,4 +1,4 @@
-//! The applier of a replica at work: it is the server's own, and told what happens here.
+//! Drives each replica's applier, which is the same code that the server runs, and executes its effects.
 
 use super::{ApplyInput, Caller, ObserveWork};
 use crate::{
@@ -24,7 +24,7 @@ use quorate_replica::{
 use quorate_types::{Attestation, GroupId, MachineKind, NodeId};
 use std::time::Duration;
 
-/// What an applier decides here.
+/// The effects that an applier produces in the simulator.
 type Effects = Vec<ApplyEffect<Caller>>;
 
 /// Changes a command so that a correct replica behaves like one with the bug.
@@ -41,14 +41,14 @@ fn distort(command: &mut Command, bug: Bug) {
 }
 
 impl Simulation {
-    /// The clocks of a node.
+    /// Returns the current readings of a node's clocks.
     pub(crate) fn clocks(&mut self, id: NodeId) -> Now {
         let now = self.now;
         let clock = &self.node(id).clock;
         Now { monotonic: clock.monotonic(now), wall_ms: clock.wall_ms(now) }
     }
 
-    /// Apply does the next thing it was given.
+    /// Processes the next queued input of a replica's applier.
     pub(crate) fn apply_next(&mut self, id: NodeId, group: GroupId) {
         let Some(mut input) = self.local(id, group).and_then(|local| local.work.pop_front()) else { return };
         if let ApplyInput::Entries(entries) = &mut input {
@@ -82,7 +82,8 @@ impl Simulation {
         }
     }
 
-    /// Bugs of a host that hands over something else than what was committed.
+    /// Advances the commit index of the replica's history, and applies the planted bugs that alter committed
+    /// entries before they are applied.
     fn bend(&mut self, id: NodeId, group: GroupId, entries: &mut [(CommittedEntry, Vec<RequestId>)]) {
         let (bug, clocks) = (self.settings.bug, self.clocks(id));
         let Some(local) = self.local(id, group) else { return };
@@ -112,7 +113,7 @@ impl Simulation {
                 self.carry_out_applying(id, group, effect);
             }
         }
-        // One that was given up is gone already.
+        // A discarded replica has already been closed.
         if let Some(why) = stopped.filter(|_| self.local(id, group).is_some()) {
             self.replica_stopped(id, group, &why);
         }
@@ -182,7 +183,7 @@ impl Simulation {
         }
     }
 
-    /// An entry was applied: all replicas must make the same of it.
+    /// Checks an applied entry against the other replicas and the model, and answers its requests.
     fn applied(&mut self, id: NodeId, group: GroupId, applied: AppliedEntry) {
         let Some(local) = self.local(id, group) else { return };
         let (point, limits) = (local.applied().clone(), local.replica().limits().clone());
@@ -229,8 +230,7 @@ impl Simulation {
             self.answer_range_call(request, &answer, point.range.as_ref());
             self.answer_driver(id, request, &answer);
             match answer {
-                // What the machine answers is worth nothing. That the command is in the log is true all the
-                // same.
+                // The reply of a corrupted replica is meaningless, but the command is committed nevertheless.
                 Answer::Submitted(submitted) if is_corrupted => {
                     let position = submitted.position;
                     self.acknowledge(group, (position.index, position.ordinal), request, None);
@@ -240,7 +240,7 @@ impl Simulation {
         }
     }
 
-    /// A replica runs here no more. Whoever waits for something of it is told that it will say nothing.
+    /// Closes a replica on this node, and fails all requests that are waiting for it.
     pub(crate) fn close_replica(&mut self, id: NodeId, group: GroupId) {
         self.end_watches(id, group);
         let now = self.clocks(id);
@@ -285,7 +285,8 @@ impl Simulation {
         self.checks.finish(group, asked.floor, place.0, false);
     }
 
-    /// A bug: what a leader has on disk is done, as far as its clients are told.
+    /// For `Bug::ReplyBeforeCommit`: acknowledges commands as soon as their leader has written them to its
+    /// disk.
     pub(crate) fn reply_early(&mut self, id: NodeId, group: GroupId, entries: &[LogEntry]) {
         if self.settings.bug != Some(Bug::ReplyBeforeCommit)
             || !self.local(id, group).is_some_and(|local| local.leads())
@@ -295,7 +296,7 @@ impl Simulation {
         for entry in entries {
             let Ok(EntryBody::Commands { commands, .. }) = EntryBody::decode(&entry.data) else { continue };
             for (ordinal, command) in (0..).zip(&commands) {
-                // The amount is the number of the request.
+                // The amount is the request ID.
                 let text = String::from_utf8_lossy(command.bytes().map_or(&[], |bytes| bytes.as_ref()));
                 let Some(request) =
                     text.strip_prefix("add k").and_then(|rest| rest.split(' ').nth(1)?.parse().ok())
@@ -310,7 +311,7 @@ impl Simulation {
         }
     }
 
-    /// The applier asked to be woken; a later wish of the same kind takes the place of this one.
+    /// Arms one of the applier's timers. This replaces any earlier timer of the same kind.
     fn wake_after(&mut self, id: NodeId, group: GroupId, wake: Wake, after: Duration) {
         let node = self.node(id);
         let (life, after) = (node.life, node.clock.true_time(after));
@@ -327,14 +328,15 @@ impl Simulation {
         }
     }
 
-    /// All replicas that this node leads are compared, if there is anything to compare.
+    /// Triggers a digest comparison in all replicas on this node. Only leaders with something to compare act
+    /// on it.
     pub(crate) fn compare_all(&mut self, id: NodeId) {
         let Some(running) = self.running(id) else { return };
         let groups: Vec<GroupId> = running.replicas.keys().copied().collect();
         groups.into_iter().for_each(|group| self.work(id, group, ApplyInput::ComparisonDue));
     }
 
-    /// What a replica has noted of its state is on its way to the leader.
+    /// Sends a replica's attestation of its state digest to the leader.
     fn attest(&mut self, from: NodeId, to: NodeId, mut attestation: Attestation) {
         if self.settings.bug == Some(Bug::OwnDigest)
             && let Some(first) = attestation.digest.first_mut()
@@ -370,7 +372,7 @@ impl Simulation {
                     members.iter().filter(|member| member.role.votes() && !member.role.is_witness()).count()
                 });
                 if voters >= crate::actions::VOTERS_MIN {
-                    // One at a time is corrupted: the others agree.
+                    // Only one replica is corrupted at a time, so the others must agree.
                     let what =
                         format!("node {id}, group {group}: {voters} voters have no majority at {index}");
                     self.checks.violate(Invariant::FalseAlarm, what);
@@ -389,7 +391,7 @@ impl Simulation {
         }
     }
 
-    /// A replica has loaded the state of another node.
+    /// Checks a replica that has installed a snapshot from another node.
     fn restored(&mut self, id: NodeId, group: GroupId) {
         self.coverage.snapshots_installed += 1;
         let Some(local) = self.local(id, group) else { return };
@@ -400,7 +402,8 @@ impl Simulation {
         }
     }
 
-    /// A replica has stopped, and would go on after a restart.
+    /// Handles a replica that has stopped until its node restarts. This is a violation unless an injected
+    /// fault caused it.
     fn replica_stopped(&mut self, id: NodeId, group: GroupId, why: &str) {
         if self.local(id, group).is_some_and(|local| local.state.has_failed()) {
             self.disk_fails(id, group);
@@ -411,7 +414,7 @@ impl Simulation {
         self.stop_replica(id, group);
     }
 
-    /// Hands apply work, behind all that waits there.
+    /// Appends an input to the queue of a replica's applier.
     pub(crate) fn work(&mut self, id: NodeId, group: GroupId, work: ApplyInput) {
         let delay = delay(&mut self.random.work, self.faults.work_delay_us_max);
         let life = self.node(id).life;

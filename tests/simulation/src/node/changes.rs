@@ -1,11 +1,11 @@
-//! What changes of the catalog may not do to nodes, looked at wherever they are applied.
+//! Checks each applied entry for formats that a node cannot read, and for unsafe node removals.
 
 use crate::{checks::Invariant, cluster::Simulation};
 use quorate_catalog::{CatalogCommand, Change};
 use quorate_consensus::{Command, EntryBody, Order};
 use quorate_types::{GroupId, Level, NodeId};
 
-/// The changes of the catalog in an entry of its log.
+/// Returns the catalog changes in an entry of the catalog's log.
 fn changes(body: &EntryBody) -> Vec<Change> {
     let EntryBody::Commands { commands, .. } = body else { return Vec::new() };
     let decode = |bytes| CatalogCommand::decode(bytes).ok();
@@ -13,7 +13,7 @@ fn changes(body: &EntryBody) -> Vec<Change> {
 }
 
 impl Simulation {
-    /// A node has applied an entry.
+    /// Checks an entry that a node has applied.
     pub(super) fn check_changes(&mut self, id: NodeId, group: GroupId, body: &EntryBody) {
         let changes = if group.is_catalog() { changes(body) } else { Vec::new() };
         let needed = match body {
@@ -38,7 +38,8 @@ impl Simulation {
             }
             _ => changes.iter().map(Change::level).max().unwrap_or_default(),
         };
-        // A node of an older version would make something else of what it cannot read, and differ for good.
+        // A node of an older release would misinterpret an entry that it cannot read, and diverge
+        // permanently.
         let reads = self.nodes[&id].reads;
         if needed > reads {
             let what =
@@ -57,7 +58,7 @@ impl Simulation {
         }
     }
 
-    /// A node that was removed is needed by nobody.
+    /// Checks that a removed node holds no replica and has no vote in the catalog.
     fn check_removal(&mut self, id: NodeId, node: NodeId) {
         let catalog = self.known_catalog(id);
         if !catalog.was_removed(node) {

@@ -1,4 +1,4 @@
-//! What a shard asks for, carried out as a node does.
+//! Steps a node's Raft workers, and executes their effects in place of the runtime.
 
 use super::{ApplyInput, Caller, Local};
 use crate::{
@@ -15,7 +15,7 @@ use quorate_node::{RoleChange, applying::Answer, requests::Unanswered, requests_
 use quorate_types::{GroupId, NodeId};
 
 impl Simulation {
-    /// Hands the shard of a node something, which it takes in a moment.
+    /// Adds inputs to the inbox of a node's Raft workers, which process them after a short delay.
     pub(crate) fn tell(&mut self, id: NodeId, inputs: impl IntoIterator<Item = Input>) {
         let pause = delay(&mut self.random.work, 200);
         let (now, node) = (self.now, self.node(id));
@@ -27,7 +27,7 @@ impl Simulation {
         }
     }
 
-    /// The shard takes what is in its inbox, and what it asks for is done.
+    /// Lets a node's Raft workers process their inbox, and executes the resulting effects.
     pub(crate) fn step_shard(&mut self, id: NodeId) {
         let slept = self.sleeping_leaders(id);
         let now = self.now;
@@ -48,7 +48,7 @@ impl Simulation {
         running.shards.step(now, &mut running.inbox, &mut effects);
         let retiring = std::mem::take(&mut running.retiring);
         for effect in effects {
-            // Nobody else was asked.
+            // A read that is ready in the same step was served from the lease, without contacting a quorum.
             if matches!(&effect, Effect::ReadReady { request, .. } if asked.contains(request)) {
                 self.coverage.lease_reads += 1;
             }
@@ -219,7 +219,7 @@ impl Simulation {
         }
     }
 
-    /// Sends a message, or loses it.
+    /// Sends a message over the network, which may drop, delay or duplicate it.
     pub(crate) fn send(&mut self, from: NodeId, message: &RaftMessage) {
         self.checks.sent(message);
         self.trace.add(&[
@@ -235,7 +235,7 @@ impl Simulation {
         }
     }
 
-    /// Bugs of a host that does not pass on all that a message says.
+    /// Applies the planted bugs that strip the log time or the wall clock reading from a message.
     fn without_time(&self, mut message: RaftMessage) -> RaftMessage {
         match self.settings.bug {
             Some(Bug::TimeUnsaid) => {
@@ -248,7 +248,7 @@ impl Simulation {
         message
     }
 
-    /// The replica of a group that runs on a node.
+    /// Returns the group's running data replica on a node.
     pub(crate) fn local(&mut self, id: NodeId, group: GroupId) -> Option<&mut Local> {
         self.running(id)?.replicas.get_mut(&group)
     }

@@ -1,8 +1,8 @@
-//! A replica's log as it has been told to write it, on disk or not: the term of each entry.
+//! Tracks the term of each entry in a replica's log, including entries that are not on disk yet.
 
 use quorate_consensus::{LogEntry, LogPoint};
 
-/// The terms of a log.
+/// The term of each entry in a log.
 #[derive(Clone, Debug)]
 pub(crate) struct LogTerms {
     begin: LogPoint,
@@ -25,7 +25,7 @@ impl LogTerms {
         self.terms.get(self.place(index)?).copied()
     }
 
-    /// The place behind which it begins.
+    /// Returns the index after which the log starts.
     pub(crate) fn begins(&self) -> u64 {
         self.begin.index
     }

@@ -1,4 +1,4 @@
-//! A node: its disk and clocks, which outlive it, and what runs, which does not.
+//! A simulated node: its disk and clocks, which survive a crash, and its process, which does not.
 
 mod applying;
 mod backups;
@@ -54,116 +54,115 @@ use std::{
     time::Duration,
 };
 
-/// A node.
+/// A simulated machine and its durable state.
 pub(crate) struct Node {
     pub(crate) id: NodeId,
-    /// Rises whenever it goes down: what was under way before is gone.
+    /// Increases with every crash, so that the events of an earlier process can be dropped.
     pub(crate) life: u64,
     pub(crate) clock: Clock,
     /// The time until which the machine is suspended.
     pub(crate) suspended_until: Option<Duration>,
     pub(crate) disk: Disk,
-    /// Until then its disk finishes no write to the log.
+    /// The time until which the disk completes no log write.
     pub(crate) stalled_until: Duration,
-    /// The cluster that it belongs to, as its disk has it.
+    /// The cluster ID that is stored on the node's disk.
     pub(crate) cluster: Option<ClusterId>,
-    /// What its version reads.
+    /// The highest level that the node's release supports.
     pub(crate) reads: Level,
-    /// The level that a release must support to open its data directory.
+    /// The level that a release must support to open the node's data directory.
     pub(crate) stored_level: Level,
-    /// Its configuration for local snapshots, without the level.
+    /// The node's configuration for local snapshots, without the level.
     pub(crate) snapshot_settings: LocalSnapshotPolicy,
-    /// The plugins whose bytes are on its disk.
+    /// The plugins whose files are on the node's disk.
     pub(crate) plugins: BTreeSet<PluginDigest>,
-    /// The plugins that it has compiled at any time.
+    /// The plugins that the node has compiled in any incarnation.
     pub(crate) has_compiled: BTreeSet<CodeId>,
-    /// None while it is down.
+    /// The node's process. `None` while the node is down.
     pub(crate) running: Option<Running>,
 }
 
-/// What a crash loses.
+/// The in-memory state of a running node, which a crash loses.
 pub(crate) struct Running {
     pub(crate) shards: Shards,
     pub(crate) inbox: Vec<Input>,
-    /// A bug: replicas that were woken a second time.
+    /// The duplicate replicas that `Bug::WokenTwice` has created.
     pub(crate) twins: Option<Twins>,
-    /// Whether the shard is about to look into its inbox.
+    /// Whether a step of the Raft workers is already scheduled.
     pub(crate) wakes: bool,
     pub(crate) log: LogQueue,
     pub(crate) holds: holds::Holds,
     pub(crate) catalog: CatalogHandle,
     pub(crate) replicas: BTreeMap<GroupId, Local>,
     pub(crate) witnesses: BTreeMap<GroupId, LocalWitness>,
-    /// Closed, and to be removed from the log behind all that they had to write.
+    /// Closed replicas whose logs must be removed after their pending writes.
     pub(crate) retiring: Vec<(GroupId, ReplicaId)>,
-    /// Groups about which something is being done.
+    /// The groups whose replica is being created, opened or removed.
     pub(crate) busy: BTreeSet<GroupId>,
-    /// Groups whose replicas here are of no use, and are not started again.
+    /// The groups whose replicas have failed, and are not reopened by this process.
     pub(crate) failed: BTreeSet<GroupId>,
-    /// What it decides.
     pub(crate) controller: Controller,
     pub(crate) reporter: Reporter,
     /// The placement driver, while the node leads the catalog in the placement scenario.
     pub(crate) driver: Option<LocalDriver>,
     /// Whether the node has noticed that its disk is stalled.
     pub(crate) is_disk_stalled: bool,
-    /// What it asks the catalog, until that answers.
+    /// The pending linearizable read of the catalog.
     pub(crate) refresh: Option<Refresh>,
-    /// What it thinks of all wall clocks.
+    /// The node's latest assessment of which wall clocks are wrong.
     pub(crate) clocks: ClockReport,
-    /// When a plugin last could not be compiled for now, by its own clock.
+    /// The time of each plugin's last transient compilation failure, on the node's monotonic clock.
     pub(crate) not_compiled: BTreeMap<CodeId, Duration>,
-    /// The plugins that it has compiled.
+    /// The plugins that this process has compiled.
     pub(crate) compiled: Compiled,
-    /// Whether there is room for no further instance.
+    /// Whether the node has no capacity for more plugin instances.
     pub(crate) is_full: Arc<AtomicBool>,
-    /// Groups whose replicas here the disk has failed.
+    /// The groups whose replicas have had an injected disk error.
     pub(crate) failed_by_disk: BTreeSet<GroupId>,
 }
 
-/// What the applier of a replica is told.
+/// An input to a replica's applier.
 pub(crate) type ApplyInput = quorate_node::applying::ApplyInput<Caller>;
 
-/// Who waits for something of a replica.
+/// The party that waits for a result from a replica's applier.
 pub(crate) enum Caller {
-    /// A client that reads, or the node itself, which wants to know how the catalog stands.
+    /// A client's read, or the node's own read of the catalog.
     Client(RequestId),
     /// A query or a barrier of the ranges scenario.
     Range(RequestId),
-    /// Another replica, for the state.
+    /// A snapshot transfer that needs the state for another replica.
     Transfer { transfer: u64, message: Box<RaftMessage> },
-    /// Somebody who wants a snapshot to be taken.
+    /// An operator who has requested a snapshot.
     Operator,
 }
 
-/// A replica that runs on a node.
+/// A data replica that runs on a node.
 pub(crate) struct Local {
     pub(crate) replica_id: ReplicaId,
     pub(crate) kind: MachineKind,
-    /// None for the catalog.
+    /// The replica's plugin. `None` for the catalog.
     pub(crate) plugin: Option<HeldPlugin>,
     pub(crate) applier: Applier<Caller>,
     pub(crate) observer: ObserverDriver,
     pub(crate) feed: Feed,
     pub(crate) work: VecDeque<ApplyInput>,
     pub(crate) observing: VecDeque<ObserveWork>,
-    /// What the plugin is to be told, in this order.
+    /// The lifecycle events that the plugin must receive, in order.
     pub(crate) to_tell: VecDeque<LifecycleEvent>,
-    /// How often the applier asked to be woken for each reason: only the last counts.
+    /// The generation of each applier timer. Only the newest generation fires.
     pub(crate) wakes: BTreeMap<Wake, u64>,
-    /// What raft last said.
+    /// The role that Raft last reported.
     pub(crate) role: Role,
     pub(crate) term: u64,
     pub(crate) established: bool,
-    /// How new its state is known to be.
+    /// Tracks how recently the state was confirmed to be current, for bounded-staleness reads.
     pub(crate) freshness: Freshness,
-    /// As leader: the time of the group, and when it was that by the monotonic clock.
+    /// On a leader: the group's log time in milliseconds, and the monotonic time at which it was set.
     pub(crate) time: (u64, Duration),
     pub(crate) writing: Option<StoreSnapshot>,
     pub(crate) syncing: Option<StateSync>,
     pub(crate) measuring: Option<StoreSnapshot>,
     pub(crate) preparing: Option<BackgroundCheckpoint>,
-    /// The last entry that was handed to apply.
+    /// The index of the last entry that was passed to the applier.
     pub(crate) told: u64,
     pub(crate) log_terms: LogTerms,
     pub(crate) history: Arc<LogHistory>,

@@ -1,4 +1,4 @@
-//! Brings the replicas on a node's disk to work.
+//! Opens the replicas on a node's disk.
 
 use super::{ApplyInput, Local, LogTerms};
 use crate::{
@@ -28,7 +28,8 @@ use std::{
 };
 
 impl Simulation {
-    /// A node that starts founds the catalog, or opens its replica of it.
+    /// Opens a starting node's replica of the catalog. On the first start, an initial node bootstraps the
+    /// catalog, and any other node joins it.
     pub(crate) fn open_catalog(&mut self, id: NodeId) {
         let group = GroupId::CATALOG;
         let member = |node: NodeId| Member { replica: ReplicaId(node.0), node, role: MemberRole::Voter };
@@ -61,7 +62,7 @@ impl Simulation {
         }
     }
 
-    /// Starts a replica that is on disk, of a group that the catalog knows.
+    /// Opens a replica that is on disk, and whose group is in the catalog.
     pub(crate) fn open_group(&mut self, id: NodeId, group: &Group, code: CodeId) -> Result<(), NotOpened> {
         let wanted = with_digest(code.plugin).map(|(_, version)| version);
         let always = wanted.filter(|_| self.settings.bug == Some(Bug::VersionOfCatalog));
@@ -155,7 +156,8 @@ impl Simulation {
         Ok(())
     }
 
-    /// What a replica has on disk cannot be used.
+    /// Handles a replica that cannot be opened. This is a violation unless the replica was corrupted or has
+    /// lost its state.
     fn not_opened(&mut self, id: NodeId, group: GroupId, replica: ReplicaId, fault: &ReplicaFault) {
         if !self.checks.is_corrupted(group, replica) && !self.nodes[&id].disk.has_lost_state(group) {
             let what = format!("node {id}, group {group}, opening: {fault}");

@@ -1,4 +1,4 @@
-//! Snapshots: written and sent as the applier decides.
+//! Writes and sends snapshots, and prepares checkpoints, when the applier or Raft requests it.
 
 use super::{ApplyInput, Caller};
 use crate::{
@@ -22,14 +22,14 @@ use std::{
     time::Duration,
 };
 
-/// Bytes of a state that are read at a time.
+/// The number of bytes of a state that are read at a time.
 const PIECE_BYTES_MAX: usize = 1 << 16;
 /// The share of transfers that may outlast several elections.
 const SLOW_TRANSFERS_PER_MILLE: u64 = 200;
 const SLOW_TRANSFER_MS_MAX: u64 = 6_000;
 
 impl Simulation {
-    /// Writes a snapshot of a store machine, which takes a while.
+    /// Starts writing a snapshot of a store machine, which completes after a delay.
     pub(super) fn save(&mut self, id: NodeId, group: GroupId, snapshot: StoreSnapshot) {
         let after = delay(&mut self.random.disk, self.faults.disk_delay_us_max * 4);
         let life = self.node(id).life;
@@ -46,7 +46,7 @@ impl Simulation {
         self.work(id, group, ApplyInput::SnapshotWritten(written));
     }
 
-    /// Another thread takes up a checkpoint that has begun.
+    /// Starts preparing a background checkpoint, as another thread would.
     pub(super) fn prepare_checkpoint(&mut self, id: NodeId, group: GroupId, work: BackgroundCheckpoint) {
         let after = delay(&mut self.random.disk, self.faults.disk_delay_us_max * 8);
         let life = self.node(id).life;
@@ -63,8 +63,8 @@ impl Simulation {
         self.work(id, group, ApplyInput::CheckpointPrepared { index, prepared });
     }
 
-    /// A follower is to be brought to where its leader is: by the snapshot that the message names, or by the
-    /// state of a store machine as it is when its turn has come.
+    /// Sends a snapshot to a lagging follower: the snapshot that the message names or, for a store machine,
+    /// the state at the time when the applier handles the request.
     pub(super) fn send_snapshot(&mut self, from: NodeId, id: SnapshotTransferId, message: RaftMessage) {
         self.coverage.snapshots_sent += 1;
         let index = message.snapshot.as_ref().map_or(0, |point| point.index);
@@ -109,7 +109,7 @@ impl Simulation {
         self.transfer_snapshot(from, group, transfer, message, snapshot);
     }
 
-    /// The snapshot is on its way, or lost.
+    /// Schedules the arrival of a snapshot, or loses it.
     fn transfer_snapshot(
         &mut self,
         from: NodeId,
@@ -123,7 +123,8 @@ impl Simulation {
         if self.faults.has(FaultKind::SlowSnapshot) && self.random.transfers.chance(SLOW_TRANSFERS_PER_MILLE)
         {
             after += Duration::from_millis(self.random.transfers.below(SLOW_TRANSFER_MS_MAX));
-            // The leadership moves away and back meanwhile, so that transfers of several terms overlap.
+            // Transfer the leadership away and back in the meantime, so that snapshot transfers of several
+            // terms overlap.
             if self.faults.has(FaultKind::Transfer) && self.random.transfers.chance(500) {
                 self.push(after / 8, Event::MoveLeader { group, to: None });
                 self.push(after / 4, Event::MoveLeader { group, to: Some(message.from_replica.into()) });
@@ -144,7 +145,7 @@ impl Simulation {
         self.push(after, Event::SnapshotArrives { transfer, snapshot, message });
     }
 
-    /// A replica has a new snapshot, which must be the state there.
+    /// Checks that a replica's new snapshot equals the state at its index.
     pub(super) fn check_snapshot(&mut self, id: NodeId, group: GroupId, index: u64) {
         let Some(local) = self.local(id, group) else { return };
         let (kind, snapshot) = (local.kind, local.snapshots.get(index));
@@ -155,7 +156,7 @@ impl Simulation {
         }
     }
 
-    /// A bug: a memory machine is saved where the log does not say so.
+    /// For `Bug::SnapshotOutsideCheckpoint`: saves a memory machine at an entry that is not a checkpoint.
     pub(crate) fn save_outside_checkpoint(&mut self, id: NodeId, group: GroupId) {
         if self.settings.bug != Some(Bug::SnapshotOutsideCheckpoint) || !self.random.work.chance(100) {
             return;
@@ -182,7 +183,7 @@ impl Simulation {
     }
 }
 
-/// A sink that is read afterwards.
+/// An in-memory writer whose bytes can be retrieved afterward.
 #[derive(Clone, Default)]
 struct Kept(Arc<Mutex<Vec<u8>>>);
 

@@ -1,4 +1,4 @@
-//! Snapshot transfers in flight. As in the real transport, a receiver keeps only its newest one.
+//! Tracks snapshot transfers in flight. As in the real transport, a receiver keeps only its newest transfer.
 
 use crate::{checks::Invariant, cluster::Simulation, events::Event, network::delay, planted::Bug};
 use quorate_consensus::{GroupInput, Input, SnapshotTransferId};
@@ -20,7 +20,7 @@ pub(crate) struct Transfers {
 }
 
 impl Transfers {
-    /// The sending node, unless the transfer has ended.
+    /// Returns the sending node, unless the transfer has ended.
     pub(crate) fn sender(&self, transfer: u64) -> Option<NodeId> {
         Some(self.in_flight.get(&transfer)?.from)
     }

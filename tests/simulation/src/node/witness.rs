@@ -1,4 +1,4 @@
-//! A witness on a node: a log that the shard drives, with nothing behind it.
+//! Simulates witnesses, which have a Raft log but no state machine.
 
 use super::LogTerms;
 use crate::{checks::Invariant, cluster::Simulation, disk::lock};
@@ -29,12 +29,13 @@ impl Simulation {
         self.tell(id, [open_witness(start)]);
     }
 
-    /// The witness of a group that runs on a node.
+    /// Returns the group's running witness on a node.
     pub(crate) fn witness(&mut self, id: NodeId, group: GroupId) -> Option<&mut LocalWitness> {
         self.running(id)?.witnesses.get_mut(&group)
     }
 
-    /// The shard of a node wants something of a witness that only a replica with a machine can do.
+    /// Reports a violation if the node's replica is a witness. `action` describes something that only a data
+    /// replica may do.
     pub(crate) fn check_no_witness(&mut self, id: NodeId, group: GroupId, what: &str) {
         if self.witness(id, group).is_some() {
             self.checks.violate(Invariant::Witness, format!("node {id}, group {group}: a witness {what}"));

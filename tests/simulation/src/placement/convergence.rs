@@ -6,9 +6,11 @@ use quorate_placement::LeaderHold;
 use quorate_types::{GroupId, NodeId};
 use std::{collections::BTreeSet, time::Duration};
 
-/// Long enough for the driver to give up on a move, and to try its target again.
+/// The time allowed for convergence. It is long enough for the driver to abandon a move, and to retry its
+/// target.
 const CONVERGENCE_MAX: Duration = Duration::from_secs(180);
-/// Longer than a new driver waits for measurements of load before it balances by them.
+/// How long the cluster must stay at rest. It is longer than a new driver waits for load measurements before
+/// it balances by them.
 const QUIET_MIN: Duration = Duration::from_secs(11);
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -39,7 +41,7 @@ impl Simulation {
         }
     }
 
-    /// Runs for this long, while a client sends commands.
+    /// Runs the simulation for `duration`, while a client sends commands.
     pub(super) fn run_under_load(&mut self, duration: Duration) {
         let until = self.now + duration;
         while self.now < until && self.checks.violation().is_none() {
@@ -79,7 +81,7 @@ impl Simulation {
         }
     }
 
-    /// What remains to be done, judged without the planner.
+    /// Describes the work that remains to be done, as determined without the planner.
     fn unfinished_work(&mut self, catalog: &CatalogState) -> Option<String> {
         for group in catalog.groups().map(|group| group.id).chain([GroupId::CATALOG]) {
             let leaderless = self.leader_of(group).is_none().then(|| "it has no leader".to_owned());
@@ -102,7 +104,7 @@ impl Simulation {
         Some(format!("group {} has two voters in one zone, and none in another", crowded.id))
     }
 
-    /// A decision that the driver has just made, or may make once a timer expires.
+    /// Describes a decision that the driver has just made, or may make once a timer expires.
     fn pending_decision(&mut self) -> Option<String> {
         if self.placement.decisions.last.as_ref().is_some_and(|(at, _)| self.now < *at + CHECK_INTERVAL * 2) {
             return Some("the driver still decides".into());

@@ -58,7 +58,7 @@ impl Simulation {
         self.check_restraint();
     }
 
-    /// The nodes that have neither died nor been removed.
+    /// Returns the nodes that have neither died nor been removed.
     fn surviving_nodes(&self) -> Vec<NodeId> {
         self.plan.node_ids().filter(|id| !self.gone.contains(id)).collect()
     }

@@ -9,7 +9,7 @@ use quorate_node::placement::DriverPolicy;
 use quorate_types::{GroupId, Labels, NodeId, PlacementMode, PlacementSettings};
 use std::time::Duration;
 
-/// Four times as fast as a server's, like the simulated controller.
+/// The driver's policy. Like that of the simulated controller, it is four times as fast as a server's.
 pub(super) const POLICY: DriverPolicy = DriverPolicy {
     survey_interval: Duration::from_millis(250),
     plan_interval_min: Duration::from_millis(50),
@@ -17,7 +17,7 @@ pub(super) const POLICY: DriverPolicy = DriverPolicy {
 pub(super) const DISK_BYTES: u64 = 256 << 30;
 const GROUP_BYTES_MAX: u64 = 2 << 30;
 const LOAD_MICROS_PER_SECOND_MAX: u64 = 300_000;
-/// Enough to be reported, and less than the tolerance.
+/// How much a group's size fluctuates: enough to be reported, but less than the balancing tolerance.
 const FLUCTUATION_PERCENT: u64 = 6;
 
 #[derive(Clone, Copy, Debug)]
@@ -33,12 +33,13 @@ pub(crate) struct Profile {
     has_load: bool,
 }
 
-/// What a group reports. The figures are synthetic, because simulated states are tiny and take no CPU time.
+/// The size and load that a group reports. They are synthetic, because simulated states are tiny and take no
+/// CPU time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Workload {
-    /// Without fluctuation.
+    /// The size of the state, without fluctuation.
     pub(super) bytes: u64,
-    /// In microseconds per second.
+    /// The CPU time of commands, in microseconds per second.
     pub(super) command_load: u64,
     pub(super) query_load: u64,
 }
@@ -76,7 +77,7 @@ impl Profile {
         plan.calm_us_max = random.between(1_000_000, 6_000_000);
     }
 
-    /// The faults that would call for manual recovery, alone or together with a death.
+    /// Returns the faults that would require a manual recovery, alone or together with the death of a node.
     pub(crate) fn excluded_faults(&self) -> &'static [FaultKind] {
         use FaultKind::{Corrupt, Damage, Majority, Members, Trap};
         if self.has_deaths { &[Majority, Corrupt, Trap, Damage, Members] } else { &[Majority, Corrupt, Trap] }

@@ -14,11 +14,12 @@ const DISTURBANCES_PER_RUN: usize = 2;
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Disturbance {
     RollingRestart,
-    /// One node is cut off for less than the time after which it would be dead.
+    /// One node is cut off for less than the dead node timeout.
     ShortPartition,
-    /// For longer than that, messages between one node and the driver's are lost in one direction.
+    /// Messages between one node and the driver's node are lost in one direction, for longer than the dead
+    /// node timeout.
     OneWayPartition,
-    /// The driver stalls for as long, and resumes while a node restarts.
+    /// The driver stalls for longer than the dead node timeout, and resumes while a node restarts.
     DriverStall,
 }
 

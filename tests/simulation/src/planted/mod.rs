@@ -1,8 +1,7 @@
-//! Bugs that a host could have, to be switched on one at a time: a checker that catches none of them proves
-//! nothing.
+//! Deliberate bugs that are enabled one at a time, to prove that the simulator's checks catch them.
 //!
-//! Most are in the simulator's host, in the way it carries out effects. Those in what a node decides stand in
-//! the source of `host/node`, and exist only in the package that is built of it for the simulator.
+//! Most bugs are in the simulator's own code that executes effects. Bugs in a node's decision logic are in
+//! the source of `host/node`, and are compiled only into the package that is built from it for the simulator.
 
 use crate::Scenario;
 use quorate_node::planted::PlantedBug;
@@ -10,17 +9,17 @@ use std::{fmt, str::FromStr};
 
 macro_rules! bugs {
     ($($(#[doc = $doc:literal])* $name:ident = $word:literal;)*) => {
-        /// A bug of the host.
+        /// A deliberate bug in the host.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Bug {
             $($(#[doc = $doc])* $name,)*
         }
 
         impl Bug {
-            /// All there are.
+            /// All planted bugs.
             pub const ALL: &[Self] = &[$(Self::$name),*];
 
-            /// Its name on the command line.
+            /// Returns the name of this bug on the command line.
             #[must_use]
             pub fn word(self) -> &'static str {
                 match self {
@@ -28,7 +27,7 @@ macro_rules! bugs {
                 }
             }
 
-            /// What it does.
+            /// Returns a description of the bug, taken from its doc comment.
             #[must_use]
             pub fn description(self) -> &'static str {
                 match self {
@@ -40,29 +39,29 @@ macro_rules! bugs {
 }
 
 bugs! {
-    /// Consensus is told that its log is on disk when it is on its way there.
+    /// A log write is reported to Raft as durable while it is still in flight.
     AcknowledgeBeforeSync = "acknowledge-before-sync";
-    /// A node that starts again does not know whom it voted for.
+    /// A restarted node forgets its vote.
     ForgetVote = "forget-vote";
-    /// What can be read of a torn write to the logs is used, though its first entries are missing.
+    /// The readable part of a torn log write is used, although its first entries are missing.
     UseTornWrite = "use-torn-write";
-    /// A state passes over the commit that a power cut tore, and goes on with those behind it.
+    /// After a power failure, a state skips the torn commit and keeps the commits that follow it.
     SkipTornCommit = "skip-torn-commit";
-    /// The applied point is written after the changes it stands for, and a crash comes between.
+    /// The applied point is written after its changes, so a crash in between makes entries apply twice.
     ApplyTwice = "apply-twice";
     /// A new leader answers reads before it has committed an entry of its term.
     ReadBeforeFirstCommit = "read-before-first-commit";
-    /// Snapshots do not hold the members.
+    /// Snapshots do not include the members.
     SnapshotWithoutMembers = "snapshot-without-members";
-    /// Snapshots do not hold the sessions.
+    /// Snapshots do not include the sessions.
     SnapshotWithoutSessions = "snapshot-without-sessions";
-    /// Commands of sessions are applied as often as they are in the log.
+    /// Session commands are not deduplicated.
     SkipSessionTable = "skip-session-table";
-    /// Snapshots do not hold the retained events and their consumers.
+    /// Snapshots do not include the retained events and their consumers.
     SnapshotWithoutEvents = "snapshot-without-events";
-    /// Snapshots do not hold the idempotency keys.
+    /// Snapshots do not include the idempotency keys.
     SnapshotWithoutKeys = "snapshot-without-keys";
-    /// Commands with an idempotency key are applied as often as they are in the log.
+    /// Commands with an idempotency key are not deduplicated.
     SkipKeyTable = "skip-key-table";
     /// A consumer does not protect the unacknowledged events from before its creation.
     TrimPastConsumer = "trim-past-consumer";
@@ -72,11 +71,11 @@ bugs! {
     WatchRepeatsEntry = "watch-repeats-entry";
     /// An imported group starts without the retained events of its source.
     ImportWithoutEvents = "import-without-events";
-    /// A node that starts again cuts from its log what it does not know to be committed.
+    /// A restarted node truncates all log entries that it does not know to be committed.
     TruncatePastCommit = "truncate-past-commit";
-    /// Consensus is not told of a snapshot that was lost.
+    /// The loss of a snapshot is not reported to Raft.
     IgnoreLostSnapshot = "ignore-lost-snapshot";
-    /// Snapshot transfers are not cancelled, and a late report is taken for that of the current transfer.
+    /// Snapshot transfers are not canceled, and a late report is mistaken for that of the current transfer.
     StaleTransferReport = "stale-transfer-report";
     /// Watches stay open on a replica that replication no longer reaches.
     IsolatedWatch = "isolated-watch";
@@ -86,86 +85,88 @@ bugs! {
     AuditByName = "audit-by-name";
     /// Session IDs do not depend on the group.
     UnscopedSession = "unscoped-session";
-    /// A snapshot that a replica does not need is refused, and raft does not hear of it.
+    /// A snapshot that a replica does not need is refused, and its message never reaches Raft.
     RefuseNeedlessSnapshot = "refuse-needless-snapshot";
-    /// The clocks of leaders all but stand still while the network is divided, so that their leases outlive
-    /// the time-out.
+    /// The clocks of leaders almost stop during a network partition, so that their leases outlast the
+    /// election timeout.
     LeaseOutlives = "lease-outlives";
-    /// The clock by which leases are kept stands still while the machine is suspended.
+    /// The clock that measures leases stops while the machine is suspended.
     SuspensionUnseen = "suspension-unseen";
-    /// Nobody notices that a disk finishes nothing any more.
+    /// A node never detects that its disk has stalled.
     StallUnseen = "stall-unseen";
-    /// Messages do not say what the time of a group is.
+    /// Raft messages omit the group's log time.
     TimeUnsaid = "time-unsaid";
-    /// The clock by which time is counted is set ahead when somebody sets the wall clock ahead.
+    /// The monotonic clock jumps forward whenever the wall clock does.
     MonotonicIsSet = "monotonic-is-set";
-    /// Messages do not say what the wall clock of their node shows.
+    /// Raft messages omit the sender's wall clock reading.
     ClockUnsaid = "clock-unsaid";
-    /// A node that starts again takes a joint configuration for the one it leads to.
+    /// A restarted node treats a joint configuration as if it were already the target configuration.
     JointByHalf = "joint-by-half";
-    /// Queries run on the instance that applies commands.
+    /// Queries run on the apply instance.
     QueryOnApplyInstance = "query-on-apply-instance";
-    /// Lifecycle callbacks run on the instance that applies commands.
+    /// Lifecycle callbacks run on the apply instance.
     CallbackOnApplyInstance = "callback-on-apply-instance";
-    /// A memory machine is saved where no checkpoint says so, and starts again from there.
+    /// A memory machine is saved at an entry that is not a checkpoint, and later restarts from that snapshot.
     SnapshotOutsideCheckpoint = "snapshot-outside-checkpoint";
-    /// A command is acknowledged when its leader has it on disk.
+    /// A command is acknowledged as soon as its leader has written it to disk.
     ReplyBeforeCommit = "reply-before-commit";
-    /// A follower stamps entries with its own clock.
+    /// A follower replaces the timestamps of entries with its own wall clock time.
     OwnClock = "own-clock";
-    /// A replica that was removed is made again under its number.
+    /// A removed replica is created again with the same ID.
     RemovedReplicaAgain = "removed-replica-again";
-    /// A snapshot's message is handed in before the snapshot is on disk.
+    /// A snapshot's message is passed to Raft before the snapshot is on disk.
     SnapshotMessageFirst = "snapshot-message-first";
-    /// A replica that led when its group fell asleep is woken a second time, from its disk, and leads without
-    /// asking.
+    /// A hibernating leader is woken a second time from its disk, and the duplicate leads without a real
+    /// election.
     WokenTwice = "woken-twice";
-    /// The digest that a replica tells its leader has its node's number in it.
+    /// The digest that a replica reports to its leader depends on its node's ID.
     OwnDigest = "own-digest";
-    /// A verdict is heard by nobody: a replica whose state is wrong goes on.
+    /// The verdict of a digest comparison is never proposed, so a diverged replica keeps running.
     VerdictUnheard = "verdict-unheard";
-    /// A replica that starts again runs the version that the catalog knows of, and not the one that its state
-    /// is of.
+    /// A restarted replica runs the plugin version in the catalog, not the version that its state belongs to.
     VersionOfCatalog = "version-of-catalog";
     /// A replica that restarts replays its log under the execution version in the catalog, not the one in its state.
     ExecutionOfCatalog = "execution-of-catalog";
-    /// A replica that leads again lets no timer fire that was on its way when it lost the lead.
+    /// A replica that regains the leadership never fires a timer whose entry was in flight when it lost the
+    /// leadership.
     WakeUpNotReset = "wake-up-not-reset";
-    /// A write to the log that was refused is acknowledged like any other.
+    /// A log write that storage refused is acknowledged as if it had succeeded.
     RefusedWriteAcknowledged = "refused-write-acknowledged";
-    /// Nobody is told that a replica has stopped.
+    /// Peers are not notified that a replica has stopped.
     StoppedReplicaSilent = "stopped-replica-silent";
-    /// A replica that joined its group begins with what the group was founded with.
+    /// A replica that joins an existing group starts from the group's initial state, as if it were an initial
+    /// member.
     JoinsAsFounder = "joins-as-founder";
-    /// A member that has nothing of the log yet counts as caught up, and is let vote.
+    /// A member with an empty log counts as caught up, and is promoted to voter.
     CountEmptyVoter = "count-empty-voter";
-    /// A version is activated before the nodes of the group have compiled it.
+    /// A plugin version is activated before the group's nodes have compiled it.
     ActivateUnprepared = "activate-unprepared";
-    /// A sound replica is replaced in the place of the one that is of no use.
+    /// A healthy replica is replaced instead of the broken replica.
     ReplaceSound = "replace-sound";
-    /// A replica that was removed counts as held for ever, and none is created in its place.
+    /// A node still counts a removed replica as present, and so never creates its replacement.
     KeepRemoved = "keep-removed";
-    /// The catalog is not told of a group that was recovered.
+    /// The recovery of a group is not reported to the catalog.
     HideRecovery = "hide-recovery";
-    /// A command that was appended is refused as if it were not when its leader loses the lead.
+    /// When a leader loses the leadership, a command that it had appended is reported as refused instead of
+    /// as having an unknown outcome.
     AppendedIsRefused = "appended-is-refused";
-    /// A state passes for as new as the last confirmed read before it holds what that has to see.
+    /// A state counts as fresh for bounded-staleness reads before the confirmed read index has been applied.
     StaleIndex = "stale-index";
-    /// What only some nodes read is made use of.
+    /// The cluster's level is raised although some nodes do not support the new level.
     RaiseEarly = "raise-early";
-    /// A node that was removed is heard like any other.
+    /// Connections from a removed node are still accepted.
     HearRemoved = "hear-removed";
-    /// A callback whose moment is still there overtakes those whose moment has passed.
+    /// A new lifecycle callback is delivered before older callbacks that are still queued.
     CallbackOvertakes = "callback-overtakes";
-    /// A broken replica that its group cannot spare now is forgotten.
+    /// A broken replica is no longer tracked for repair if its group cannot replace it right now.
     ForgetBroken = "forget-broken";
-    /// A plugin that could not be compiled is compiled again at once.
+    /// A failed plugin compilation is retried without a backoff.
     CompileAtOnce = "compile-at-once";
-    /// Whoever waits for a replica that is closed is told nothing.
+    /// Pending requests are never completed when their replica is closed.
     ForgetWaiting = "forget-waiting";
-    /// A command of a session that is repeated is told as new, where the repeat stands.
+    /// A duplicate session command is reported as newly applied, at the position of the duplicate.
     RepeatIsNew = "repeat-is-new";
-    /// At a planned stop a group is handed to a member that may never lead.
+    /// During a graceful shutdown, the leadership is transferred to a member that is not allowed to lead.
     AnySuccessor = "any-successor";
     /// An upgrade is finalized as soon as all nodes run the new release, without the operator.
     FinalizeUnasked = "finalize-unasked";
@@ -177,7 +178,7 @@ bugs! {
     ManifestBeforeChunks = "manifest-before-chunks";
     /// Retention also deletes the newest base from before its window.
     PruneNeededBase = "prune-needed-base";
-    /// Log holds do not reach the shard.
+    /// Log holds do not reach the Raft worker.
     IgnoreHold = "ignore-hold";
     /// Log holds neither expire nor respect the byte limit.
     EndlessHold = "endless-hold";
@@ -209,7 +210,8 @@ bugs! {
     ForgetMovesUnderWay = "forget-moves-under-way";
     /// The time during which the placement driver did not run counts as a node's silence.
     CountOwnStall = "count-own-stall";
-    /// A node that the placement driver cannot reach is declared dead, although others hear it.
+    /// A node that the placement driver cannot reach is declared dead, although other nodes are in contact
+    /// with it.
     TrustOwnView = "trust-own-view";
     /// Balancing has neither a tolerance nor a cooldown.
     NoMargin = "no-margin";
@@ -229,13 +231,13 @@ bugs! {
     BoundsBeforeReadIndex = "bounds-before-read-index";
     /// A slice is adopted again together with the next one.
     AdoptTwice = "adopt-twice";
-    /// Snapshots do not hold the data of the outgoing slice.
+    /// Snapshots do not include the data of the outgoing slice.
     SnapshotWithoutOutgoing = "snapshot-without-outgoing";
     /// A late release takes effect after its resharding was closed.
     ReleaseAfterClose = "release-after-close";
     /// A retry is redirected although its session has the outcome.
     BoundsBeforeSession = "bounds-before-session";
-    /// A redirect is not kept as the answer to its ticket.
+    /// A redirect is not stored in the session as the outcome of its command.
     ForgetWrongRange = "forget-wrong-range";
     /// An emptied range is deleted while it has sessions.
     DeleteWithSessions = "delete-with-sessions";
@@ -246,7 +248,7 @@ bugs! {
 }
 
 impl Bug {
-    /// The scenario that exposes the bug.
+    /// Returns the scenario that exposes the bug.
     #[must_use]
     pub fn scenario(self) -> Scenario {
         match self {
@@ -274,7 +276,7 @@ impl Bug {
         }
     }
 
-    /// The bug in what a node decides that this one is, if it is one.
+    /// Returns the corresponding bug in `host/node`, if this bug is planted there.
     pub(crate) fn in_node(self) -> Option<PlantedBug> {
         match self {
             Self::WakeUpNotReset => Some(PlantedBug::WakeUpNotReset),

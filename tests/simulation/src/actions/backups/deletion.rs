@@ -3,7 +3,7 @@
 use crate::cluster::Simulation;
 use quorate_catalog::{CatalogState, LifecycleChange, Phase};
 
-/// The share of rounds after the last fault in which the operator looks at detached groups.
+/// The share of rounds after the last fault in which the operator cleans up detached groups.
 const SETTLES_PER_MILLE: u64 = 150;
 
 impl Simulation {
@@ -22,8 +22,8 @@ impl Simulation {
         self.change_lifecycle(LifecycleChange::Undelete(name));
     }
 
-    /// Undeletes all that can be, and aborts abandoned imports, whose expiry takes longer than a run. Superseded groups
-    /// must expire on their own.
+    /// Undeletes every group that can be undeleted, and aborts abandoned imports, whose expiry takes longer
+    /// than a run. Superseded groups must expire on their own.
     pub(super) fn settle_detached(&mut self, catalog: &CatalogState) {
         if !self.random.backups.chance(SETTLES_PER_MILLE) {
             return;

@@ -26,9 +26,9 @@ use std::{collections::BTreeSet, mem, time::Duration};
 const ROUND_MS_MAX: u64 = 60;
 /// The number of backup processes that share the archive.
 const PROCESSES: usize = 2;
-/// The share of rounds with a command whose result depends on the group's identity.
+/// The share of rounds with a `draw` command, whose result depends on the group's identity.
 const DRAWS_PER_MILLE: u64 = 300;
-/// The share of those commands that come with a snapshot.
+/// The share of `draw` commands that are accompanied by a snapshot request.
 const SNAPSHOTS_PER_MILLE: u64 = 200;
 /// The share of rounds that create a group, while there is none.
 const CREATIONS_PER_MILLE: u64 = 150;
@@ -73,7 +73,7 @@ impl Simulation {
         }
     }
 
-    /// Makes the situations frequent in which backups can go wrong.
+    /// Provokes the situations in which backups are most likely to go wrong.
     fn exercise_groups(&mut self, catalog: &CatalogState) {
         let Some(&Group { id, .. }) = self.pick_group(catalog, |phase| *phase == Phase::Active) else {
             if self.random.backups.chance(CREATIONS_PER_MILLE) {
@@ -126,7 +126,7 @@ impl Simulation {
         self.random.backups.chance(per_mille) && self.faults.has(kind)
     }
 
-    /// The true time, on the archive's scale.
+    /// Returns the true time in milliseconds, scaled by the archive's `TIME_SCALE`.
     fn archive_ms(&self) -> u64 {
         (EPOCH_MS + u64::try_from(self.now.as_millis()).unwrap_or(0)) * TIME_SCALE
     }
