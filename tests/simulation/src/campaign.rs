@@ -1,4 +1,4 @@
-//! Many seeds, on many threads.
+//! Runs many seeds in parallel, and searches for seeds that catch planted bugs.
 
 use crate::{Bug, Coverage, Invariant, Outcome, Scenario, Settings, run};
 use std::{
@@ -9,7 +9,7 @@ use std::{
     thread,
 };
 
-/// States that few seeds get to.
+/// The coverage counters that few seeds reach, and that may therefore stay at zero.
 const RARE: [&str; 18] = [
     "snapshot transfers displaced",
     "snapshots unused",
@@ -31,19 +31,20 @@ const RARE: [&str; 18] = [
     "replicas an operator removed",
 ];
 
-/// What came of many seeds.
+/// The combined result of running many seeds.
 #[derive(Clone, Debug, Default)]
 pub struct Campaign {
-    /// How many ran.
+    /// The number of seeds that ran.
     pub seeds: u64,
-    /// Where they got, all together.
+    /// The sum of the coverage of all runs.
     pub coverage: Coverage,
-    /// The runs that violated something.
+    /// The runs that violated an invariant.
     pub failures: Vec<(Settings, Outcome)>,
 }
 
 impl Campaign {
-    /// The states that no seed got to, but for rare ones: nothing is proved about them.
+    /// Returns the scenario's coverage counters that no seed reached, except for rare ones. The campaign
+    /// proves nothing about those situations.
     #[must_use]
     pub fn missed(&self, scenario: Scenario) -> Vec<&'static str> {
         let counters =
@@ -52,7 +53,7 @@ impl Campaign {
     }
 }
 
-/// Runs `seeds` seeds from `first` on, by as many threads; tells of each as it ends.
+/// Runs `seeds` seeds, starting at `first`, on `threads` threads. Calls `on_progress` after each seed.
 pub fn run_seeds(
     like: &Settings,
     first: u64,
@@ -89,17 +90,17 @@ pub fn run_seeds(
     campaign
 }
 
-/// How a planted bug was caught.
+/// The result of searching for a seed that catches a planted bug.
 #[derive(Clone, Debug)]
 pub struct Caught {
-    /// Which.
+    /// The bug that was planted.
     pub bug: Bug,
-    /// The seeds it took, and the run that caught it; none when it was not caught.
+    /// The number of seeds tried, and the run that caught the bug. `None` if no seed caught it.
     pub by: Option<(u64, Settings, Outcome)>,
 }
 
 impl Caught {
-    /// What caught it.
+    /// Returns the invariant whose violation exposed the bug.
     #[must_use]
     pub fn invariant(&self) -> Option<Invariant> {
         let (_, _, outcome) = self.by.as_ref()?;
@@ -107,7 +108,7 @@ impl Caught {
     }
 }
 
-/// Plants a bug, and runs seeds from `first` on until one catches it.
+/// Plants a bug, and runs seeds starting at `first` until a seed catches it.
 #[must_use]
 pub fn catch(bug: Bug, first: u64, seeds_max: u64, steps: u64) -> Caught {
     let seeds = first..first + seeds_max;
@@ -122,7 +123,8 @@ pub fn catch(bug: Bug, first: u64, seeds_max: u64, steps: u64) -> Caught {
     Caught { bug, by: None }
 }
 
-/// A seed that has caught a rare bug. Trying it first saves minutes; if it is outdated, the search still finds another.
+/// Returns a seed that has caught this rare bug before. Trying it first saves minutes. If it is outdated, the
+/// search still finds another seed.
 fn known_seed(bug: Bug) -> Option<u64> {
     match bug {
         Bug::AnySuccessor => Some(1_269),

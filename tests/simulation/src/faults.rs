@@ -1,21 +1,21 @@
-//! What goes wrong, and how often.
+//! Defines the kinds of faults, and draws their rates for each run.
 
 use crate::random::{Random, Stream, mix};
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
 macro_rules! fault_kinds {
     ($($(#[$doc:meta])* $name:ident = $word:literal;)*) => {
-        /// A kind of fault, or of disturbance, that can be switched off.
+        /// A kind of fault or disturbance that can be disabled.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum FaultKind {
             $($(#[$doc])* $name,)*
         }
 
         impl FaultKind {
-            /// All there are.
+            /// All fault kinds.
             pub const ALL: &[Self] = &[$(Self::$name),*];
 
-            /// Its name on the command line.
+            /// Returns the name of this fault kind on the command line.
             #[must_use]
             pub fn word(self) -> &'static str {
                 match self {
@@ -29,21 +29,21 @@ macro_rules! fault_kinds {
 fault_kinds! {
     /// Messages are lost.
     Drop = "drop";
-    /// Messages come twice.
+    /// Messages are duplicated.
     Duplicate = "duplicate";
-    /// Messages take long, and overtake each other.
+    /// Messages are delayed and reordered.
     Delay = "delay";
-    /// Nodes hear nothing of each other.
+    /// The network is partitioned.
     Partition = "partition";
-    /// A node hears another that does not hear it.
+    /// The network is partitioned in one direction only.
     OneWay = "one-way";
-    /// Nodes lose all that is not on disk, and come back.
+    /// Nodes crash, lose everything that is not on disk, and restart.
     Crash = "crash";
-    /// Crashes leave a part of what was on its way to the disk.
+    /// Crashes leave partially written data on the disk.
     Tear = "tear";
-    /// Disks fail to read and write.
+    /// Disk reads and writes fail.
     Disk = "disk";
-    /// Disks finish nothing for a while.
+    /// Disks complete no writes for a while.
     Stall = "stall";
     /// Disks and machines are slow.
     Slow = "slow";
@@ -51,35 +51,35 @@ fault_kinds! {
     Drift = "drift";
     /// Wall clocks jump.
     Jump = "jump";
-    /// Nodes have no room for further instances.
+    /// Nodes have no capacity for more plugin instances.
     Room = "room";
-    /// Machines are suspended, and go on where they were.
+    /// Machines are suspended and later resumed.
     Suspend = "suspend";
-    /// Snapshots are lost on their way.
+    /// Snapshots are lost in transit.
     LostSnapshot = "lost-snapshot";
     /// Snapshots take seconds to send.
     SlowSnapshot = "slow-snapshot";
     /// Commands trap, and checkpoints fail.
     Trap = "trap";
-    /// Groups lose a majority of their voters for good.
+    /// Groups permanently lose a majority of their voters.
     Majority = "majority";
-    /// The state of a replica is changed behind its back.
+    /// The state of a replica is silently corrupted.
     Corrupt = "corrupt";
-    /// What a replica has on disk cannot be read any more.
+    /// A replica's data on disk becomes unreadable.
     Damage = "damage";
-    /// Members change.
+    /// Group memberships change.
     Members = "members";
-    /// Members are preferred as leaders, or not.
+    /// The leader priorities of members change.
     Priorities = "priorities";
-    /// The leadership is handed over.
+    /// The leadership is transferred.
     Transfer = "transfer";
     /// Groups are created and deleted.
     Groups = "groups";
-    /// Groups change the version that they run.
+    /// Groups change their plugin version or their settings.
     Versions = "versions";
-    /// Snapshots and checkpoints beyond those that are due.
+    /// Extra snapshots and checkpoints are requested.
     Snapshots = "snapshots";
-    /// Observers are dropped and made anew.
+    /// Observers fail and are replaced.
     Observers = "observers";
     /// Groups are backed up, restored, forked and undeleted.
     Backups = "backups";
@@ -119,7 +119,7 @@ impl FromStr for FaultKind {
     }
 }
 
-/// How bad things are, in this run.
+/// The enabled fault kinds and their rates in one run.
 #[derive(Clone, Debug)]
 pub(crate) struct Faults {
     without: BTreeSet<FaultKind>,
@@ -130,7 +130,7 @@ pub(crate) struct Faults {
     pub(crate) disk_delay_us_max: u64,
     pub(crate) work_delay_us_max: u64,
     pub(crate) disk_errors_per_mille: u64,
-    /// How much faster or slower than the true time a clock may run, in parts of a million.
+    /// How much faster or slower than the true time a clock may run, in parts per million.
     pub(crate) drift_ppm_max: u64,
 }
 
@@ -148,7 +148,7 @@ impl Faults {
             drift_ppm_max: random.below(30_000),
             disk_errors_per_mille: random.below(3),
         };
-        // In some clusters clocks are as good as they should be, so that a wall clock stays right once it is.
+        // Some clusters get accurate clocks, so that a correct wall clock stays correct.
         if Random::new(mix(&[seed, 80]), Stream::Plan).chance(300) {
             faults.drift_ppm_max /= 100;
         }
@@ -170,7 +170,7 @@ impl Faults {
         faults
     }
 
-    /// A cluster as one would wish it.
+    /// Returns settings with no faults and short delays.
     pub(crate) fn calm() -> Self {
         Self {
             without: FaultKind::ALL.iter().copied().collect(),
@@ -185,7 +185,7 @@ impl Faults {
         }
     }
 
-    /// Whether this kind happens at all.
+    /// Returns whether this fault kind is enabled.
     pub(crate) fn has(&self, kind: FaultKind) -> bool {
         !self.without.contains(&kind)
     }

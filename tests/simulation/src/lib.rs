@@ -1,16 +1,16 @@
-//! A whole cluster on one thread, from one seed: the crates of the host that do no I/O, with virtual time,
-//! a network, disks and clocks that are as bad as they may be, and checks after every step.
+//! A deterministic simulator that runs a whole cluster on one thread. It drives the host's I/O-free crates
+//! with virtual time and with faulty networks, disks and clocks, and checks invariants after every step.
 //!
 //! ```text
-//!   actions ──► Node: inbox ─► Shard ─► effects ─► log writer ─► Disk     what survives a crash
-//!   (clients,         ▲                     ├───► Network ─► other nodes  drops, delays, doubles, divides
-//!    crashes,         │                     └───► apply ─► Replica, Observer
-//!    members)         └──────────────────────────────┘
+//!   actions ──► Node: inbox ─► RaftWorker ─► effects ─► log writer ─► Disk      survives crashes
+//!   (clients,         ▲                        ├───► Network ─► other nodes     drops, delays, duplicates,
+//!    crashes,         │                        └───► apply ─► Replica, Observer     and partitions
+//!    members)         └─────────────────────────────────┘
 //!                           checks: leaders, logs, states, snapshots, histories
 //! ```
 //!
-//! A run is decided by its seed: the same seed gives the same trace. Every violation names the command that
-//! shows it again.
+//! The seed determines the entire run, so the same seed gives the same trace. Every violation is reported
+//! with the command that reproduces it.
 
 mod actions;
 mod archive;

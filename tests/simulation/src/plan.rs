@@ -1,4 +1,4 @@
-//! What kind of cluster a seed makes.
+//! Derives the shape and the configuration of a simulated cluster from a seed.
 
 use crate::{
     archive::TIME_SCALE,
@@ -10,9 +10,9 @@ use quorate_replica::{CheckpointPolicy, ports::GroupLimits};
 use quorate_types::NodeId;
 use std::{collections::BTreeSet, time::Duration};
 
-/// What a command or a query may burn: as little as a group may be given.
+/// The fuel limit of a command or a query. It is the lowest limit that a group may have.
 pub(crate) const FUEL: u64 = 10_000;
-/// What an instance may take: the same.
+/// The memory limit of an instance. It is the lowest limit that a group may have.
 pub(crate) const MEMORY_BYTES: u64 = 64 << 10;
 
 /// The share of runs with backups, among those that start finalized and whose members the catalog controls.
@@ -23,12 +23,12 @@ const RETENTION_PER_MILLE: u64 = 350;
 /// The settings of a run with backups.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BackupPlan {
-    /// The time between bases, on the archive's scale.
+    /// The time between bases, scaled by the archive's `TIME_SCALE`.
     pub(crate) interval_ms: u64,
-    /// The archive's retention period, on the same scale.
+    /// The archive's retention period, scaled by `TIME_SCALE`.
     pub(crate) keep_ms: u64,
     pub(crate) delete_retention_ms: u64,
-    /// Every held log counts as at least 1 MiB.
+    /// The byte limit for log holds. Every held log counts as at least 1 MiB.
     pub(crate) log_hold_bytes_max: u64,
 }
 
@@ -44,33 +44,34 @@ impl BackupPlan {
     }
 }
 
-/// The cluster of one run.
+/// The cluster configuration of one run.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     pub(crate) seed: u64,
     pub(crate) nodes: u64,
-    /// As many groups are wished for, beside the catalog.
+    /// The target number of groups, not counting the catalog.
     pub(crate) groups: u64,
-    /// The pause between two actions is at most this long.
+    /// The longest interval between two actions.
     pub(crate) pause_us_max: u64,
-    /// And that between two upsets.
+    /// The longest interval between two injected faults.
     pub(crate) calm_us_max: u64,
-    /// So many of the nodes found the catalog; the others join it.
+    /// The number of nodes that bootstrap the catalog. The other nodes join later.
     pub(crate) founders: u64,
-    /// Whether nodes that joined are listed like founders, and are to vote in the catalog.
+    /// Whether the joining nodes are listed in the configuration like initial nodes, and so become voters of
+    /// the catalog.
     pub(crate) lists_all: bool,
-    /// Whether founders begin with the first version, and are upgraded when they start again.
+    /// Whether the initial nodes start with the first release, and are upgraded when they restart.
     pub(crate) begins_old: bool,
     /// Whether an operator removes nodes.
     pub(crate) removes_nodes: bool,
-    /// Whether members change as the catalog says, or only by what is asked of raft.
+    /// Whether membership changes go through the catalog. Otherwise, they are requested directly from Raft.
     pub(crate) members_by_catalog: bool,
     pub(crate) checkpoints: CheckpointPolicy,
-    /// After so many entries that asked something of a machine its replicas are compared.
+    /// The number of entries that call the plugin between two digest comparisons.
     pub(crate) check_entries: u64,
-    /// How nodes decide.
+    /// The policy of every node's controller.
     pub(crate) control: ControlPolicy,
-    /// Snapshots that are kept of a group.
+    /// The number of snapshots that each replica retains.
     pub(crate) snapshots_kept: usize,
     /// The share of apply steps after which a state becomes durable by itself. That can hide a missing sync.
     pub(crate) state_flushes_per_mille: u64,
@@ -87,12 +88,12 @@ impl Plan {
         let bytes = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
         shard.heartbeat_interval = Duration::from_millis(100);
         shard.election_timeout = Duration::from_millis(100 * random.between(3, 8));
-        // Twice what the clocks of two nodes may drift apart.
+        // This is twice as much as the clocks of two nodes can drift apart in one election timeout.
         shard.lease_margin = shard.election_timeout / 8;
-        // Soon, so that they do.
+        // The delay is short, so that groups do hibernate during a run.
         let sleeps = random.chance(700);
         shard.hibernate_after = sleeps.then(|| Duration::from_millis(random.between(300, 4_000)));
-        // In some clusters hardly anybody asks for anything, so that groups sleep most of the time.
+        // Some clusters get very few requests, so that their groups hibernate most of the time.
         let is_quiet = Random::new(mix(&[seed, 78]), crate::random::Stream::Plan).chance(200);
         if is_quiet {
             shard.hibernate_after = Some(shard.election_timeout.max(Duration::from_millis(500)));
@@ -110,7 +111,7 @@ impl Plan {
         shard.applying_bytes_max = bytes(random.between(100, 2_000));
         shard.log_cache_bytes_max = bytes(random.between(300, 4_000));
         shard.log_margin_entries = random.below(20);
-        // Longer than any disk takes that works.
+        // This is longer than any write to a working disk takes.
         shard.disk_patience = Duration::from_secs(2);
         let nodes = random.between(3, 5);
         let mut ways = Random::new(mix(&[seed, 79]), crate::random::Stream::Plan);
@@ -143,9 +144,9 @@ impl Plan {
                 retry_pause: Duration::from_millis(control.between(50, 1_000)),
                 catch_up_lag_entries_max: control.between(1, 30),
                 absent_patience: Duration::from_millis(control.below(5_000)),
-                // A run corrupts more than a disk does in years.
+                // One run corrupts more replicas than real disks do in years.
                 replaced_per_group_max: u32::MAX,
-                // Like a new cluster, which has no release to go back to.
+                // A new cluster finalizes automatically, because it has no release to roll back to.
                 finalizes_upgrades: !begins_old,
                 ..ControlPolicy::default()
             },
@@ -158,22 +159,23 @@ impl Plan {
         }
     }
 
-    /// How the shard of this node is driven in this life of it.
+    /// Returns the Raft worker configuration for this incarnation of the node.
     pub(crate) fn shard(&self, node: NodeId, life: u64) -> ShardConfig {
         ShardConfig { node, seed: mix(&[self.seed, node.0, life]), ..self.shard.clone() }
     }
 
-    /// One to four shards, drawn again for each node and restart.
+    /// Returns the assignment of groups to one to four Raft workers, drawn again for each node and restart.
     pub(crate) fn partition(&self, node: NodeId, life: u64) -> Partition {
         Partition::new(1 + (mix(&[self.seed, 90, node.0, life]) % 4) as usize)
     }
 
-    /// The size of a log write. In half of the runs it is so small that tenants often take turns.
+    /// Returns the size of a log write. In half of the runs, it is so small that fair queuing between tenants
+    /// often takes effect.
     pub(crate) fn log_write_bytes(&self) -> usize {
         if mix(&[self.seed, 91]).is_multiple_of(2) { 1 << 10 } else { 1 << 20 }
     }
 
-    /// How appliers decide.
+    /// Returns the policy of every applier.
     pub(crate) fn applying(&self) -> ApplyPolicy {
         ApplyPolicy {
             entries_between_comparisons: self.check_entries,
@@ -182,18 +184,18 @@ impl Plan {
         }
     }
 
-    /// When a node asks again for what a client wants to read.
+    /// Returns the retry policy for client reads.
     pub(crate) fn reads(&self) -> ReadAttempts {
         let attempt_max = self.shard.election_timeout * 2;
         ReadAttempts { attempt_max, pause: attempt_max / 8 }
     }
 
-    /// For how long a disk finishes nothing before its node hands over what it leads.
+    /// Returns how long a disk must stall before its node transfers its leaderships.
     pub(crate) fn disk_patience(&self) -> Duration {
         self.shard.disk_patience
     }
 
-    /// The shortest time after which somebody campaigns.
+    /// Returns the shortest time after which a follower starts an election.
     pub(crate) fn election_timeout(&self) -> Duration {
         self.shard.election_timeout
     }
@@ -206,7 +208,7 @@ impl Plan {
         (1..=self.nodes).map(NodeId)
     }
 
-    /// The nodes that the configuration of each of them lists.
+    /// Returns the nodes that are listed in every node's configuration.
     pub(crate) fn listed(&self) -> BTreeSet<NodeId> {
         if self.lists_all { self.node_ids().collect() } else { self.founder_ids().collect() }
     }

@@ -1,16 +1,17 @@
-//! What clients ask for.
+//! Generates the commands and queries of simulated clients.
 
 use crate::{cluster::Simulation, faults::FaultKind};
 use bytes::Bytes;
 use quorate_consensus::{Command, GroupInput, Input, RequestId};
 use quorate_types::{Caller, GroupId, Level, NodeId};
 
-/// So many operations go to the same few keys, then others are used: so that a key's history stays short.
+/// The number of operations after which clients switch to a new set of keys. This keeps each key's history
+/// short enough for the linearizability check.
 pub(super) const OPERATIONS_PER_KEYS: u64 = 60;
 const KEYS: u64 = 3;
 /// The number of callers, one of which is anonymous.
 const CALLERS: u64 = 3;
-/// Timers are due after at most so many milliseconds.
+/// The longest delay of a timer that a client sets.
 const TIMER_MS_MAX: u64 = 3_000;
 
 impl Simulation {
@@ -21,7 +22,8 @@ impl Simulation {
         *operations / OPERATIONS_PER_KEYS * KEYS + drawn
     }
 
-    /// The leader most of the time, or any node that has a replica.
+    /// Picks the group's leader with a probability of `leader_per_mille`, and otherwise any node that has a
+    /// replica.
     fn target(&mut self, group: GroupId, leader_per_mille: u64) -> Option<NodeId> {
         let holders: Vec<NodeId> = self.holders(group).into_iter().collect();
         let other = self.random.clients.pick(&holders);
@@ -42,9 +44,9 @@ impl Simulation {
                 _ => self.other_command(node),
             });
         }
-        // Nobody else has asked meanwhile, so that the numbers follow each other.
+        // No other request ID was allocated in between, so the IDs of the batch are consecutive.
         let Some(&(first, _)) = batch.first() else { return };
-        // The plugin's fuel depends on the caller, so a replica that loses one diverges.
+        // The plugin's fuel use depends on the caller, so a replica that drops the caller diverges.
         let has_callers = self.catalog().level() >= Level::CALLERS;
         let caller = |request: RequestId| {
             let number = request.0 % CALLERS;
@@ -63,16 +65,16 @@ impl Simulation {
         }
     }
 
-    /// A client adds something.
+    /// Submits an `add` command to `node`.
     pub(crate) fn submit(&mut self, node: NodeId, group: GroupId) {
         let (request, command) = self.addition(node, group);
         self.tell(node, [Input::command(group, request, command)]);
     }
 
-    /// A command that adds something, and its request.
+    /// Creates an `add` command and its request ID, and records the operation in the history.
     fn addition(&mut self, node: NodeId, group: GroupId) -> (RequestId, Command) {
         let (key, request) = (self.key(group), self.request(node));
-        // The amount tells the command from all others.
+        // Using the request ID as the amount makes every command unique.
         let command = Bytes::from(format!("add k{key} {}", request.0));
         let (now, floor) = (self.now, self.checks.finished(group));
         self.reads.note_finished(group, now, floor);
@@ -81,27 +83,29 @@ impl Simulation {
         (request, Command::new(command))
     }
 
-    /// A command that sets a timer, and its request. What a timer does is said by the last digit of its number.
+    /// Creates a command that sets a timer, and its request ID. The last digit of the timer ID selects what
+    /// the timer does when it fires.
     fn timer(&mut self, node: NodeId) -> (RequestId, Command) {
         let (which, after_ms) = (self.random.clients.below(5), self.random.clients.below(TIMER_MS_MAX));
         let does = self.random.clients.pick(&[0, 0, 1, 4]).unwrap_or(0);
         (self.request(node), Command::new(format!("timer {} {after_ms}", 10 * which + does)))
     }
 
-    /// A command that is awkward for the machine, and its request.
+    /// Creates a command that exercises an edge case of the state machine, and its request ID.
     fn other_command(&mut self, node: NodeId) -> (RequestId, Command) {
         let random = &mut self.random.clients;
         let (what, amount) = (random.below(100), random.below(200));
         let may_trap = self.faults.has(FaultKind::Trap);
         let command = match what {
-            // Whether it burns too much hangs on a hundred units that the instance's history decides.
+            // This is so close to the fuel limit that a trap depends on the last 100 units, which vary with
+            // the instance's call history.
             0..30 if may_trap => format!("burn {}", 9_750 + amount),
             30..40 if may_trap => format!("take {}", amount * 100),
             40..50 if may_trap => "trap".to_owned(),
             50..60 => "reject".to_owned(),
             60..75 => "time".to_owned(),
             75..77 => format!("reply {amount}"),
-            // What a timer does is said by the last digit of its number.
+            // The last digit of the timer ID selects what the timer does when it fires.
             77..80 => {
                 let does = if may_trap { [0, 1, 2, 4] } else { [0, 1, 0, 4] };
                 let does = does[usize::try_from(amount % 4).unwrap_or(0)];

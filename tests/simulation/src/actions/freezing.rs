@@ -1,14 +1,14 @@
-//! Groups freeze after too many traps, and an operator has them go on.
+//! Configures groups to freeze after too many traps, and unfreezes them as an operator would.
 
 use crate::{cluster::Simulation, faults::FaultKind};
 use quorate_consensus::{Input, Order, Request};
 use quorate_types::GroupId;
 
-/// The most traps in a row that a group takes which freezes at all.
+/// The highest freeze threshold that a group is given, in consecutive traps.
 const TRAPS_MAX: u64 = 3;
 
 impl Simulation {
-    /// The policy on traps of a new group; 0: it never freezes.
+    /// Draws the number of consecutive traps after which a new group freezes. 0 means never.
     pub(super) fn freeze_after_traps(&mut self) -> u32 {
         if !self.faults.has(FaultKind::Trap) || !self.random.actions.chance(400) {
             return 0;
@@ -16,7 +16,7 @@ impl Simulation {
         u32::try_from(self.random.actions.between(1, TRAPS_MAX)).unwrap_or(1)
     }
 
-    /// Has a group take commands again, if it is frozen.
+    /// Unfreezes the group if it is frozen.
     pub(crate) fn unfreeze(&mut self, group: GroupId) {
         let Some(leader) = self.leader_of(group) else { return };
         if self.local(leader, group).is_some_and(|local| local.applied().poison.is_frozen()) {

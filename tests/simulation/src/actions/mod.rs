@@ -1,4 +1,4 @@
-//! What people and chance do to a cluster.
+//! Generates random client requests, operator actions and faults.
 
 mod backups;
 mod clients;
@@ -47,23 +47,23 @@ use quorate_types::{
 };
 use std::{collections::BTreeSet, time::Duration};
 
-/// So often a machine is suspended when something goes wrong.
+/// The share of fault injections that also suspend a machine.
 const SUSPENSIONS_PER_MILLE: u64 = 60;
-/// How often, of a thousand upsets, a node decides anew whether its groups give way.
+/// The share of fault injections that also start or stop throttling on a node.
 const GIVING_WAY_PER_MILLE: u64 = 100;
 
-/// So often a disk finishes nothing for a while when something goes wrong.
+/// The share of fault injections that also stall a disk.
 const STALLS_PER_MILLE: u64 = 60;
-/// So often a node has no room for instances when something goes wrong.
+/// The share of fault injections that also exhaust a node's capacity for plugin instances.
 const FILLED_PER_MILLE: u64 = 60;
-/// So often every node is alone when the network is divided.
+/// The share of network partitions that isolate every node.
 const ALONE_PER_MILLE: u64 = 250;
-/// So often an operator goes on with removing a node, in runs where one does.
+/// The share of actions that also advance the removal of a node, in runs that remove nodes.
 const REMOVALS_PER_MILLE: u64 = 60;
-/// The share of actions that also do something about watches.
+/// The share of actions that also exercise watches.
 const WATCHES_PER_MILLE: u64 = 200;
 
-/// The plugins that groups run: the versions of either kind.
+/// Returns the plugins that groups run: every version of both machine kinds.
 pub(crate) fn plugins() -> impl Iterator<Item = PluginToPublish> {
     let versions = |kind| (1..=VERSIONS).map(move |version| (kind, version));
     let all = [MachineKind::Memory, MachineKind::Store].into_iter().flat_map(versions);
@@ -80,7 +80,7 @@ pub(crate) fn plugins() -> impl Iterator<Item = PluginToPublish> {
 }
 
 impl Simulation {
-    /// Somebody asks for something, and somebody will again in a while.
+    /// Performs a random client or operator action, and schedules the next.
     pub(crate) fn act(&mut self) {
         if self.healing {
             return;
@@ -123,12 +123,13 @@ impl Simulation {
         }
     }
 
-    /// Something goes wrong, and something will again in a while.
+    /// Injects a random fault, and schedules the next.
     pub(crate) fn upset(&mut self) {
         if self.healing || self.ends_alone {
             return;
         }
-        // Now and then one soon after the other: what is half done is when it hurts.
+        // Sometimes the next fault follows quickly, because faults do the most harm to operations that are
+        // half done.
         let divisor = if self.random.upsets.chance(300) { 20 } else { 1 };
         let pause = 1 + self.random.upsets.below(self.plan.calm_us_max) / divisor;
         self.push(Duration::from_micros(pause), Event::Upset);
@@ -196,7 +197,8 @@ impl Simulation {
         }
     }
 
-    /// All groups give way on some node, as those of one busy tenant, or do so no longer.
+    /// Throttles all groups on a random node as if they belonged to one busy tenant, or stops throttling
+    /// them.
     fn give_way(&mut self) {
         let node = NodeId(self.random.giving_way.between(1, self.plan.nodes));
         let does = self.random.giving_way.chance(700);
@@ -205,7 +207,7 @@ impl Simulation {
         self.tell(node, [Input::GiveWay(groups)]);
     }
 
-    /// A machine stands still for a while: what comes for it waits.
+    /// Suspends a random machine for a while. Its events are deferred until it resumes.
     fn suspend(&mut self) {
         let id = NodeId(self.random.suspensions.between(1, self.plan.nodes));
         let lasts = Duration::from_millis(self.random.suspensions.between(50, 5_000));
@@ -220,7 +222,7 @@ impl Simulation {
         self.push(lasts, Event::Resume { node: id, life, since });
     }
 
-    /// A machine goes on that was suspended since then.
+    /// Resumes a machine that has been suspended since the time `since`.
     pub(crate) fn resume(&mut self, id: NodeId, since: Duration) {
         let (now, bug, is_healing) = (self.now, self.settings.bug, self.healing);
         self.disturbed = now;
@@ -229,14 +231,16 @@ impl Simulation {
         if bug == Some(Bug::SuspensionUnseen) {
             node.clock.leave_out(since, now);
         }
-        // Clients that have waited ask at once what it led: others may lead that by now.
+        // Waiting clients immediately read from the groups that the node led, which may have other leaders by
+        // now.
         let Some(running) = self.running(id).filter(|_| !is_healing) else { return };
         let led = running.replicas.iter().filter(|(group, local)| !group.is_catalog() && local.leads());
         let led: Vec<GroupId> = led.map(|(group, _)| *group).collect();
         led.into_iter().for_each(|group| self.ask(id, group));
     }
 
-    /// A bug: clocks of leaders.
+    /// For `Bug::LeaseOutlives`: slows down the clocks of all leaders, or restores all clocks to their normal
+    /// speed.
     fn slow_leaders(&mut self, slow: bool) {
         if self.settings.bug != Some(Bug::LeaseOutlives) {
             return;
@@ -273,7 +277,7 @@ impl Simulation {
         NodeId(1 + self.random.actions.below(self.plan.nodes))
     }
 
-    /// A group of the catalog, or now and then the catalog itself.
+    /// Picks a random group from the catalog, or occasionally the catalog itself.
     fn some_group(&mut self) -> GroupId {
         let groups: Vec<GroupId> = self.catalog().groups().map(|group| group.id).collect();
         let is_catalog = self.random.actions.chance(50);
@@ -281,7 +285,7 @@ impl Simulation {
         group.filter(|_| !is_catalog).unwrap_or(GroupId::CATALOG)
     }
 
-    /// Now and then nodes go down while a change of members is half done.
+    /// Sometimes schedules node crashes that interrupt a membership change.
     fn crash_amid_change(&mut self) {
         let crashes = self.random.upsets.chance(500);
         for node in self.plan.node_ids() {
@@ -311,7 +315,7 @@ impl Simulation {
         self.slow_leaders(true);
     }
 
-    /// Nobody hears anybody, so that leaders step down, and may well be the next to lead.
+    /// Isolates every node, so that leaders step down. The same replicas are then likely to be elected again.
     pub(crate) fn leave_alone(&mut self) {
         let all: Vec<NodeId> = self.plan.node_ids().collect();
         all.iter().for_each(|node| self.network.divide(&[*node].into(), &all));
@@ -348,7 +352,7 @@ impl Simulation {
         self.tell(leader, [Input::request(group, request, Request::TransferLeader { to })]);
     }
 
-    /// A query of nobody's, which may burn and trap.
+    /// Runs a query that no client waits for. The query may burn fuel or trap.
     fn query_for_nobody(&mut self, node: NodeId, group: GroupId) {
         let request = match self.random.actions.below(4) {
             0 if self.faults.has(FaultKind::Trap) => "trap".to_owned(),
@@ -361,7 +365,7 @@ impl Simulation {
         }
     }
 
-    /// Plugins are published, groups are created, and now and then one is deleted.
+    /// Publishes missing plugins, creates groups, and occasionally deletes a group.
     pub(crate) fn change_groups(&mut self) {
         let catalog = self.catalog();
         let unknown: Vec<PluginToPublish> =
@@ -416,7 +420,8 @@ impl Simulation {
             .deleted
             .pop()
             .unwrap_or_else(|| format!("acme/group-{}", self.groups_named).parse().expect("a name"));
-        // With backups, the first group has them, because only their snapshots have tails.
+        // In runs with backups, the first group uses background checkpoints, because only those produce
+        // snapshots with a tail.
         let has_background_checkpoints = self.groups_named.is_multiple_of(2) != self.plan.backups.is_some();
         let limits = self.new_group_limits();
         self.change_catalog(Change::CreateGroup(NewGroup {

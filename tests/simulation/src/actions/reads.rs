@@ -1,4 +1,4 @@
-//! Clients that read: their node asks for them again as a server does, as long as they have time.
+//! Simulates client reads. As on a real server, the node retries each read until the client's deadline.
 
 use crate::{
     cluster::Simulation,
@@ -11,37 +11,38 @@ use quorate_node::requests::{Consistency, ReadCame, ReadStep, Unanswered};
 use quorate_types::{GroupId, NodeId};
 use std::{collections::BTreeMap, time::Duration};
 
-/// The longest that a client waits for a read, in milliseconds.
+/// The longest time that a client waits for a read.
 const READ_MS_MAX: u64 = 3_000;
-/// The oldest state that a client is content with, in milliseconds.
+/// The largest staleness that a client allows in a bounded-staleness read.
 const STALENESS_MS_MAX: u64 = 1_000;
 
-/// A client that waits for what it wants to know.
+/// A client's read that has not been answered yet.
 #[derive(Debug)]
 struct ClientRead {
     node: NodeId,
     life: u64,
     group: GroupId,
     consistency: Consistency,
-    /// Until when it waits, by its node's clock.
+    /// The client's deadline, on the node's monotonic clock.
     until: Duration,
-    /// How often it was asked, and paused: only the last counts.
+    /// Increases with every attempt and backoff, so that the timers of earlier ones are ignored.
     turn: u32,
     attempt: Attempt,
 }
 
-/// Where a read is.
+/// The state of a read's current attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Attempt {
-    /// It is asked again when a pause is over.
+    /// The read waits for its retry delay to pass.
     Paused,
-    /// Raft is asked by this request, since this time of the node.
+    /// The read waits for Raft's read index. Holds the request ID and the node's time of the request.
     Asked(RequestId, Duration),
-    /// It is known how new the state must be.
+    /// The read index is known, and the read waits for the replica.
     Confirmed,
 }
 
-/// What clients want to know, and what was finished when: how far a state must be that may be so old.
+/// Tracks pending reads, and when each index was observed by a completed operation. The latter gives the
+/// oldest state that a bounded-staleness read may return.
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
     waiting: BTreeMap<RequestId, ClientRead>,
@@ -49,7 +50,7 @@ pub(crate) struct Reads {
 }
 
 impl Reads {
-    /// All up to this entry is finished now.
+    /// Records that completed operations have observed all entries up to `index` by the time `now`.
     pub(super) fn note_finished(&mut self, group: GroupId, now: Duration, index: u64) {
         self.finished.entry(group).or_default().push((now, index));
     }
@@ -60,14 +61,15 @@ impl Reads {
         noted[..before].last().map_or(0, |(_, index)| *index)
     }
 
-    /// A group goes on from what its survivors have: what was finished may be gone.
+    /// Forgets the observed indexes of a group that is being recovered, because the recovery may lose those
+    /// entries.
     pub(crate) fn end_era(&mut self, group: GroupId) {
         self.finished.remove(&group);
     }
 }
 
 impl Simulation {
-    /// A client wants to know a sum.
+    /// Starts a client's read of a random counter at `node`.
     pub(crate) fn ask(&mut self, node: NodeId, group: GroupId) {
         let (key, read) = (self.key(group), self.number());
         let consistency = self.draw_consistency();
@@ -103,7 +105,8 @@ impl Simulation {
         }
     }
 
-    /// A bug: a leader that is new answers from what it has.
+    /// For `Bug::ReadBeforeFirstCommit`: a new leader answers from its current state. Returns whether the bug
+    /// took effect.
     fn reads_early(&mut self, node: NodeId, group: GroupId, read: RequestId) -> bool {
         let bug = self.settings.bug == Some(Bug::ReadBeforeFirstCommit);
         let early = bug && self.local(node, group).is_some_and(|local| local.leads() && !local.established);
@@ -113,7 +116,7 @@ impl Simulation {
         early
     }
 
-    /// The plugin is asked once the state is so new.
+    /// Queries the plugin once the replica has applied `index`.
     fn read_state(&mut self, node: NodeId, group: GroupId, read: RequestId, index: u64) {
         let who = Caller::Client(read);
         self.work(node, group, ApplyInput::Read { index, who, wants_state: true });
@@ -125,7 +128,7 @@ impl Simulation {
         };
         let now = self.clocks(node).monotonic;
         let Some(local) = self.local(node, group) else {
-            // A node says at once that it holds no replica.
+            // A node without a replica refuses the read immediately.
             self.reads.waiting.remove(&read);
             return self.history.refused(read);
         };
@@ -147,25 +150,25 @@ impl Simulation {
         self.turn_read(read, attempt, patience);
     }
 
-    /// A read is so far now, and is looked at again after this time of its node.
+    /// Sets the state of a read's attempt, and arms its timer to fire `after` this time on the node's clock.
     fn turn_read(&mut self, read: RequestId, attempt: Attempt, after: Duration) {
         let Some(waiting) = self.reads.waiting.get_mut(&read) else { return };
         waiting.turn += 1;
         waiting.attempt = attempt;
         let (node, turn) = (waiting.node, waiting.turn);
-        // Never at once: by a clock that is rounded no time might pass.
+        // The delay is never zero, because the node's clock is rounded and might not advance.
         let after = self.node(node).clock.true_time(after) + Duration::from_micros(1);
         self.push(after, Event::ReadDue { node, read, turn });
     }
 
-    /// The time is over that an attempt to read had, or the pause before it.
+    /// Handles the expiry of a read's attempt timeout or retry delay.
     pub(crate) fn read_due(&mut self, read: RequestId, turn: u32) {
         let Some(waiting) = self.reads.waiting.get(&read).filter(|waiting| waiting.turn == turn) else {
             return;
         };
         let (node, life, attempt) = (waiting.node, waiting.life, waiting.attempt);
         if self.history.asked(read).is_none() || self.node(node).life != life {
-            // It was answered, or its node has gone down.
+            // The read has been answered, or its node has crashed.
             self.reads.waiting.remove(&read);
         } else if attempt == Attempt::Paused {
             self.attempt_read(read);
@@ -174,16 +177,16 @@ impl Simulation {
         }
     }
 
-    /// Raft does not answer an attempt to read.
+    /// Handles a read index request that Raft did not fulfill.
     pub(crate) fn read_refused(&mut self, read: RequestId, request: RequestId, unanswered: Unanswered) {
         let attempt = self.reads.waiting.get(&read).map(|waiting| waiting.attempt);
-        // Whoever has asked again listens to that alone.
+        // Only the latest attempt counts.
         if matches!(attempt, Some(Attempt::Asked(last, _)) if last == request) {
             self.read_came(read, ReadCame::Unanswered(unanswered));
         }
     }
 
-    /// An attempt to read has no answer.
+    /// Waits, retries or fails a read after an unsuccessful attempt, as the retry policy decides.
     fn read_came(&mut self, read: RequestId, came: ReadCame) {
         let Some(&ClientRead { node, until, attempt, .. }) = self.reads.waiting.get(&read) else { return };
         let remaining = until.saturating_sub(self.clocks(node).monotonic);
@@ -200,7 +203,7 @@ impl Simulation {
         }
     }
 
-    /// Raft says how new the state must be that answers a read.
+    /// Handles Raft's read index, which the replica must apply before it answers the read.
     pub(crate) fn read_confirmed(&mut self, read: RequestId, request: RequestId, index: u64) {
         let Some(waiting) = self.reads.waiting.get_mut(&read) else { return };
         let (node, group, consistency) = (waiting.node, waiting.group, waiting.consistency);

@@ -16,7 +16,7 @@ const TENANT: &str = "guest";
 
 #[derive(Debug, Default)]
 pub(crate) struct Recreation {
-    /// The names that the next groups get.
+    /// The names of deleted groups, which new groups reuse.
     pub(super) deleted: Vec<GroupName>,
     /// The sessions that were opened in a finalized cluster, by the name of their group.
     sessions: BTreeMap<GroupName, Vec<(GroupId, SessionId)>>,
@@ -32,7 +32,7 @@ impl Simulation {
         }
     }
 
-    /// Sends `group` a ticket of an earlier group with its name.
+    /// Sends `group` a command with a session ticket from an earlier group of the same name.
     pub(super) fn use_old_session(&mut self, group: GroupId) {
         if !self.random.recreation.chance(OLD_TICKETS_PER_MILLE) {
             return;

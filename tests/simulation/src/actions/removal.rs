@@ -1,16 +1,16 @@
-//! An operator removes nodes for good: has their groups go elsewhere, has them vote in the catalog no more, and
-//! then removes them.
+//! Permanently removes nodes, as an operator would: moves a node's replicas elsewhere, takes away its vote in
+//! the catalog, and then removes it.
 
 use crate::{checks::Invariant, cluster::Simulation};
 use quorate_catalog::{CatalogState, Change, Group, MembersEdit, NodeStatus};
 use quorate_types::{GroupId, Level, Member, MemberRole, NodeId, ReplicaId};
 use std::collections::BTreeSet;
 
-/// So many nodes stay, for the groups of three replicas.
+/// The minimum number of nodes that remain, so that groups can have three replicas.
 const NODES_MIN: usize = 3;
 
 impl Simulation {
-    /// The operator takes the next step with the node that is to go, or chooses one.
+    /// Takes the next step in the removal of a node. Picks a node first if no removal is in progress.
     pub(super) fn remove_nodes(&mut self) {
         if !self.plan.removes_nodes || self.disaster.is_some() {
             return;
@@ -46,7 +46,7 @@ impl Simulation {
         });
     }
 
-    /// The first one has the plugins that were uploaded.
+    /// Picks a node to remove. Node 1 is never picked, because it holds the uploaded plugins.
     fn some_spare_node(&mut self, catalog: &CatalogState) -> Option<NodeId> {
         let nodes: Vec<NodeId> = catalog.nodes().map(|node| node.id).filter(|id| id.0 > 1).collect();
         (nodes.len() >= NODES_MIN).then(|| self.random.operators.pick(&nodes)).flatten()
@@ -64,14 +64,14 @@ impl Simulation {
         self.change_catalog(Change::ChangeMembers { name: group.name.clone(), edit });
     }
 
-    /// A node hears that it was removed: it takes no part any more.
+    /// Permanently stops a node that has learned of its removal.
     pub(crate) fn leave_for_good(&mut self, id: NodeId) {
         if self.gone.insert(id) {
             self.crash(id);
         }
     }
 
-    /// Nobody hears a node once he knows that it was removed.
+    /// Checks that a node accepts no message from a peer that it knows to be removed.
     pub(crate) fn check_gone(&mut self, from: NodeId, to: NodeId) {
         if self.known_catalog(to).was_removed(from) {
             let what = format!("node {to} hears node {from}, which was removed");

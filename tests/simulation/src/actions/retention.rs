@@ -12,7 +12,8 @@ use quorate_types::{ConsumerName, GroupId, GroupName, Level, NodeId, SettingsEdi
 const CONSUMERS: [&str; 2] = ["billing", "search"];
 const EVENT_RETENTIONS_MS: [u64; 5] = [0, 300, 2_000, 600_000, 600_000];
 const EVENT_RETENTIONS_BYTES: [u64; 3] = [1 << 10, 4 << 10, 1 << 20];
-/// Few enough that clients repeat keys both before and after they expire.
+/// The number of idempotency keys. It is small, so that clients repeat keys both before and after they
+/// expire.
 const KEYS: u64 = 8;
 
 impl Simulation {

@@ -1,18 +1,18 @@
-//! Disks that finish nothing for a while, and fail nothing either.
+//! Stalls disks, so that writes neither complete nor fail for a while.
 
 use crate::{checks::Invariant, cluster::Simulation, faults::FaultKind};
 use quorate_types::{GroupId, MemberRole, NodeId};
 use std::time::Duration;
 
-/// So many milliseconds a disk stands still amid other faults.
+/// The longest disk stall during the fault phase.
 const STALL_MS_MAX: u64 = 4_000;
-/// So many runs end with a disk that stalls while all else is well.
+/// The share of runs that end with a disk stall in an otherwise healthy cluster.
 const ENDS_STALLED_PER_MILLE: u64 = 300;
-/// What a hand-over may take in election timeouts: it may be tried in vain once.
+/// The time allowed for a leadership transfer, in election timeouts. It includes one failed attempt.
 const HAND_OVER_ELECTIONS: u32 = 8;
 
 impl Simulation {
-    /// Some disk stalls.
+    /// Stalls the disk of a random node.
     pub(super) fn stall_some(&mut self) {
         let id = NodeId(self.random.stalls.between(1, self.plan.nodes));
         let lasts = Duration::from_millis(self.random.stalls.between(50, STALL_MS_MAX));
@@ -26,8 +26,8 @@ impl Simulation {
         self.coverage.disks_stalled += 1;
     }
 
-    /// In many runs a disk stalls when all is well again: others have to lead then what its node has led.
-    /// Whether one did.
+    /// In some runs, stalls a leader's disk after the cluster has healed, and checks that other nodes take
+    /// over its groups. Returns whether a disk was stalled.
     pub(crate) fn end_stalled(&mut self) -> bool {
         if self.settings.without.contains(&FaultKind::Stall)
             || !self.random.stalls.chance(ENDS_STALLED_PER_MILLE)
@@ -39,7 +39,7 @@ impl Simulation {
         let Some(leader) = self.leader_of(group) else { return false };
         let lasts = self.plan.disk_patience() + self.plan.election_timeout() * HAND_OVER_ELECTIONS;
         self.stall(leader, lasts);
-        // Only whoever writes finds out.
+        // A node notices the stall only when it writes.
         self.submit(leader, group);
         let until = self.now + lasts;
         groups.push(GroupId::CATALOG);
@@ -56,7 +56,7 @@ impl Simulation {
         true
     }
 
-    /// Whether a majority has disks that work, and one of it may lead.
+    /// Returns whether the group has a quorum without `leader`, and another voter that is allowed to lead.
     fn others_could_lead(&mut self, leader: NodeId, group: GroupId) -> bool {
         let Some(local) = self.local(leader, group) else { return false };
         let configuration = local.applied().configuration.clone();

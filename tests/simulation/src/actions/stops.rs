@@ -1,5 +1,5 @@
-//! What befalls a node as a whole: a planned stop, before which it hands over what it leads, and too many
-//! instances of plugins.
+//! Injects events that affect a whole node: a graceful shutdown, which first transfers its leaderships, and
+//! running out of capacity for plugin instances.
 
 use crate::{checks::Invariant, cluster::Simulation, events::Event};
 use quorate_consensus::{Configuration, Input, Request};
@@ -7,13 +7,13 @@ use quorate_node::successor_at_stop;
 use quorate_types::{GroupId, NodeId};
 use std::{sync::atomic::Ordering, time::Duration};
 
-/// So many milliseconds a node takes to stop.
+/// The longest time that a graceful shutdown takes.
 const STOP_MS_MAX: u64 = 500;
-/// So many milliseconds a node has no room for further instances.
+/// The longest time for which a node has no capacity for more plugin instances.
 const FULL_MS_MAX: u64 = 1_500;
 
 impl Simulation {
-    /// There is no room for further instances on some node, for a while.
+    /// Temporarily exhausts a random node's capacity for plugin instances.
     pub(super) fn fill_some(&mut self) {
         let id = NodeId(self.random.operators.between(1, self.plan.nodes));
         let (life, after) = (self.node(id).life, self.random.operators.between(10, FULL_MS_MAX));
@@ -28,7 +28,7 @@ impl Simulation {
         }
     }
 
-    /// A node is told to stop, and starts again later.
+    /// Shuts a node down gracefully. The node restarts later.
     pub(crate) fn stop(&mut self, id: NodeId) {
         let reachable = self.reachable(id);
         let Some(running) = self.running(id) else { return };

@@ -12,7 +12,7 @@ use std::{mem, time::Duration};
 const WATCHERS_PER_REPLICA_MAX: usize = 2;
 /// An isolated leader needs one election timeout to wake, and up to two more to step down.
 const ISOLATION_TIMEOUTS_MAX: u32 = STALL_ELECTION_TIMEOUTS + 3;
-/// Allows for groups that wake a few at a time, and for messages that were in flight.
+/// Extra time for groups that wake a few at a time, and for messages that were in flight.
 const ISOLATION_MARGIN: Duration = Duration::from_millis(1_500);
 
 /// The watches on one replica.
@@ -21,7 +21,7 @@ pub(crate) struct Feed {
     recent: RecentEvents,
     watchers: Vec<Watcher>,
     is_stalled: bool,
-    /// For how long the node has heard none of the group's other voters.
+    /// How long the node has been cut off from all other voters of the group.
     isolated: Duration,
 }
 
@@ -29,12 +29,12 @@ pub(crate) struct Feed {
 pub(crate) struct Watcher {
     name: GroupName,
     last: EventId,
-    /// The group, index and ordinal after which it expects every event; none after a reported gap.
+    /// The group, index and ordinal after which the watcher expects every event. `None` after a reported gap.
     expects_after: Option<(GroupId, (u64, u32))>,
 }
 
 impl Simulation {
-    /// A command emits an event, or a watcher connects or disconnects.
+    /// Submits a command that emits an event, or connects or disconnects watchers.
     pub(super) fn use_watch(&mut self, group: GroupId) {
         let Some(name) = self.catalog().group(group).map(|group| group.name.clone()) else { return };
         let holders: Vec<NodeId> = self.holders(group).into_iter().collect();

@@ -23,7 +23,7 @@ type Result<T> = std::result::Result<T, Box<dyn Error>>;
 pub(crate) struct State {
     pub(crate) summary: StateSummary,
     pub(crate) bytes: Bytes,
-    /// The content of `bytes`, which equals the model's.
+    /// The counters in `bytes`, which equal those of the model.
     pub(crate) numbers: Numbers,
     /// Whether the new group inherits the consumers.
     pub(crate) with_consumers: bool,

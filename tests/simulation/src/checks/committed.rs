@@ -1,4 +1,4 @@
-//! Logs: what is on disk, and what is committed.
+//! Checks Raft's log invariants: logs match, and committed or acknowledged entries are never lost.
 
 use super::{Checks, Invariant};
 use crate::trace::fingerprint;
@@ -15,14 +15,15 @@ pub(super) const FIRST: u64 = 2;
 pub(super) struct Committed {
     /// The index after which the log of an imported group begins.
     imported_at: Option<u64>,
-    /// Of every entry that any disk ever had: its content, and the term of the one before.
+    /// For every entry that was ever on a disk: the fingerprint of its content, and the term of the preceding
+    /// entry.
     logs: BTreeMap<LogPoint, (u64, u64)>,
-    /// From the first on: the term and the content.
+    /// The term, fingerprint and body of each committed entry, starting with the first.
     entries: Vec<(u64, u64, EntryBody)>,
-    /// Up to where a replica of a term knew the log to be committed.
+    /// For each term, the highest commit index that a replica in that term has seen.
     known: BTreeMap<u64, u64>,
     time_ms: u64,
-    /// What clients were told is done at a place that nobody knew to be committed then.
+    /// Commands that were acknowledged before any replica saw their entry committed, by index and ordinal.
     promised: BTreeMap<(u64, usize), Bytes>,
 }
 
@@ -45,13 +46,13 @@ impl Committed {
             .is_some_and(|(term, ..)| *term == point.term)
     }
 
-    /// The last entry that a replica of an earlier term knew to be committed.
+    /// Returns the index and term of the last entry that a replica saw committed in a term before `term`.
     pub(super) fn known_before(&self, term: u64) -> Option<(u64, u64)> {
         let index = self.known.range(..term).map(|(_, index)| *index).max()?;
         self.entries.get(self.place(index)?).map(|(term, ..)| (index, *term))
     }
 
-    /// The first committed entry that this log does not have.
+    /// Returns the index of the first committed entry that is missing from the log that `term_at` describes.
     pub(super) fn first_missing(&self, term_at: impl Fn(u64) -> Option<u64>, begins: u64) -> u64 {
         let known = (self.first()..).zip(&self.entries);
         let mut missing =
@@ -59,12 +60,12 @@ impl Committed {
         missing.next().map_or_else(|| self.end(), |(index, _)| index)
     }
 
-    /// Behind the last entry that is committed.
+    /// Returns the index after the last committed entry.
     fn end(&self) -> u64 {
         self.first() + u64::try_from(self.entries.len()).unwrap_or(u64::MAX)
     }
 
-    /// Forgets all from `end` on; how many entries that are.
+    /// Discards the entries from index `end` on, and returns how many were discarded.
     pub(super) fn cut(&mut self, end: u64) -> u64 {
         let lost = self.end().saturating_sub(end);
         self.entries.truncate(self.place(end).unwrap_or(0));
@@ -140,13 +141,13 @@ fn check_kept(
 }
 
 impl Checks {
-    /// Entries are on a disk, behind `before`.
+    /// Checks the log matching property for entries that were written to a disk after the entry `before`.
     pub(crate) fn appended(&mut self, group: GroupId, before: LogPoint, entries: &[LogEntry]) {
         self.check(group, |checks| {
             let mut before = before.term;
             for entry in entries {
                 if EntryBody::is_withheld(&entry.data) {
-                    // Of a witness: where it stands must be the same.
+                    // A witness's entry has no content, so only the preceding term can be compared.
                     if let Some((_, known)) = checks.committed.logs.get(&entry.point())
                         && *known != before
                     {
@@ -168,7 +169,7 @@ impl Checks {
         });
     }
 
-    /// A replica of this term hands these to apply.
+    /// Records and checks the entries that a replica in `term` passes to its applier.
     pub(crate) fn committed(
         &mut self,
         group: GroupId,
@@ -187,7 +188,7 @@ impl Checks {
         });
     }
 
-    /// A client is told that its command is done.
+    /// Checks that a command that was acknowledged to a client is committed at this position, now or later.
     pub(crate) fn acknowledged(&mut self, group: GroupId, (index, ordinal): (u64, u32), command: &Bytes) {
         let ordinal = usize::try_from(ordinal).unwrap_or(usize::MAX);
         self.check(group, |checks| {
@@ -202,7 +203,7 @@ impl Checks {
         });
     }
 
-    /// Everything is over: whatever was promised is there by now, or was lost.
+    /// Checks, at the end of a run, that every acknowledged command has been committed.
     pub(crate) fn check_promises(&mut self) {
         let groups: Vec<GroupId> = self.groups.keys().copied().collect();
         for group in groups {
@@ -216,12 +217,12 @@ impl Checks {
         }
     }
 
-    /// How far a group is committed, as anybody ever knew.
+    /// Returns the highest commit index that any replica of the group has seen.
     pub(crate) fn committed_up_to(&self, group: GroupId) -> u64 {
         self.groups.get(&group).map_or(FIRST, |checks| checks.committed.end()) - 1
     }
 
-    /// The newest configuration that is committed.
+    /// Returns the group's newest committed configuration.
     pub(crate) fn configuration(&self, group: GroupId) -> Option<&quorate_consensus::Configuration> {
         let bodies = self.groups.get(&group)?.committed.entries.iter().rev().map(|(_, _, body)| body);
         let mut configurations = bodies.filter_map(|body| match body {

@@ -9,7 +9,7 @@ use quorate_replica::{
 use quorate_types::{IdempotencyKey, Position};
 use std::{collections::BTreeMap, rc::Rc};
 
-/// The keys that have not expired.
+/// The idempotency keys that have not expired.
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeyModel(BTreeMap<IdempotencyKey, Rc<FirstUse>>);
 

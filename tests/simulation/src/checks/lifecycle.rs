@@ -31,7 +31,8 @@ impl Checks {
 }
 
 impl Simulation {
-    /// Whether [`Self::catalog`] is as new as a linearizable read. It is not while restarted nodes replay their logs.
+    /// Returns whether [`Self::catalog`] is as new as a linearizable read would be. It is not while restarted
+    /// nodes replay their logs.
     pub(crate) fn is_catalog_current(&self) -> bool {
         let mut replicas =
             self.nodes.values().filter_map(|node| node.running.as_ref()?.replicas.get(&GroupId::CATALOG));

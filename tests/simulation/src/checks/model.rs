@@ -1,5 +1,4 @@
-//! What a group's numbers must be: the commands applied once more, by somebody who is not the room that is
-//! tested.
+//! A reference model of a group's counters. It applies the commands independently of the code under test.
 
 use super::{session_model::SessionModel, version_model::VersionModel};
 use crate::{random::mix, trace::fingerprint};
@@ -8,10 +7,10 @@ use quorate_consensus::{Activation, EntryBody, Order};
 use quorate_replica::ports::{AppliedPoint, Call, Outcome};
 use std::collections::BTreeMap;
 
-/// The state of the simulated machine.
+/// The state of the simulated state machine: counters by name.
 pub(crate) type Numbers = BTreeMap<String, i64>;
 
-/// The numbers of one group.
+/// The expected state of one group.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Model {
     numbers: Numbers,
@@ -25,12 +24,12 @@ fn pair_fingerprint(name: &str, number: i64) -> u64 {
     mix(&[fingerprint(name.as_bytes()), number.cast_unsigned()])
 }
 
-/// A number for these numbers by name, whatever their order.
+/// Returns a fingerprint of the counters that does not depend on their order.
 pub(super) fn numbers_fingerprint<'a>(numbers: impl IntoIterator<Item = (&'a str, i64)>) -> u64 {
     numbers.into_iter().fold(0, |sum, (name, number)| sum.wrapping_add(pair_fingerprint(name, number)))
 }
 
-/// The same, as a store machine holds them.
+/// Returns the fingerprint of the counters in a store machine's key-value pairs.
 pub(crate) fn pairs_fingerprint(pairs: &BTreeMap<Bytes, Bytes>) -> Option<u64> {
     let pairs = pairs.iter().map(|(name, number)| {
         let number = std::str::from_utf8(number).ok()?.parse().ok()?;
@@ -39,7 +38,7 @@ pub(crate) fn pairs_fingerprint(pairs: &BTreeMap<Bytes, Bytes>) -> Option<u64> {
     Some(numbers_fingerprint(pairs.collect::<Option<Vec<_>>>()?))
 }
 
-/// The same, as a memory machine saves them.
+/// Returns the fingerprint of the counters in a memory machine's saved state.
 pub(super) fn text_fingerprint(content: &Bytes) -> Option<u64> {
     let lines = std::str::from_utf8(content).ok()?.lines().map(|line| {
         let (name, number) = line.split_once(' ')?;
@@ -49,7 +48,7 @@ pub(super) fn text_fingerprint(content: &Bytes) -> Option<u64> {
 }
 
 impl Model {
-    /// The model of an imported group, which starts without sessions.
+    /// Creates the model of an imported group, which starts without sessions.
     pub(super) fn imported(numbers: &Numbers, version: u32, time_ms: u64) -> Self {
         let mut model = Self { time_ms, ..Self::default() };
         model.version.running = version;
@@ -74,7 +73,8 @@ impl Model {
         }
     }
 
-    /// Applies an entry, and says what is wrong with what came of it.
+    /// Applies an entry to the model. Returns an error if a replica's `calls` or `point` contradict the
+    /// model.
     pub(super) fn apply(
         &mut self,
         body: &EntryBody,
@@ -103,7 +103,8 @@ impl Model {
         for (command, call) in commands.iter().zip(calls) {
             let is_spared = self.sessions.is_spared(command, self.time_ms, call)?;
             if call.outcome == Outcome::Frozen {
-                // Only an order, which is an entry of its own, has the group go on.
+                // Unfreezing takes a separate control entry, so the group must still be frozen after this
+                // entry.
                 if !point.poison.is_frozen() {
                     return Err(format!("{command:?} was refused, and the group is not frozen"));
                 }
@@ -128,7 +129,7 @@ impl Model {
         Ok(())
     }
 
-    /// Each timer that fired, and was not refused by the machine, was counted.
+    /// Increments the `fired-*` counter of each timer whose call succeeded.
     fn timers_fired(&mut self, calls: &[Call]) {
         let replied = calls.iter().filter(|call| matches!(call.outcome, Outcome::Reply(_)));
         for event in replied.flat_map(|call| &call.events) {
@@ -148,7 +149,7 @@ impl Model {
         Ok(())
     }
 
-    /// Applies a command of which the machine was asked.
+    /// Applies a command that reached the plugin, and checks its reply.
     fn command(&mut self, command: &Bytes, time_ms: u64, call: &Call) -> Result<(), String> {
         let text = String::from_utf8_lossy(command);
         let words: Vec<&str> = text.split(' ').collect();

@@ -104,12 +104,13 @@ impl RetentionModel {
 }
 
 impl Checks {
-    /// The model of a group's retained events at `index`; none if it retained none there.
+    /// Returns the model of a group's retained events at `index`, or `None` if the group did not retain
+    /// events then.
     pub(crate) fn stream_at(&self, group: GroupId, index: u64) -> Option<&StreamModel> {
         self.groups.get(&group)?.reference.at(index)?.retention.stream.as_ref()
     }
 
-    /// The highest index that any replica of the group has applied.
+    /// Returns the highest index that any replica of the group has applied.
     pub(crate) fn applied_up_to(&self, group: GroupId) -> u64 {
         self.groups.get(&group).map_or(0, |checks| checks.reference.next_index() - 1)
     }

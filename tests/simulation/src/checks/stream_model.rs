@@ -20,13 +20,13 @@ pub(super) struct EntryId {
     pub(super) index: u64,
 }
 
-/// The model's equivalent of a cursor.
+/// A position in the modeled stream: the model's equivalent of a cursor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
     origin: EntryId,
-    /// The number of events before this place.
+    /// The number of events before this cursor.
     count: usize,
-    /// The entry that emitted the last of them.
+    /// The entry that emitted the last event before this cursor.
     entry: Option<EntryId>,
 }
 
@@ -54,7 +54,7 @@ impl StreamModel {
         Self { origin, first_index, events: Rc::default(), removed: 0, consumers: BTreeMap::new() }
     }
 
-    /// The stream of a group that is imported at `index`.
+    /// Returns the stream of a group that is imported at `index`.
     pub(super) fn imported(self, index: u64, with_consumers: bool) -> Self {
         let consumers = if with_consumers { self.consumers } else { BTreeMap::new() };
         Self { first_index: index, consumers, ..self }
@@ -83,7 +83,7 @@ impl StreamModel {
             (ConsumerChange::Acknowledge(_), None) => {
                 RetentionAnswer::Refused(RetentionRefusal::ConsumerNotFound)
             }
-            // Only watchers know the places of their cursors, so they check which cursors are unknown.
+            // Only watchers can map real cursors to model cursors, so they check which cursors are unknown.
             (ConsumerChange::Acknowledge(_), _) if *outcome == RetentionRefusal::CursorUnknown.into() => {
                 return true;
             }
@@ -165,7 +165,7 @@ impl StreamModel {
         self.resume(self.place(self.events.iter().filter(|event| event.0.index <= index).count()))
     }
 
-    /// Returns `place` if a watcher can continue there without a gap.
+    /// Returns `cursor` if a watcher can continue there without a gap.
     pub(crate) fn resume(&self, place: Place) -> Result<Place, RetentionRefusal> {
         if place.origin == self.origin && place.count < self.removed {
             return Err(RetentionRefusal::EventsGone);
@@ -173,7 +173,7 @@ impl StreamModel {
         if self.place(place.count) == place { Ok(place) } else { Err(RetentionRefusal::CursorUnknown) }
     }
 
-    /// The events after `place`, each with the place that follows it.
+    /// Returns the events after `cursor`, each with the cursor that follows it.
     pub(crate) fn after(&self, place: Place) -> impl Iterator<Item = (&GroupEvent, Place)> {
         self.events.iter().zip(1..).skip(place.count).map(|(event, count)| (&event.1, self.place(count)))
     }

@@ -1,4 +1,5 @@
-//! Which version a group must run, and whether it had to come to another.
+//! A reference model of a group's plugin version and settings, which determines whether an upgrade or a
+//! reconfiguration must succeed.
 
 use crate::machine::{state_version, with_digest};
 use quorate_consensus::Activation;
@@ -6,11 +7,11 @@ use quorate_replica::ports::AppliedPoint;
 use quorate_types::{GroupSettings, MachineKind, SettingsEdit};
 use std::sync::Arc;
 
-/// The version of one group.
+/// The expected plugin version and settings of one group.
 #[derive(Clone, Debug)]
 pub(super) struct VersionModel {
     pub(super) running: u32,
-    /// The last upgrade of which something came.
+    /// The number of the last upgrade or reconfiguration that was applied, successfully or not.
     number: u64,
     /// The settings after the last reconfiguration that succeeded.
     settings: Option<Arc<GroupSettings>>,
@@ -23,7 +24,8 @@ impl Default for VersionModel {
 }
 
 impl VersionModel {
-    /// Checks the outcome of an order to reconfigure. `has`: whether there is a number of this name.
+    /// Checks the outcome of a reconfiguration entry. `has_counter` returns whether the state has a counter
+    /// with the given name.
     pub(super) fn reconfigure(
         &mut self,
         number: u64,
@@ -69,8 +71,8 @@ impl VersionModel {
         Err(format!("the settings are {:?}, and must be {:?}", point.settings, self.settings))
     }
 
-    /// An order to run another version was applied, with this outcome. From which version of the state it was
-    /// migrated, if it was. `has`: whether there is a number of this name.
+    /// Checks the outcome of an activation entry. Returns the previous state version if the state was
+    /// migrated. `has_counter` returns whether the state has a counter with the given name.
     pub(super) fn activate(
         &mut self,
         activation: Activation,

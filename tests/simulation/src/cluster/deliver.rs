@@ -1,4 +1,4 @@
-//! What comes in from other nodes.
+//! Delivers Raft messages and snapshots from other nodes.
 
 use super::Simulation;
 use crate::{
@@ -12,7 +12,7 @@ use quorate_consensus::{Input, RaftMessage, RaftMessageType};
 use quorate_node::{Delivery, HeldReplicas, Receipt, deliver, receive_snapshot};
 use quorate_types::{Admission, GroupId, NodeId, ReplicaId};
 
-/// So often the way back is cut when a snapshot arrives.
+/// The share of snapshot arrivals at which the connection back to the sender is cut.
 const CUT_BEHIND_SNAPSHOT_PER_MILLE: u64 = 200;
 
 impl HeldReplicas for Node {
@@ -35,7 +35,7 @@ impl HeldReplicas for Node {
 }
 
 impl Simulation {
-    /// A message arrives, if its way is open and there is somebody to take it.
+    /// Delivers a message, if the sender can reach the target node and the target accepts it.
     pub(super) fn deliver(&mut self, from: NodeId, message: RaftMessage) {
         let to = NodeId(message.to_node);
         if !self.hears(from, to) {
@@ -68,12 +68,13 @@ impl Simulation {
         }
     }
 
-    /// Whether a replica is on this node's disk, and does not run because it is of no use any more.
+    /// Returns whether the replica is on this node's disk, but does not run because it has failed or is
+    /// damaged.
     pub(crate) fn has_stopped(&self, id: NodeId, group: GroupId, replica: ReplicaId) -> bool {
         self.nodes[&id].has_stopped(group, replica)
     }
 
-    /// A snapshot has been sent whole: it is put on disk, then its message is handed in.
+    /// Handles a fully transferred snapshot: stores it, and then passes its message to Raft.
     pub(super) fn snapshot_arrives(
         &mut self,
         transfer: u64,
@@ -88,7 +89,7 @@ impl Simulation {
         let is_needless = receipt == Receipt::Needless;
         let refuses = is_needless && self.settings.bug == Some(Bug::RefuseNeedlessSnapshot);
         let is_refused = refuses || matches!(receipt, Receipt::Refused(_));
-        // What came last may have come, and the way back be cut just then.
+        // Only the forward direction matters: the last chunk may arrive just as the reverse direction is cut.
         let is_taken = self.hears(from, to) && !is_refused;
         if is_taken && let Some(local) = self.local(to, group) {
             if !is_needless {
@@ -96,14 +97,15 @@ impl Simulation {
             }
             self.tell(to, [Input::Message(message)]);
         }
-        // Now and then the way back is cut just then: neither that it arrived is heard, nor what comes of it.
+        // Occasionally cut the reverse direction now, so that the sender receives neither the acknowledgment
+        // nor Raft's response.
         let cuts = self.faults.has(FaultKind::LostSnapshot)
             && self.random.network.chance(CUT_BEHIND_SNAPSHOT_PER_MILLE);
         if cuts && !is_needless {
             self.network.cut(to, from);
             self.disturbed = self.now;
         }
-        // The answer may be lost, though the snapshot was not.
+        // The acknowledgment may be lost even though the snapshot arrived.
         let heard =
             is_taken && self.hears(to, from) && !self.random.network.chance(self.faults.drop_per_mille);
         if !heard {

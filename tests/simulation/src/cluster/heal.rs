@@ -1,4 +1,5 @@
-//! Faults are over: within a bounded time every group must serve, and all its replicas must be the same.
+//! The healing phase after the faults end. Within a bounded time, every group must serve requests, and its
+//! replicas must converge.
 
 use super::Simulation;
 use crate::{
@@ -10,34 +11,36 @@ use quorate_consensus::{Command, Configuration, Input};
 use quorate_types::{GroupId, MemberRole, NodeId};
 use std::{collections::BTreeMap, time::Duration};
 
-/// So many runs end with every node being alone.
+/// The share of runs whose last fault isolates every node.
 const ENDS_ALONE_PER_MILLE: u64 = 500;
-/// For so long: leaders step down within that.
+/// How long the final isolation lasts. It is long enough for leaders to step down.
 const ALONE: Duration = Duration::from_millis(1_500);
-/// The time a cluster has to heal.
+/// The time within which the cluster must heal.
 const HEAL_MAX: Duration = Duration::from_secs(60);
-/// A timer may be late by as much as an entry takes, and a frozen group has none that fires.
+/// How long a plugin timer may be overdue. Its entry takes time to commit, and a frozen group fires no
+/// timers.
 const TIMER_LATE: Duration = Duration::from_secs(2);
-/// Clocks that drift less stay as right as they are.
+/// The largest drift at which wall clocks are assumed to keep their current accuracy.
 const STEADY_PPM_MAX: u64 = 300;
-/// Wall clocks that agree without doubt, and one that does not.
+/// Wall clocks within `CLOCKS_AGREE_MS` of each other clearly agree. A clock that is off by more than
+/// `CLOCK_WRONG_MS` is clearly wrong.
 const CLOSE_MS: u64 = 300;
 const FAR_MS: u64 = 1_200;
-/// How often it is looked at.
+/// The interval between health checks.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// What has been seen of a group since faults are over.
+/// The progress of one group during the healing phase.
 #[derive(Debug, Default)]
 struct Recovery {
-    /// How often it was asked for something.
+    /// The number of polls that found the group healthy except for unanswered test requests.
     asked: u64,
-    /// How often it was looked at while it had a leader.
+    /// The number of polls that found the group with a leader.
     looks: u64,
 }
 
 impl Simulation {
-    /// In many runs the last that goes wrong is that nobody hears anybody for a while. What a leader has lost
-    /// by that nobody else makes up for any more. Nothing else goes wrong meanwhile.
+    /// In some runs, isolates every node for a while as the last fault. No later fault or leader change can
+    /// then hide what a leader lost when it stepped down. No other fault is injected in the meantime.
     pub(super) fn end_alone(&mut self) {
         if !self.faults.has(FaultKind::Partition) || !self.random.upsets.chance(ENDS_ALONE_PER_MILLE) {
             return;
@@ -96,7 +99,7 @@ impl Simulation {
             .violate(Invariant::Available, format!("{} s after the last fault: {sick}", HEAL_MAX.as_secs()));
     }
 
-    /// What is not yet as it should be.
+    /// Describes a problem that keeps the cluster from being healthy, or returns `None` if it has healed.
     fn sickness(&mut self, groups: &mut BTreeMap<GroupId, Recovery>) -> Option<String> {
         let catalog = self.catalog();
         let mut all: Vec<GroupId> = vec![GroupId::CATALOG];
@@ -122,7 +125,8 @@ impl Simulation {
         self.unfreeze(group);
         self.say_full(group, false);
         self.unblock_stream(leader, group);
-        // First of all: where nobody else may lead, one whose clock is wrong does.
+        // This comes first, because a node with a wrong clock stays the leader if no other voter is allowed
+        // to lead.
         if recovery.looks.is_multiple_of(16) {
             self.let_all_lead(group, leader);
         }
@@ -130,7 +134,8 @@ impl Simulation {
             return Some(why);
         }
         if !group.is_catalog() && recovery.looks.is_multiple_of(16) {
-            // Again, should it be lost: what keeps the machine from being saved keeps others from joining.
+            // Repeat the command in case it is lost. While the plugin cannot save its state, no new replica
+            // can join.
             let request = self.request(leader);
             self.tell(leader, [Input::command(group, request, Command::new("mend"))]);
         }
@@ -176,7 +181,7 @@ impl Simulation {
         if unresolved > 0 {
             return Some(format!("of {unresolved} commands of sessions nobody knows what became of them"));
         }
-        // Served: a command at its leader, and reads at all its members.
+        // The group must serve one command at its leader, and one read at each data replica.
         let done = self.history.done_since_healing(group);
         let members: Vec<NodeId> =
             members.into_iter().filter(|node| self.witness(*node, group).is_none()).collect();
@@ -194,7 +199,7 @@ impl Simulation {
         Some(format!("{done} of {wanted} requests were answered"))
     }
 
-    /// A timer that should have fired long ago.
+    /// Describes a plugin timer that is long overdue, if there is one.
     fn late_timer(&mut self, leader: NodeId, group: GroupId) -> Option<String> {
         let monotonic = self.clocks(leader).monotonic;
         let local = self.local(leader, group)?;
@@ -205,9 +210,9 @@ impl Simulation {
         is_late.then(|| format!("a timer was due at {next_ms}, and {elapsed:?} ago it was {time_ms}"))
     }
 
-    /// A leader whose wall clock is wrong, though another could lead.
+    /// Describes a leader whose wall clock is wrong although another voter could lead, if there is one.
     fn wrong_clock(&mut self, leader: NodeId, group: GroupId) -> Option<String> {
-        // Else they are wrong again before long.
+        // With more drift, correct clocks would soon be wrong again.
         if self.drift_ppm_max > STEADY_PPM_MAX {
             return None;
         }
@@ -223,7 +228,7 @@ impl Simulation {
             Some(configuration) => configuration.members.clone(),
             None => self.catalog().group(group)?.members.clone(),
         };
-        // Of two nodes none can tell who is wrong.
+        // Two voters cannot determine which of their clocks is wrong.
         if members.iter().filter(|member| member.role.votes()).count() < 3 {
             return None;
         }
@@ -236,7 +241,7 @@ impl Simulation {
             .then(|| format!("node {leader} leads, and clocks show {shown:?}"))
     }
 
-    /// The nodes that hold the members of a group.
+    /// Returns the nodes that hold the members of a group.
     pub(crate) fn members_of(&self, group: GroupId) -> Vec<NodeId> {
         let configuration = self.checks.configuration(group);
         let members = configuration.map(|configuration| configuration.members.clone());

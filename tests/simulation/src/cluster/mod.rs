@@ -1,4 +1,4 @@
-//! The whole cluster, on one thread.
+//! The simulation of a whole cluster on one thread: its state and its event loop.
 
 mod deliver;
 mod greetings;
@@ -32,24 +32,25 @@ use std::{
     time::Duration,
 };
 
-/// So long nothing goes wrong but with messages, so that there is something that can.
+/// The time before the first fault, other than message faults. It lets the cluster build up some state to
+/// disrupt.
 const UNDISTURBED: Duration = Duration::from_secs(2);
 
-/// Who has asked raft for something.
+/// The origin of a pending Raft request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Asker {
     node: NodeId,
     life: u64,
-    /// The read of a client that this is an attempt of.
+    /// The client read for which this request is an attempt, if any.
     pub(crate) read: Option<RequestId>,
 }
 
-/// A cluster, what may happen to it, and what must hold.
+/// A simulated cluster, with its event queue, fault settings and invariant checks.
 pub(crate) struct Simulation {
     pub(crate) settings: Settings,
     pub(crate) plan: Plan,
     pub(crate) faults: Faults,
-    /// How much the clocks of this run may drift.
+    /// The maximum clock drift of this run, in parts per million.
     pub(crate) drift_ppm_max: u64,
     pub(crate) now: Duration,
     pub(crate) queue: Queue,
@@ -68,34 +69,35 @@ pub(crate) struct Simulation {
     pub(crate) disconnected: Vec<Watcher>,
     pub(crate) retained_watchers: RetainedWatchers,
     pub(crate) transfers: Transfers,
-    /// Commands of sessions so far.
+    /// The number of session commands so far, which gives each a unique amount.
     pub(crate) amounts: u64,
     pub(crate) trace: Trace,
     pub(crate) coverage: Coverage,
-    /// Faults are over.
+    /// Whether the faults have ended.
     pub(crate) healing: bool,
-    /// Whether the previous release may be put back: the cluster began with it, and no operator has finalized.
+    /// Whether nodes may roll back to the previous release: the cluster started with it, and the upgrade is
+    /// not finalized.
     pub(crate) may_roll_back: bool,
-    /// The last fault, that nobody hears anybody, has begun.
+    /// Whether the last fault, which isolates every node, has begun.
     pub(crate) ends_alone: bool,
     requests: u64,
-    /// What controllers want to hear of.
+    /// The requests of controllers whose results have not been delivered yet.
     pub(crate) asked: BTreeMap<RequestId, Asked>,
     pending: PendingRequests<Asker>,
-    /// Numbers of replicas that no catalog has given out.
+    /// The last replica ID that was allocated without the catalog.
     pub(crate) replicas: u64,
-    /// Operations of each group so far: decides their keys.
+    /// The number of operations on each group so far, which selects the keys that clients use.
     pub(crate) operations: BTreeMap<GroupId, u64>,
     pub(crate) groups_named: u64,
-    /// The group that has lost a majority of its voters, one at a time.
+    /// The group that has lost a majority of its voters. There is at most one at a time.
     pub(crate) disaster: Option<Disaster>,
-    /// Requests of an operator who is wrong to go on without a majority.
+    /// The pending requests to recover a healthy group, all of which must be refused.
     pub(crate) needless: BTreeSet<RequestId>,
-    /// When something last kept nodes from hearing each other.
+    /// The last time at which a fault disrupted the communication between nodes.
     pub(crate) disturbed: Duration,
-    /// The node that an operator is about to remove.
+    /// The node that the operator is removing.
     pub(crate) leaving: Option<NodeId>,
-    /// Nodes that were removed and know it.
+    /// The nodes that have been removed and have learned of it.
     pub(crate) gone: BTreeSet<NodeId>,
 }
 
@@ -172,7 +174,7 @@ impl Simulation {
         simulation
     }
 
-    /// Runs to the end, or to the first thing that may not be.
+    /// Runs the simulation to its end, or to the first violation.
     pub(crate) fn run(mut self) -> Outcome {
         for step in 1..=self.settings.steps {
             self.checks.step = step;
@@ -215,7 +217,7 @@ impl Simulation {
         Outcome { violation, trace_hash, trace, coverage }
     }
 
-    /// The next thing happens. False when nothing ever will.
+    /// Processes the next event. Returns `false` if the queue is empty.
     pub(crate) fn next_event(&mut self) -> bool {
         let Some((at, event)) = self.queue.pop() else { return false };
         self.now = self.now.max(at);
@@ -292,12 +294,13 @@ impl Simulation {
             Event::Ranges(event) => self.handle_range_event(*event),
             Event::Act => self.act(),
             Event::Upset => self.upset(),
-            // Of a life that is over.
+            // The event belongs to an earlier incarnation of its node, or is a fault that came after the
+            // faults ended.
             _ => {}
         }
     }
 
-    /// Something happens after this time.
+    /// Schedules `event` to happen after the delay `after`.
     pub(crate) fn push(&mut self, after: Duration, event: Event) {
         self.queue.push(self.now + after, event);
     }
@@ -314,25 +317,26 @@ impl Simulation {
         self.node(id).running.as_mut()
     }
 
-    /// A number for a request at this node, which must be answered once while it lives.
+    /// Allocates and registers the ID of a request to this node. Unless the node crashes, it must answer the
+    /// request exactly once.
     pub(crate) fn request(&mut self, id: NodeId) -> RequestId {
         self.request_for(id, None)
     }
 
-    /// The same, for a read of a client.
+    /// Like `register_request`, but optionally records the client read for which the request is an attempt.
     pub(crate) fn request_for(&mut self, id: NodeId, read: Option<RequestId>) -> RequestId {
         let (request, life) = (self.number(), self.node(id).life);
         self.pending.begin(request, Asker { node: id, life, read });
         request
     }
 
-    /// A number that no other request has.
+    /// Allocates a unique request ID.
     pub(crate) fn number(&mut self) -> RequestId {
         self.requests += 1;
         RequestId(self.requests)
     }
 
-    /// Raft has done what it was asked for: whoever has asked.
+    /// Completes a request that Raft has fulfilled, and returns its origin.
     pub(crate) fn answered(&mut self, request: RequestId) -> Option<Asker> {
         let asker = self.pending.take(request);
         self.check_answered_once(request, asker.is_some());
@@ -340,7 +344,8 @@ impl Simulation {
         asker
     }
 
-    /// Raft has not: whoever has asked, and what they may take for certain.
+    /// Completes a request that Raft has refused. Returns its origin, and whether it certainly failed or has
+    /// an unknown outcome.
     pub(crate) fn unanswered(&mut self, request: RequestId, refusal: Refusal) -> Option<(Asker, Unanswered)> {
         let ended = self.pending.end(request, Came::Refused(refusal));
         self.check_answered_once(request, ended.is_some());
@@ -354,12 +359,12 @@ impl Simulation {
         }
     }
 
-    /// Whether this request waits for an answer.
+    /// Returns whether the request is still waiting for an answer from a running node.
     pub(crate) fn waits(&self, request: RequestId) -> bool {
         self.pending.get(request).is_some_and(|asker| self.lives(asker.node, asker.life))
     }
 
-    /// Who leads a group, as far as anybody can tell.
+    /// Returns the node whose replica leads the group in the highest term.
     pub(crate) fn leader_of(&self, group: GroupId) -> Option<NodeId> {
         let local = |node: &Node| {
             node.running.as_ref()?.replicas.get(&group).map(|local| (local.leads(), local.term))
@@ -368,7 +373,7 @@ impl Simulation {
         self.nodes.values().filter_map(leads).max().map(|(_, id)| id)
     }
 
-    /// The catalog, as the node knows it that knows most.
+    /// Returns the newest catalog that any running node has.
     pub(crate) fn catalog(&self) -> Arc<CatalogState> {
         let running = self.nodes.values().filter_map(|node| node.running.as_ref());
         let known = running.filter_map(|running| {
@@ -379,7 +384,7 @@ impl Simulation {
         newest.map(|(_, running)| running.catalog.state()).unwrap_or_default()
     }
 
-    /// The nodes on which a replica of this group runs.
+    /// Returns the nodes on which a replica of the group runs.
     pub(crate) fn holders(&self, group: GroupId) -> BTreeSet<NodeId> {
         let holds =
             |node: &&Node| node.running.as_ref().is_some_and(|running| running.replicas.contains_key(&group));

@@ -1,5 +1,4 @@
-//! Replicas created, opened and removed, and plugins fetched and compiled, because a node's controller says
-//! so.
+//! Executes a controller's effects that create, open and remove replicas, and that fetch and compile plugins.
 
 use crate::{
     checks::Invariant, cluster::Simulation, disk::lock, events::Event, network::delay, node::ApplyInput,
@@ -14,19 +13,20 @@ use quorate_replica::{ReplicaFault, ports::HostFault};
 use quorate_types::{CodeId, GroupId, NodeId, PluginDigest, ReplicaId};
 use std::time::Duration;
 
-/// Within so many microseconds a plugin is compiled.
+/// The longest time that compiling a plugin takes.
 const COMPILE_US_MAX: u64 = 1_500_000;
 
-/// What is done about a replica on a node's disk.
+/// An operation on a replica on a node's disk.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum HostWork {
     Create,
-    /// With this plugin; none: it is a witness, or was made without the catalog.
+    /// Opens the replica with this plugin. `None` for a witness, or for a replica that was created without
+    /// the catalog.
     Open(Option<CodeId>),
 }
 
 impl Simulation {
-    /// The node looks at everything, and will again in a while.
+    /// Runs a node's periodic reconciliation pass, and schedules the next.
     pub(crate) fn look(&mut self, id: NodeId) {
         self.end_late_refresh(id);
         self.learn_cluster(id);
@@ -42,7 +42,7 @@ impl Simulation {
         }
     }
 
-    /// Replicas that raft alone was asked for are opened although the catalog does not know them.
+    /// Opens the replicas that were added directly through Raft, and that are therefore not in the catalog.
     fn open_unknown(&mut self, id: NodeId) {
         let catalog = self.known_catalog(id);
         for (group, replica) in self.node(id).disk.replicas() {
@@ -58,7 +58,8 @@ impl Simulation {
         }
     }
 
-    /// Does something about a replica in a while, unless something is being done about its group.
+    /// Schedules an operation on a replica. The operation fails if another operation on its group is in
+    /// progress.
     pub(crate) fn host(&mut self, id: NodeId, group: Group, replica: ReplicaId, work: HostWork) {
         let after = delay(&mut self.random.disk, self.faults.disk_delay_us_max * 2);
         let life = self.node(id).life;
@@ -80,7 +81,7 @@ impl Simulation {
         }
     }
 
-    /// The replica is made, or opened.
+    /// Creates or opens the replica, and reports the result to the controller.
     pub(crate) fn hosted(&mut self, id: NodeId, group: &Group, replica: ReplicaId, work: HostWork) {
         if let Some(running) = self.running(id) {
             running.busy.remove(&group.id);
@@ -91,7 +92,8 @@ impl Simulation {
                 ControlInput::Created { group: group.id, created }
             }
             HostWork::Open(plugin) => match self.open_replica(id, group, plugin) {
-                // Of a replica that the catalog does not know the controller has no plugin to name.
+                // The controller does not manage a replica that is not in the catalog, so retry here with the
+                // plugin that its state needs.
                 Err(NotOpened::Lacks(plugin)) if group.replica_on(id) != Some(replica) => {
                     return self.host(id, group.clone(), replica, HostWork::Open(Some(plugin)));
                 }
@@ -121,10 +123,10 @@ impl Simulation {
         self.open_group(id, group, code)
     }
 
-    /// Removes a replica for ever: out of raft, off the log's disk with a tombstone, then all else it had.
-    /// Whether that has begun: it does not while something else is being done about its group.
+    /// Starts to remove a replica permanently: closes it in Raft, replaces its log with a tombstone, and then
+    /// deletes its other data. Returns `false` if another operation on its group is in progress.
     pub(crate) fn retire(&mut self, id: NodeId, group: GroupId, replica: ReplicaId) -> bool {
-        // Of a damaged one the node may not know the number.
+        // The node may not know the ID of a damaged replica.
         let replica = self.node(id).disk.damaged().get(&group).copied().unwrap_or(replica);
         let Some(running) = self.running(id) else { return false };
         if !running.busy.insert(group) {
@@ -139,7 +141,7 @@ impl Simulation {
         true
     }
 
-    /// Nothing is left of a replica on the disk of this node.
+    /// Finishes the removal of a replica whose log has been deleted, and notifies the controller.
     pub(crate) fn retired(&mut self, id: NodeId, group: GroupId) {
         self.coverage.states_replaced += u64::from(self.nodes[&id].disk.has_lost_state(group));
         self.node(id).disk.remove_folder(group);
@@ -155,7 +157,7 @@ impl Simulation {
         self.push(after, Event::Fetched { node: id, life, plugin, from });
     }
 
-    /// The bytes of a plugin have come, if anybody who was asked has them and can be reached.
+    /// Completes a plugin fetch, which succeeds if a reachable node in `from` has the plugin.
     pub(crate) fn fetched(&mut self, id: NodeId, plugin: PluginDigest, from: &[NodeId]) {
         let reachable = self.reachable(id);
         let has_it = |node: &NodeId| reachable.contains(node) && self.nodes[node].plugins.contains(&plugin);
@@ -179,7 +181,7 @@ impl Simulation {
         self.push(after, Event::Compiled { node: id, life, plugin });
     }
 
-    /// The engine has taken a plugin, or now and then not.
+    /// Completes a compilation, which occasionally fails.
     pub(crate) fn compiled(&mut self, id: NodeId, plugin: CodeId) {
         let fails = !self.healing && self.random.versions.chance(30);
         let compiled = if fails && self.random.versions.chance(500) {
@@ -205,7 +207,7 @@ impl Simulation {
         }
     }
 
-    /// A plugin is held no longer, but by the replicas that run it.
+    /// Drops a compiled plugin, unless a replica on the node still runs it.
     pub(super) fn release_plugin(&mut self, id: NodeId, plugin: CodeId) {
         let Some(running) = self.running(id) else { return };
         if !running.replicas.values().any(|local| local.replica().code() == plugin) {

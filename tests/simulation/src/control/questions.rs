@@ -1,4 +1,5 @@
-//! What a controller asks the catalog and raft, and how it hears what came of that: soon, late, or never.
+//! Tracks a controller's requests to the catalog and to Raft, and delivers their results after a delay or a
+//! timeout.
 
 use crate::{cluster::Simulation, events::Event, network::delay};
 use quorate_catalog::{CatalogCommand, Change};
@@ -7,24 +8,25 @@ use quorate_node::control::{ChangeId, ControlInput};
 use quorate_types::{GroupId, NodeId};
 use std::time::Duration;
 
-/// Whoever was not answered by then takes it for refused.
+/// The time after which an unanswered request counts as refused.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// What a node asks the leader of the catalog before it acts on what it knows of it: that may be old.
+/// A pending linearizable read of the catalog. A node makes one before it acts on its local copy, which may
+/// be stale.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Refresh {
     request: RequestId,
     asked: Duration,
 }
 
-/// What a controller has asked for.
+/// The kind of a controller's request.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Question {
     Change(ChangeId),
     Members { group: GroupId, number: u64 },
 }
 
-/// A question that is not answered yet.
+/// A controller's request whose result has not been delivered yet.
 #[derive(Debug)]
 pub(crate) struct Asked {
     node: NodeId,
@@ -34,12 +36,12 @@ pub(crate) struct Asked {
 }
 
 impl Simulation {
-    /// Has the leader of the catalog change it, if there is one.
+    /// Proposes a change to the catalog's leader, if there is one.
     pub(crate) fn change_catalog(&mut self, change: Change) {
         self.propose_to_catalog(change);
     }
 
-    /// The same, with the request by which the leader is asked.
+    /// Like `change_catalog`, but returns the request ID, or `None` if the catalog has no leader.
     pub(crate) fn propose_to_catalog(&mut self, change: Change) -> Option<RequestId> {
         let leader = self.leader_of(GroupId::CATALOG)?;
         let command = CatalogCommand { actor: "simulation".into(), change, requester: None }.encode();
@@ -48,7 +50,7 @@ impl Simulation {
         Some(request)
     }
 
-    /// Asks how the catalog is now.
+    /// Starts a linearizable read of the catalog, unless one is already in flight.
     pub(crate) fn refresh(&mut self, id: NodeId) {
         let asked = self.now;
         if self.running(id).is_none_or(|running| running.refresh.is_some()) {
@@ -62,13 +64,13 @@ impl Simulation {
         self.tell(id, [Input::request(group, request, Request::Read(mode))]);
     }
 
-    /// Whether this is what a node asks the catalog.
+    /// Returns whether `request` is the node's pending read of the catalog.
     pub(crate) fn is_refresh(&mut self, id: NodeId, request: RequestId) -> bool {
         let refresh = self.running(id).and_then(|running| running.refresh);
         refresh.is_some_and(|refresh| refresh.request == request)
     }
 
-    /// The node knows the catalog as it was when that was asked: everything that is due is done.
+    /// Runs the controller after the node's catalog has caught up with the read index.
     pub(crate) fn refreshed(&mut self, id: NodeId) {
         if let Some(running) = self.running(id) {
             running.refresh = None;
@@ -76,7 +78,7 @@ impl Simulation {
         self.run_controller(id, true);
     }
 
-    /// A node that nobody has told how the catalog is gives up on it for now.
+    /// Fails the node's read of the catalog if it has timed out.
     pub(crate) fn end_late_refresh(&mut self, id: NodeId) {
         let now = self.now;
         let refresh = self.running(id).and_then(|running| running.refresh);
@@ -92,7 +94,7 @@ impl Simulation {
         self.tell_controller(id, ControlInput::NotRefreshed);
     }
 
-    /// A controller wants to hear what came of a request. None: there was nobody to ask.
+    /// Registers a controller's request, and arms its timeout. `request` is `None` if it could not be sent.
     pub(super) fn expect_answer(&mut self, id: NodeId, request: Option<RequestId>, question: Question) {
         let request = request.unwrap_or_else(|| self.request(id));
         let life = self.node(id).life;
@@ -100,7 +102,7 @@ impl Simulation {
         self.push(PATIENCE, Event::Answer { node: id, request });
     }
 
-    /// A request is over, done or not. If a controller has asked for it, that hears so in a moment.
+    /// Records whether a request succeeded. If a controller sent it, schedules the delivery of the result.
     pub(crate) fn question_over(&mut self, request: RequestId, is_done: bool) {
         if let Some(asked) = self.asked.get_mut(&request) {
             asked.is_done = is_done;
@@ -110,14 +112,14 @@ impl Simulation {
         }
     }
 
-    /// A request was refused: perhaps the one that asks the catalog.
+    /// Fails the node's read of the catalog, if that is the request that Raft has refused.
     pub(crate) fn refresh_refused(&mut self, id: NodeId, request: RequestId) {
         if self.is_refresh(id, request) {
             self.refresh_failed(id);
         }
     }
 
-    /// A controller hears what came of its request, unless it has heard before.
+    /// Delivers the result of a request to its controller, unless it has already been delivered.
     pub(crate) fn answer_question(&mut self, request: RequestId) {
         let Some(Asked { node, life, question, is_done }) = self.asked.remove(&request) else { return };
         if self.node(node).life != life {

@@ -1,4 +1,4 @@
-//! One replica's log on disk.
+//! Simulates one replica's Raft log on disk.
 
 use super::{SharedLog, lock};
 use crate::planted::Bug;
@@ -15,10 +15,11 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
 };
 
-/// So many of the newest entries a replica that starts is handed; it fetches the others.
+/// The number of newest entries that Raft receives when a replica starts. Raft fetches the older entries on
+/// demand.
 const ENTRIES_ON_START_MAX: usize = 4;
 
-/// What is on disk of one replica's log.
+/// The durable part of one replica's Raft log.
 #[derive(Debug)]
 pub(crate) struct GroupLog {
     pub(crate) replica: ReplicaId,
@@ -45,7 +46,7 @@ impl GroupLog {
         self.entries.values().next_back().map_or(self.truncated, LogEntry::point)
     }
 
-    /// Writes; says what is wrong with what was to be written.
+    /// Applies a write to the log. Returns an error if the write is inconsistent with the existing log.
     pub(crate) fn write(&mut self, persist: Persist) -> Result<(), String> {
         if let Some(restored) = persist.restored {
             if restored.truncated.index < self.truncated.index {
@@ -112,7 +113,7 @@ impl GroupLog {
         entries
     }
 
-    /// What raft is to take up. `applied` is how far the state on disk has come.
+    /// Returns the state from which Raft starts. `applied` is the index that the state on disk has reached.
     pub(crate) fn load(&mut self, group: GroupId, applied: u64, bug: Option<Bug>) -> RaftState {
         if bug == Some(Bug::TruncatePastCommit) {
             let commit = self.hard_state.commit.max(applied);
@@ -148,7 +149,7 @@ impl GroupLog {
     }
 }
 
-/// The entry, with a joint configuration taken for the one it leads to.
+/// Returns the entry with any joint configuration replaced by its target configuration.
 fn without_outgoing(entry: &LogEntry) -> LogEntry {
     match EntryBody::decode(&entry.data) {
         Ok(EntryBody::Configuration(mut configuration)) => {
@@ -159,7 +160,7 @@ fn without_outgoing(entry: &LogEntry) -> LogEntry {
     }
 }
 
-/// The committed part of a log, read back.
+/// Reads the committed entries of a log on behalf of a replica.
 #[derive(Debug)]
 pub(crate) struct LogHistory {
     log: SharedLog,
@@ -172,7 +173,7 @@ impl LogHistory {
         Self { log, committed }
     }
 
-    /// Entries up to here are committed.
+    /// Advances the commit index to `index`.
     pub(crate) fn committed(&self, index: u64) {
         self.committed.fetch_max(index, Ordering::Relaxed);
     }

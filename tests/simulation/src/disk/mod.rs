@@ -1,13 +1,13 @@
-//! A node's disk: what is on it survives a crash, and what is on its way to it does not.
+//! Simulates a node's disk. Synced data survives a crash, and writes in flight do not.
 //!
-//! A power cut also tears what was not synced: pages are missing, old or half written. What that means here is
-//! what `host/storage` makes of it when a node starts:
+//! A power failure also tears unsynced data: pages may be missing, outdated or half written. The simulator
+//! models what `host/storage` recovers from such data when a node starts:
 //!
-//! | | synced | torn |
+//! | Data | Synced | If torn |
 //! | --- | --- | --- |
-//! | logs, hard states, plugins | each write, before the next begins | the last write is cut off as a whole |
-//! | states | now and then, and before a log is cut without a snapshot | a state ends before the first commit that is not whole |
-//! | snapshots, the cluster's id | before they get their names | what has no name yet is removed |
+//! | Logs, hard states, plugins | After each write, before the next begins | The last write is truncated as a whole |
+//! | States | Periodically, and before a log is compacted without a snapshot | The state ends before the first incomplete commit |
+//! | Snapshots, the cluster ID | Before the file gets its final name | Temporary files are removed |
 
 mod group_log;
 mod log_queue;
@@ -32,15 +32,16 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-/// A log that its replica's history reads as well.
+/// A log that the disk shares with its replica's `LogHistory`.
 pub(crate) type SharedLog = Arc<Mutex<GroupLog>>;
 
-/// Nothing that panics runs while a log is locked, and all is on one thread.
+/// Locks a mutex, ignoring poisoning. The simulation runs on one thread, and nothing panics while it holds a
+/// log's lock.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// What a replica has beside its log.
+/// A replica's data other than its log: its state and its snapshots.
 #[derive(Debug)]
 pub(crate) struct Folder {
     replica: ReplicaId,
@@ -50,7 +51,7 @@ pub(crate) struct Folder {
     pub(crate) snapshots: SnapshotIndex,
 }
 
-/// What a replica has on disk, as long as it runs.
+/// The handles through which a running replica accesses its data on disk.
 pub(crate) struct ReplicaStores {
     pub(crate) state: State,
     pub(crate) snapshots: SnapshotIndex,
@@ -75,13 +76,13 @@ impl ReplicaDisk for ReplicaStores {
     }
 }
 
-/// A node's disk.
+/// A node's simulated disk, with the logs, states and snapshots of its replicas.
 #[derive(Debug, Default)]
 pub(crate) struct Disk {
     logs: BTreeMap<GroupId, SharedLog>,
-    /// Replicas whose logs cannot be read any more, nor anything else that they had.
+    /// The replicas whose log and other data have become unreadable.
     damaged: BTreeMap<GroupId, ReplicaId>,
-    /// Replicas that were removed, and may never be made again.
+    /// The replicas that were removed, and must never be created again.
     tombstones: BTreeSet<(GroupId, ReplicaId)>,
     folders: BTreeMap<GroupId, Folder>,
     snapshots_kept: usize,
@@ -93,13 +94,13 @@ impl Disk {
         Self { snapshots_kept, bug, ..Self::default() }
     }
 
-    /// The replicas whose logs it holds.
+    /// Returns the replicas on this disk, including damaged replicas.
     pub(crate) fn replicas(&self) -> BTreeMap<GroupId, ReplicaId> {
         let whole = self.logs.iter().map(|(group, log)| (*group, lock(log).replica));
         whole.chain(self.damaged.iter().map(|(group, replica)| (*group, *replica))).collect()
     }
 
-    /// Whether this very replica is on it.
+    /// Returns whether exactly this replica is on the disk, intact or damaged.
     pub(crate) fn holds(&self, group: GroupId, replica: ReplicaId) -> bool {
         let whole = self.logs.get(&group).map(|log| lock(log).replica);
         whole.or_else(|| self.damaged.get(&group).copied()) == Some(replica)
@@ -109,7 +110,8 @@ impl Disk {
         self.logs.get(&group)
     }
 
-    /// Makes a replica, as a log writer would: at once and for good. Whether that was possible.
+    /// Creates a replica's log, immediately and durably. Returns `false` if the group already has a replica
+    /// here, or if this replica has a tombstone.
     pub(crate) fn create(&mut self, start: &RaftState) -> bool {
         let removed = self.tombstones.contains(&(start.group, start.replica));
         let is_held = self.logs.contains_key(&start.group) || self.damaged.contains_key(&start.group);
@@ -120,7 +122,8 @@ impl Disk {
         true
     }
 
-    /// The folder of a replica. What another replica of its group left there is not its own.
+    /// Returns the directory of a replica, and creates it if necessary. Discards any state that another
+    /// replica of the group left there.
     pub(crate) fn folder(&mut self, group: GroupId, replica: ReplicaId) -> &Folder {
         let (kept, bug) = (self.snapshots_kept, self.bug);
         let new = || Folder {
@@ -138,7 +141,7 @@ impl Disk {
         folder
     }
 
-    /// The log of the replica that is here, as it is read when that is opened, and what else the replica has.
+    /// Loads the Raft state and the stores of the group's replica, in order to open it.
     pub(crate) fn load(&mut self, group: GroupId) -> Option<(RaftState, ReplicaStores)> {
         let (bug, log) = (self.bug, self.logs.get(&group)?.clone());
         let replica = lock(&log).replica;
@@ -151,7 +154,7 @@ impl Disk {
         Some((raft_state, ReplicaStores { state, snapshots, history }))
     }
 
-    /// Removes the log of a replica, with a tombstone.
+    /// Removes a replica's log, and leaves a tombstone so that the replica is never created again.
     pub(crate) fn remove_log(&mut self, group: GroupId, replica: ReplicaId) {
         if self.logs.get(&group).is_some_and(|log| lock(log).replica == replica) {
             self.logs.remove(&group);
@@ -162,20 +165,20 @@ impl Disk {
         self.tombstones.insert((group, replica));
     }
 
-    /// What a replica has becomes unreadable, while its node is down; but for its number.
-    /// One that was to be made here never is.
+    /// Makes all of a replica's data except its ID unreadable, while its node is down. If the replica has not
+    /// been created yet, it never will be.
     pub(crate) fn damage(&mut self, group: GroupId, replica: ReplicaId) {
         self.logs.remove(&group);
         self.folders.remove(&group);
         self.damaged.insert(group, replica);
     }
 
-    /// The index after which a group's log starts.
+    /// Returns the index after which a group's log starts.
     pub(crate) fn log_start(&self, group: GroupId) -> Option<u64> {
         self.logs.get(&group).map(|log| lock(log).truncated.index)
     }
 
-    /// The index of the newest snapshot from which the log on disk continues.
+    /// Returns the index of the newest snapshot from which the log on disk continues.
     pub(crate) fn usable_snapshot(&self, group: GroupId) -> Option<u64> {
         let log = lock(self.logs.get(&group)?);
         self.folders.get(&group)?.snapshots.newest_where(|point| {
@@ -184,12 +187,12 @@ impl Disk {
         })
     }
 
-    /// Whether the snapshots and the log hold everything that the state holds.
+    /// Returns whether the snapshots and the log hold everything that the state holds.
     pub(crate) fn can_rebuild_state(&self, group: GroupId) -> bool {
         self.log_start(group) <= Some(RaftState::BOOTSTRAP.index) || self.usable_snapshot(group).is_some()
     }
 
-    /// Empties a state while its node is down, as setting a damaged database aside does.
+    /// Empties a state while its node is down, as quarantining a damaged database does.
     pub(crate) fn damage_state(&mut self, group: GroupId) {
         let is_lost = !self.can_rebuild_state(group);
         if let Some(folder) = self.folders.get_mut(&group) {
@@ -197,39 +200,39 @@ impl Disk {
         }
     }
 
-    /// Whether only another replica can restore a group's state here.
+    /// Returns whether the group's state on this disk can be restored only from another replica.
     pub(crate) fn has_lost_state(&self, group: GroupId) -> bool {
         self.folders.get(&group).is_some_and(|folder| folder.is_state_lost)
     }
 
-    /// Whether the disk had this replica, and lost or removed it.
+    /// Returns whether the disk had this replica, and lost or removed it.
     pub(crate) fn has_lost(&self, group: GroupId, replica: ReplicaId) -> bool {
         self.damaged.get(&group) == Some(&replica) || self.tombstones.contains(&(group, replica))
     }
 
-    /// The replicas that cannot be used.
+    /// Returns the replicas whose data is unreadable.
     pub(crate) fn damaged(&self) -> &BTreeMap<GroupId, ReplicaId> {
         &self.damaged
     }
 
-    /// Removes what a replica had beside its log.
+    /// Removes a replica's state and snapshots.
     pub(crate) fn remove_folder(&mut self, group: GroupId) {
         self.folders.remove(&group);
     }
 
-    /// A group of whose replica here more is left than its log.
+    /// Returns a group that has a directory but no log on this disk, if there is one.
     pub(crate) fn stray(&self) -> Option<GroupId> {
         self.folders.keys().find(|group| !self.logs.contains_key(group)).copied()
     }
 
-    /// What a node does about its disk when it starts: what belongs to no log is removed.
+    /// Removes the directories that have no log, as a node does at startup.
     pub(crate) fn remove_strays(&mut self) {
         let logs = &self.logs;
         self.folders.retain(|group, _| logs.contains_key(group));
     }
 
-    /// The power fails: states lose what was not flushed, or, with a number that decides, a part of it. Gives
-    /// how many of them end at a torn commit.
+    /// Simulates a power failure. States lose all unflushed commits or, with a `tear_seed`, a random suffix
+    /// of them. Returns the number of states that end at a torn commit.
     pub(crate) fn crash(&mut self, tears: Option<u64>) -> u64 {
         let mut random = tears.map(|seed| Random::new(seed, Stream::Tears));
         let mut torn = 0;

@@ -1,4 +1,5 @@
-//! A store machine's state: of the commits since the last flush a crash takes the last, however many.
+//! Simulates a store machine's state database. A crash loses an arbitrary suffix of the commits since the
+//! last flush.
 
 use super::lock;
 use crate::{planted::Bug, random::Random};
@@ -16,10 +17,10 @@ use std::{
     },
 };
 
-/// Points that a bug may go back to.
+/// The number of recent applied points to which `Bug::ApplyTwice` can fall back.
 const POINTS_KEPT: usize = 4;
 
-/// The state of one replica.
+/// The state database of one replica.
 #[derive(Clone, Debug)]
 pub(crate) struct State {
     store: MemoryStore,
@@ -30,9 +31,10 @@ pub(crate) struct State {
     buffered: Arc<Mutex<Option<usize>>>,
     /// The applied index that any crash preserves.
     durable_index: Arc<AtomicU64>,
-    /// The latest points, and the one that a bug has put in the place of the last.
+    /// For `Bug::ApplyTwice`: the recent applied points, and the outdated point that replaces the newest
+    /// after a crash.
     points: Arc<Mutex<(VecDeque<AppliedPoint>, Option<AppliedPoint>)>>,
-    /// The next commit fails, and so do all after it until the node is started again.
+    /// Whether all commits fail until the node restarts.
     fails: Arc<AtomicBool>,
 }
 
@@ -91,8 +93,8 @@ impl State {
         self.store.pairs()
     }
 
-    /// A number is another than it should be, durably, and nothing says so. Whether there is a state to be
-    /// made wrong.
+    /// Silently adds `delta` to the stored counter `name`. Returns `false` if there is no state to corrupt
+    /// yet.
     pub(crate) fn corrupt(&self, name: &'static str, wrong_by: i64, point: &AppliedPoint) -> bool {
         let name = Bytes::from_static(name.as_bytes());
         let number =
@@ -104,7 +106,7 @@ impl State {
         is_there && self.write(changes, point).is_ok()
     }
 
-    /// The disk fails from now on.
+    /// Makes all commits fail from now on.
     pub(crate) fn fail_next(&self) {
         self.fails.store(true, Ordering::Relaxed);
     }
@@ -113,14 +115,15 @@ impl State {
         self.fails.load(Ordering::Relaxed)
     }
 
-    /// The power fails. Without `tears` all commits since the last flush are gone. With it they are there, but
-    /// for at most one that lacks a page, and the state ends before that one: so does the real database, whose
-    /// commits build on each other. Gives whether whole commits behind it were left out.
+    /// Simulates a power failure. Without `tears`, all commits since the last flush are lost. With `tears`,
+    /// at most one random commit is torn, and the state ends before it. The real database behaves in the same
+    /// way, because its commits build on each other. Returns whether intact commits after the torn commit
+    /// were discarded.
     pub(crate) fn crash(&self, tears: Option<&mut Random>) -> bool {
         self.fails.store(false, Ordering::Relaxed);
         let buffered = lock(&self.buffered).take().unwrap_or(0);
         if self.bug == Some(Bug::ApplyTwice) {
-            // The changes were written, and the point that says so was not.
+            // The changes were written, but their applied point was not.
             self.flush();
             let mut points = lock(&self.points);
             points.1 = points.0.pop_front();
@@ -132,12 +135,12 @@ impl State {
         self.store.crash();
         let Some(random) = tears else { return false };
         let commits = unflushed.len() as u64;
-        // Behind the last: none is torn.
+        // `torn == commits` means that no commit is torn.
         let torn = random.below(commits + 1);
         let skips = self.bug == Some(Bug::SkipTornCommit);
         for (place, (changes, point)) in (0..).zip(unflushed) {
             if place < torn || (place > torn && skips) {
-                // A store in memory takes whatever it has taken before.
+                // The in-memory store cannot refuse a commit that it has accepted before.
                 let _ = self.write(changes, &point);
             }
         }
@@ -145,13 +148,14 @@ impl State {
         torn + 1 < commits
     }
 
-    /// A crash in the middle of a load: neither the old state is there nor the new one.
+    /// Simulates a crash while a snapshot is being loaded, which leaves neither the old state nor the new
+    /// state.
     pub(crate) fn crash_while_loading(&self) {
         self.forget_commits();
         drop(self.store.begin_load());
     }
 
-    /// Another state takes the place of this one.
+    /// Forgets all commits, because another state replaces this state.
     fn forget_commits(&self) {
         self.write_buffer();
         lock(&self.unflushed).clear();
@@ -238,7 +242,7 @@ mod tests {
     use quorate_replica::Configuration;
     use std::collections::BTreeSet;
 
-    /// The commits that a crash leaves of four, of which the first was flushed.
+    /// Makes four commits, flushes only the first, and crashes. Returns the commits that survive.
     fn left(tears: Option<u64>, bug: Option<Bug>) -> Vec<u8> {
         let state = State::new(bug);
         for number in 0..4_u8 {

@@ -1,4 +1,4 @@
-//! What clients asked and saw.
+//! Records the operations of clients and their results, for the linearizability check.
 
 mod linearizable;
 
@@ -10,31 +10,32 @@ use quorate_consensus::RequestId;
 use quorate_types::{GroupId, NodeId};
 use std::collections::BTreeMap;
 
-/// A request that a client waits for.
+/// A client request that has not been answered yet.
 #[derive(Clone, Debug)]
 pub(crate) struct Asked {
     pub(crate) group: GroupId,
     pub(crate) node: NodeId,
     pub(crate) key: u64,
-    /// Where its operation stands among those of its key. None: it may see an old state, which is part of no
-    /// history.
+    /// The index of the operation in its key's history. `None` for a bounded-staleness read, which is not
+    /// part of any history.
     place: Option<usize>,
     pub(crate) is_read: bool,
     pub(crate) command: Bytes,
-    /// All up to here was finished when it was asked.
+    /// The highest index that completed operations had observed when the request was sent.
     pub(crate) floor: u64,
-    /// Its group has been recovered since: what comes of it now is of another history.
+    /// Whether the group has been recovered since the request was sent, so that its result belongs to a
+    /// different history.
     late: bool,
 }
 
 impl Asked {
-    /// Whether an old state may answer it.
+    /// Returns whether this is a bounded-staleness read.
     pub(crate) fn is_stale(&self) -> bool {
         self.place.is_none()
     }
 }
 
-/// Where an operation stands.
+/// Identifies an operation in the history of a key.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OperationId {
     group: GroupId,
@@ -42,28 +43,28 @@ pub(crate) struct OperationId {
     place: usize,
 }
 
-/// What all clients did.
+/// The operations of all clients, by group and key.
 #[derive(Debug, Default)]
 pub(crate) struct History {
     moment: u64,
     operations: BTreeMap<(GroupId, u64), Vec<Option<Operation>>>,
     asked: BTreeMap<RequestId, Asked>,
-    /// Operations of each group that were done since this was cleared.
+    /// The number of completed operations of each group, since the healing phase began.
     done: BTreeMap<GroupId, usize>,
 }
 
 impl History {
-    /// Faults are over: what is done is counted from now on.
+    /// Resets the counts of completed operations when the faults end.
     pub(crate) fn begin_healing(&mut self) {
         self.done.clear();
     }
 
-    /// Operations of a group that were done since then.
+    /// Returns the number of the group's operations that have completed since the faults ended.
     pub(crate) fn done_since_healing(&self, group: GroupId) -> usize {
         self.done.get(&group).copied().unwrap_or(0)
     }
 
-    /// A client asks a node: for a read when there is no amount.
+    /// Records the invocation of an operation at `node`. Without an `amount`, the operation is a read.
     pub(crate) fn ask(
         &mut self,
         request: RequestId,
@@ -81,7 +82,7 @@ impl History {
         self.asked.insert(request, Asked { group, node, key, place, is_read, command, floor, late: false });
     }
 
-    /// A client is content with a state that is old, but not older than this entry.
+    /// Records a bounded-staleness read, which must include all entries up to `floor_index`.
     pub(crate) fn ask_stale(
         &mut self,
         request: RequestId,
@@ -94,7 +95,7 @@ impl History {
         self.asked.insert(request, asked);
     }
 
-    /// A client begins to ask for this to be added, as often as it takes.
+    /// Records the invocation of an addition that its client retries until it gets a reply.
     pub(crate) fn begin(&mut self, (group, key): (GroupId, u64), amount: i64) -> OperationId {
         self.moment += 1;
         let action = Action::Add(amount);
@@ -103,7 +104,7 @@ impl History {
         OperationId { group, key, place: operations.len() - 1 }
     }
 
-    /// The client knows that this is done, and what came of it.
+    /// Records the reply to an addition that was started with `invoke_retried`.
     pub(crate) fn resolve(&mut self, OperationId { group, key, place }: OperationId, value: i64) {
         *self.done.entry(group).or_default() += 1;
         self.moment += 1;
@@ -117,13 +118,13 @@ impl History {
         self.asked.get(&request)
     }
 
-    /// A command that was asked for up to this request, and of which its client has heard nothing.
+    /// Returns a command with a request ID of at most `up_to` that is still unanswered, if there is one.
     pub(crate) fn forgotten(&self, up_to: RequestId) -> Option<RequestId> {
         let waiting = self.asked.range(..=up_to).filter(|(_, asked)| !asked.is_read);
         waiting.map(|(request, _)| *request).next()
     }
 
-    /// The client has its answer. Without a value it knows only that it was done.
+    /// Records that a request succeeded. Without a `value`, the client knows only that it took effect.
     pub(crate) fn done(&mut self, request: RequestId, value: Option<i64>) -> Option<Asked> {
         let asked = self.asked.remove(&request)?;
         *self.done.entry(asked.group).or_default() += 1;
@@ -137,7 +138,8 @@ impl History {
         Some(asked)
     }
 
-    /// A group goes on from what its survivors have. What was seen until now was seen, and may be gone.
+    /// Marks the pending requests of a group that is being recovered, because the entries that clients have
+    /// observed may be lost.
     pub(crate) fn end_era(&mut self, group: GroupId) {
         for asked in self.asked.values_mut().filter(|asked| asked.group == group) {
             (asked.late, asked.floor) = (true, 0);
@@ -150,7 +152,7 @@ impl History {
         operations.get_mut(asked.place?)?.as_mut().map(|operation| (operation, moment))
     }
 
-    /// The client knows that nothing was done, and never will be.
+    /// Records that a request definitely had no effect.
     pub(crate) fn refused(&mut self, request: RequestId) {
         let Some(asked) = self.asked.remove(&request).filter(|asked| !asked.late || asked.is_read) else {
             return;
@@ -162,7 +164,7 @@ impl History {
         }
     }
 
-    /// The client will never know: what it asked may have been done, or may be yet.
+    /// Records that the outcome of a request is unknown. It may have taken effect, or may still do so.
     pub(crate) fn lost(&mut self, request: RequestId) {
         if self.asked.get(&request).is_some_and(|asked| asked.is_read) {
             return self.refused(request);
@@ -170,7 +172,7 @@ impl History {
         self.asked.remove(&request);
     }
 
-    /// The node that these waited for is gone.
+    /// Marks all pending requests at a crashed node as having an unknown outcome.
     pub(crate) fn crashed(&mut self, node: NodeId) {
         let lost: Vec<RequestId> =
             self.asked.iter().filter(|(_, asked)| asked.node == node).map(|(request, _)| *request).collect();
@@ -179,8 +181,8 @@ impl History {
         }
     }
 
-    /// Holds what clients saw against what could have been. Gives how many histories were checked, and how
-    /// many of them were too tangled to decide.
+    /// Checks the history of every key for linearizability. Returns the number of histories checked, and how
+    /// many of them were too complex to decide.
     pub(crate) fn check(&self, checks: &mut Checks) -> (u64, u64) {
         let (mut checked, mut undecided) = (0, 0);
         for ((group, key), operations) in &self.operations {

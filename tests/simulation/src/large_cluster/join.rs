@@ -7,7 +7,7 @@ use quorate_types::{NodeId, PlacementAction};
 /// The planner has failed to converge after this many plans.
 const PLANS_MAX: usize = 2_000;
 
-/// What it takes to give a new node its share.
+/// The cost and the result of rebalancing after a new node has joined.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Join {
     /// The number of replicas that moved.
@@ -23,7 +23,8 @@ pub struct Join {
     pub leader_deviation_percent: f64,
 }
 
-/// No group cools down, so a needless second move of a group is counted.
+/// Executes plans until the cluster is balanced. There is no cooldown, so a needless second move of a group
+/// is counted.
 pub(super) fn balance(mut facts: ClusterFacts, new_node: NodeId) -> Result<Join, String> {
     let zone_nodes = facts.nodes.iter().filter(|node| node.id.0 % ZONES == new_node.0 % ZONES).count();
     let share_percent = 100 - u64::from(facts.settings.tolerance_percent);
@@ -66,7 +67,7 @@ pub(super) fn balance(mut facts: ClusterFacts, new_node: NodeId) -> Result<Join,
     Err(format!("the planner still decides {PLANS_MAX} plans after node {new_node} joined"))
 }
 
-/// The largest deviation of a node's figure from the mean of all nodes.
+/// Returns the largest deviation of a node's `metric` from the mean of all nodes, in percent.
 pub fn deviation_percent<Node>(nodes: &[Node], figure: impl Fn(&Node) -> u64) -> f64 {
     let mean = nodes.iter().map(&figure).sum::<u64>() as f64 / nodes.len() as f64;
     nodes.iter().map(|node| (figure(node) as f64 - mean).abs() * 100.0 / mean).fold(0.0, f64::max)

@@ -1,5 +1,4 @@
-//! The versions of the machines that groups run: what tells one from another, and which of them a node has
-//! compiled.
+//! Defines the versions of the simulated plugins, and tracks which of them a node has compiled.
 
 use super::{HeldPlugin, SharedInstance};
 use crate::disk::lock;
@@ -10,14 +9,14 @@ use std::{
     sync::{Arc, Mutex, atomic::AtomicBool},
 };
 
-/// So many versions there are of either kind. Groups begin with the first.
+/// The number of versions of each machine kind. Groups start with version 1.
 pub(crate) const VERSIONS: u32 = 3;
 
-/// What a node has compiled since it started.
+/// The plugins that a node has compiled since it started.
 pub(crate) type Compiled = Arc<Mutex<BTreeSet<CodeId>>>;
 
-/// The version of the state that a version keeps: the first two understand each other, the third has to
-/// migrate.
+/// Returns the state version of a plugin version. The first two versions share a state format, and the third
+/// needs a migration.
 pub(crate) fn state_version(version: u32) -> u32 {
     if version < VERSIONS { 1 } else { version }
 }
@@ -30,27 +29,27 @@ pub(crate) fn digest(kind: MachineKind, version: u32) -> PluginDigest {
     PluginDigest::of(reference(kind, version).to_string().as_bytes())
 }
 
-/// The kind and version with this digest.
+/// Returns the kind and version of the plugin with this digest.
 pub(crate) fn with_digest(wanted: PluginDigest) -> Option<(MachineKind, u32)> {
     let kinds = [MachineKind::Memory, MachineKind::Store];
     let mut all = kinds.into_iter().flat_map(|kind| (1..=VERSIONS).map(move |version| (kind, version)));
     all.find(|(kind, version)| digest(*kind, *version) == wanted)
 }
 
-/// The versions that one replica can run, with what they have in common.
+/// The plugin versions that one replica can run, and the state that they share.
 #[derive(Clone)]
 pub(crate) struct Versions {
     pub(super) compiled: Compiled,
-    /// Whether the node has room for no further instance.
+    /// Whether the node has no capacity for more instances.
     pub(super) is_full: Arc<AtomicBool>,
     pub(super) observing: Arc<AtomicBool>,
     pub(super) fails: Arc<AtomicBool>,
     pub(super) applying: Arc<Mutex<Option<SharedInstance>>>,
-    /// A bug: whatever is asked for, it is this one.
+    /// The version that runs regardless of the requested version. Set only by a planted bug.
     pub(super) always: Option<u32>,
-    /// A bug: all code runs under this execution version.
+    /// The execution version under which all code runs. Set only by a planted bug.
     pub(super) always_execution: Option<ExecutionVersion>,
-    /// Whether they are versions of the ranges scenario's plugin.
+    /// Whether these are versions of the ranges scenario's plugin.
     pub(crate) are_counters: bool,
 }
 
@@ -65,7 +64,7 @@ impl Versions {
         Self { compiled, is_full, observing, fails, applying, always, always_execution, are_counters: false }
     }
 
-    /// All versions of one kind, already compiled.
+    /// Returns all versions of one kind, already compiled.
     pub(crate) fn all(kind: MachineKind) -> Self {
         let plugins = (1..=VERSIONS).map(|version| digest(kind, version));
         let codes =
@@ -73,7 +72,7 @@ impl Versions {
         Self::new(Arc::new(Mutex::new(codes.collect())), Arc::default(), None, None)
     }
 
-    /// The plugin with this code, compiled or not.
+    /// Returns the plugin for `code`, even if the node has not compiled it.
     pub(crate) fn held(&self, code: CodeId) -> Option<HeldPlugin> {
         let (kind, version) = with_digest(code.plugin)?;
         Some(HeldPlugin::new(kind, self.always.unwrap_or(version), code.execution, self))

@@ -1,13 +1,13 @@
-//! The network: who hears whom, and what becomes of a message.
+//! Simulates the network: partitions, and the loss, delay and duplication of messages.
 
 use crate::{faults::Faults, random::Random};
 use quorate_types::NodeId;
 use std::{collections::BTreeSet, time::Duration};
 
-/// Who does not hear whom.
+/// The current network partitions.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Network {
-    /// From, to.
+    /// The directed links that are cut, as `(from, to)`.
     cut: BTreeSet<(NodeId, NodeId)>,
 }
 
@@ -16,7 +16,7 @@ impl Network {
         !self.cut.contains(&(from, to))
     }
 
-    /// Whether everybody hears everybody.
+    /// Returns whether no link is cut.
     pub(crate) fn is_whole(&self) -> bool {
         self.cut.is_empty()
     }
@@ -25,7 +25,7 @@ impl Network {
         self.cut.clear();
     }
 
-    /// Those on one side hear nothing of the others, and the other way round.
+    /// Cuts all links between the nodes in `side` and the other nodes, in both directions.
     pub(crate) fn divide(&mut self, side: &BTreeSet<NodeId>, all: &[NodeId]) {
         for (from, to) in pairs(all) {
             if side.contains(&from) != side.contains(&to) {
@@ -34,13 +34,13 @@ impl Network {
         }
     }
 
-    /// One node is heard by nobody, but hears; or the other way round.
+    /// Cuts all outgoing links of `node` if `cuts_outgoing` is set, and otherwise all of its incoming links.
     pub(crate) fn divide_one_way(&mut self, node: NodeId, all: &[NodeId], hears: bool) {
         let cut = pairs(all).filter(|(from, to)| if hears { *from == node } else { *to == node });
         self.cut.extend(cut);
     }
 
-    /// One pair, one way.
+    /// Cuts the link from one node to another, in that direction only.
     pub(crate) fn cut(&mut self, from: NodeId, to: NodeId) {
         self.cut.insert((from, to));
     }
@@ -50,9 +50,9 @@ fn pairs(all: &[NodeId]) -> impl Iterator<Item = (NodeId, NodeId)> {
     all.iter().flat_map(|from| all.iter().filter(move |to| *to != from).map(|to| (*from, *to)))
 }
 
-/// When the copies of a message arrive: none when it is lost.
+/// Returns the delay of each copy of a message that arrives. The result is empty if the message is lost.
 pub(crate) fn arrivals(random: &mut Random, faults: &Faults) -> Vec<Duration> {
-    // Drawn in any case, so that one kind of fault does not change what another does.
+    // Always draw all values, so that disabling one kind of fault does not change the others.
     let (dropped, doubled) = (random.below(1_000), random.below(1_000));
     let delays = [delay(random, faults.message_delay_us_max), delay(random, faults.message_delay_us_max)];
     let copies = match (dropped < faults.drop_per_mille, doubled < faults.duplicate_per_mille) {
@@ -63,7 +63,7 @@ pub(crate) fn arrivals(random: &mut Random, faults: &Faults) -> Vec<Duration> {
     delays.into_iter().take(copies).collect()
 }
 
-/// A delay of at most so many microseconds, and now and then of ten times as many.
+/// Draws a delay of up to `us_max` microseconds, or occasionally up to ten times as long.
 pub(crate) fn delay(random: &mut Random, us_max: u64) -> Duration {
     let factor = if random.below(100) == 0 { 10 } else { 1 };
     Duration::from_micros(1 + random.below(us_max) * factor)

@@ -27,14 +27,14 @@ use quorate_replica::{
 use quorate_types::{GroupId, GroupSettings, MachineKind, NodeId};
 use std::{error::Error, ops::RangeInclusive, sync::Arc};
 
-/// Small enough that pieces end within keys, values and their lengths.
+/// The size of an upload chunk. It is small, so that chunks end within keys, values and length prefixes.
 const UPLOAD_PIECE_BYTES: usize = 7;
 
 /// A state at `start`, and the entries that lead from there to `end`.
 pub(crate) struct Export {
     pub(crate) identity: ReplayIdentity,
     pub(crate) header: Bytes,
-    /// `None` for a memory machine without a snapshot.
+    /// The exported state. `None` for a memory machine without a snapshot.
     pub(crate) state: Option<Bytes>,
     pub(crate) start: Position,
     pub(crate) entries: Vec<LogEntry>,
@@ -46,7 +46,8 @@ fn position(point: &AppliedPoint) -> Position {
 }
 
 impl Simulation {
-    /// A replica that responds to backup clients. The model cannot vouch for a corrupted or fenced one.
+    /// Returns the replica if it may serve backup clients. The model cannot check a corrupted or fenced
+    /// replica.
     fn backup_source(&mut self, id: NodeId, group: GroupId) -> Option<&mut Local> {
         let responds = self.node(id).suspended_until.is_none() && !self.is_excused(id, group);
         self.local(id, group).filter(|local| responds && local.applied().index > 0)
@@ -149,7 +150,7 @@ impl Simulation {
         Some(point)
     }
 
-    /// The group's record, which a planted bug changes to continue the source's indexes and terms.
+    /// Returns the group's record, which a planted bug changes to continue the source's indexes and terms.
     pub(crate) fn with_planted_origin(&self, group: &Group) -> Group {
         let mut group = group.clone();
         if let Some(origin) =
@@ -162,7 +163,8 @@ impl Simulation {
     }
 }
 
-/// A store machine's current state, or a memory machine's newest snapshot or the start of its log.
+/// Returns the base for an export: a store machine's current state, or a memory machine's newest snapshot or
+/// the start of its log.
 fn base_of(local: &Local, group: &Group) -> Option<(SnapshotHeader, Option<Bytes>)> {
     if group.kind == MachineKind::Store {
         let mut pairs = PairReader::new(local.replica().state_now().ok()??.into_stream());

@@ -1,14 +1,14 @@
-//! Disks that fail: what cannot be read or written stops a replica, or the node, until it is started again.
+//! Handles injected disk errors, which stop a replica, or all replicas of a node, until the node restarts.
 
 use crate::{cluster::Simulation, events::Event, network::delay};
 use quorate_consensus::Input;
 use quorate_types::{GroupId, NodeId};
 
-/// Within so many microseconds somebody restarts a node on which a replica has stopped.
+/// The longest time until an operator restarts a node on which a replica has stopped.
 const RESTART_US_MAX: u64 = 2_000_000;
 
 impl Simulation {
-    /// Something of a group could not be read or written on this node.
+    /// Records that a read or write for the group failed on this node.
     pub(crate) fn disk_fails(&mut self, id: NodeId, group: GroupId) {
         self.coverage.disk_errors += 1;
         if let Some(running) = self.running(id) {
@@ -16,12 +16,12 @@ impl Simulation {
         }
     }
 
-    /// Whether a replica that has stopped may have.
+    /// Returns whether an injected disk error explains the failure of this replica.
     pub(crate) fn is_disk_to_blame(&mut self, id: NodeId, group: GroupId) -> bool {
         self.running(id).is_some_and(|running| running.failed_by_disk.contains(&group))
     }
 
-    /// A replica is of no use any more, and is not started again.
+    /// Closes a failed replica, and keeps it from being reopened until its node restarts.
     pub(crate) fn set_aside(&mut self, id: NodeId, group: GroupId) {
         self.close_replica(id, group);
         if let Some(running) = self.running(id) {
@@ -30,7 +30,7 @@ impl Simulation {
         self.tell(id, [Input::Close { group }]);
     }
 
-    /// A replica has stopped, until somebody restarts its node.
+    /// Stops a replica, and schedules a restart of its node.
     pub(crate) fn stop_replica(&mut self, id: NodeId, group: GroupId) {
         self.disturbed = self.now;
         self.set_aside(id, group);

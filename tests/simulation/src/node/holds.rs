@@ -18,7 +18,7 @@ pub(crate) struct Holds {
 
 #[derive(Debug)]
 struct Request {
-    /// `None` while the node need not honor the request.
+    /// The index after which the log is held. `None` while the node need not honor the request.
     after: Option<u64>,
     renewed: Duration,
 }
@@ -44,13 +44,15 @@ impl Simulation {
             }
             holds.table.hold(renewed, group, Holder::Follower(client.to_string().into()), after)
         });
-        // A snapshot that was ahead of the hold in the shard's inbox was still allowed to cut the log.
+        // A snapshot that was ahead of the hold in the Raft worker's inbox was still allowed to compact the
+        // log.
         if let Some(running) = self.running(id) {
             running.holds.requests.insert((group, client), Request { after: Some(after), renewed });
         }
     }
 
-    /// Enforces the timeout and the byte limit, and checks that the shard then retains no more than they allow.
+    /// Enforces the timeout and the byte limit, and checks that the Raft workers then retain no more than
+    /// these allow.
     pub(crate) fn limit_holds(&mut self, id: NodeId) {
         let Some(bytes_max) = self.plan.backups.map(|plan| plan.log_hold_bytes_max) else { return };
         let now = self.clocks(id).monotonic * TIME_SCALE;
@@ -101,7 +103,8 @@ impl Simulation {
         }
     }
 
-    /// Leaves out replicas that are loading a snapshot, which replaces their log.
+    /// Returns the node's held logs, except for those of replicas that are loading a snapshot, which replaces
+    /// their log.
     fn held_logs(&mut self, id: NodeId) -> Vec<(GroupId, u64)> {
         let mut held = self.running(id).map(|running| running.shards.held_logs()).unwrap_or_default();
         held.retain(|(group, _)| {
@@ -110,7 +113,7 @@ impl Simulation {
         held
     }
 
-    /// Passes a change to the shard immediately, and returns the number of affected groups.
+    /// Passes a change to the Raft workers immediately, and returns the number of affected groups.
     fn change_holds<I: IntoIterator<Item = Input>>(
         &mut self,
         id: NodeId,

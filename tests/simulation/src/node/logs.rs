@@ -1,4 +1,4 @@
-//! A node's log writer at work.
+//! Drives a node's log writer, and injects disk errors into log reads and writes.
 
 use crate::{
     checks::{Invariant, Stamp},
@@ -13,9 +13,9 @@ use quorate_consensus::{EntryBody, GroupInput, Input, Persist};
 use quorate_types::{GroupId, NodeId};
 use std::time::Duration;
 
-/// How often a stalled disk is looked at.
+/// How often a write to a stalled disk checks whether the stall has ended.
 const STALL_LOOK: Duration = Duration::from_millis(20);
-/// So long after a leader was told the time of its group, all its members that hear it know that time.
+/// The time after a leader sets its group's log time by which all connected members know that time.
 const TIME_SAID: Duration = Duration::from_secs(1);
 
 impl Simulation {
@@ -40,11 +40,12 @@ impl Simulation {
         }
     }
 
-    /// A leader writes what it has just stamped.
+    /// Checks the timestamps of the entries that a leader is about to write.
     fn check_stamps(&mut self, id: NodeId, persist: &Persist) {
         let monotonic = self.clocks(id).monotonic;
         let Some(local) = self.local(id, persist.group).filter(|local| local.leads()) else { return };
-        // By then a leader has corrected the time, if it had to, and has said it to the others.
+        // By then, the leader has made any correction to the log time, and has sent the time to its
+        // followers.
         let (_, told) = local.time;
         let is_known = local.established && monotonic > told + TIME_SAID && self.is_undisturbed();
         let opened = self.coverage.replicas_opened + self.coverage.witnesses_opened;
@@ -60,7 +61,7 @@ impl Simulation {
         }
     }
 
-    /// Hands the log writer work.
+    /// Queues work for the node's log writer, and begins a write if the writer is idle.
     pub(crate) fn write(&mut self, id: NodeId, work: LogWork) {
         if self.running(id).is_some_and(|running| running.log.push(work)) {
             self.begin_write(id);
@@ -76,7 +77,7 @@ impl Simulation {
         }
     }
 
-    /// What was being written is on disk, or something went wrong with it.
+    /// Completes the write in flight, or fails it with an injected disk error.
     pub(crate) fn log_written(&mut self, id: NodeId) {
         let (life, stalled_until) = (self.node(id).life, self.node(id).stalled_until);
         if self.now < stalled_until {
@@ -107,7 +108,7 @@ impl Simulation {
         self.begin_write(id);
     }
 
-    /// The group whose part of the write that is under way the disk refuses.
+    /// Picks a group whose part of the write in flight the disk refuses.
     fn refuse_write(&mut self, id: NodeId) -> Option<GroupId> {
         let groups = self.running(id)?.log.groups();
         let group = self.random.disk.pick(&groups)?;
@@ -116,7 +117,7 @@ impl Simulation {
         Some(group)
     }
 
-    /// Nobody knows what of the write is on disk.
+    /// Fails the whole write, which may or may not have reached the disk, and stops all replicas on the node.
     fn write_fails(&mut self, id: NodeId) {
         self.coverage.disk_errors += 1;
         let remains = if self.random.disk.chance(500) { Remains::Whole } else { Remains::Nothing };
@@ -132,7 +133,7 @@ impl Simulation {
         }
     }
 
-    /// Notes what is on disk now.
+    /// Checks the result of a write against the log invariants.
     pub(crate) fn check_written(&mut self, id: NodeId, written: Result<Written, String>) -> Option<Written> {
         match written {
             Ok(written) => {
@@ -148,7 +149,7 @@ impl Simulation {
         }
     }
 
-    /// Entries are read back from disk.
+    /// Reads entries from the disk, and passes them to Raft.
     pub(crate) fn fetch(&mut self, id: NodeId, group: GroupId, first: u64, last: u64, bytes_max: usize) {
         let fails =
             self.faults.has(FaultKind::Disk) && self.random.disk.chance(self.faults.disk_errors_per_mille);

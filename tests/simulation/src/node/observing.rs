@@ -1,4 +1,4 @@
-//! Observers: queries, and what the plugin is told of its replica's life.
+//! Drives each replica's observer, which runs queries and lifecycle callbacks.
 
 use super::{ApplyInput, Caller};
 use crate::{
@@ -20,12 +20,12 @@ use quorate_replica::{
 use quorate_types::{GroupId, NodeId};
 use std::{sync::Arc, time::Duration};
 
-/// So many milliseconds apply may be busy before it hears of an observer that has failed.
+/// The longest time until a busy applier learns that its observer has failed.
 const BUSY_MS_MAX: u64 = 500;
 
-/// What the observer is asked to do.
+/// A work item for an observer.
 pub(crate) enum ObserveWork {
-    /// A query, of a client or of nobody.
+    /// A query. `request` is `None` if no client waits for the result.
     Query {
         point: ReadPoint,
         request: Option<RequestId>,
@@ -41,7 +41,7 @@ pub(crate) enum ObserveWork {
 }
 
 impl Simulation {
-    /// Hands the observer work.
+    /// Appends a work item to the queue of a replica's observer.
     pub(crate) fn observe(&mut self, id: NodeId, group: GroupId, work: ObserveWork) {
         let delay = delay(&mut self.random.work, self.faults.work_delay_us_max);
         let life = self.node(id).life;
@@ -51,7 +51,7 @@ impl Simulation {
         }
     }
 
-    /// The observer does the next thing it was given.
+    /// Processes the next queued work item of a replica's observer.
     pub(crate) fn observe_next(&mut self, id: NodeId, group: GroupId) {
         let Some(work) = self.local(id, group).and_then(|local| local.observing.pop_front()) else { return };
         match work {
@@ -79,7 +79,7 @@ impl Simulation {
         }
     }
 
-    /// A bug: an instance that applies is called by others.
+    /// If `bug` is planted, runs `call` on the apply instance, which only the applier may call.
     fn call_on_apply_instance(
         &mut self,
         id: NodeId,
@@ -114,7 +114,7 @@ impl Simulation {
                     return self.history.refused(request);
                 }
                 if let (Some(request), Outcome::Reply(reply)) = (request, call.outcome) {
-                    // What was true a while ago a lost member may say.
+                    // A fenced replica may still answer bounded-staleness reads.
                     if !self.history.asked(request).is_some_and(Asked::is_stale) {
                         self.check_fenced(id, group, Role::Leader);
                     }
@@ -138,11 +138,12 @@ impl Simulation {
         }
     }
 
-    /// An observer meets a fault, and is made anew once apply hears of it: that may be busy.
+    /// Makes an observer fail. The applier replaces it once it learns of the failure, which takes a while if
+    /// it is busy.
     pub(crate) fn fail_observer(&mut self, id: NodeId, group: GroupId) {
         let Some(local) = self.local(id, group) else { return };
         let (Some(plugin), Ok(point)) = (local.plugin.clone(), local.replica().read_point()) else { return };
-        // It would go on with the instance that it has.
+        // Otherwise, the observer would reuse its instance instead of starting a new instance.
         local.observer.release();
         let asked = plugin.fail(|| local.observer.query(&point, &Bytes::from_static(b"sum"), None, None));
         if matches!(asked, QueryOutcome::Failed(_)) {
@@ -167,7 +168,8 @@ impl Simulation {
         }
     }
 
-    /// A callback that failed may be missing, but none comes after one that happened later.
+    /// Checks the order of callbacks. A failed callback may be skipped, but none may be delivered after the
+    /// callback of a later event.
     fn check_told(&mut self, id: NodeId, group: GroupId, event: &LifecycleEvent) {
         let Some(local) = self.local(id, group) else { return };
         while let Some(next) = local.to_tell.pop_front() {

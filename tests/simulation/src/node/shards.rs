@@ -1,4 +1,4 @@
-//! The shards of a simulated node.
+//! The Raft workers of a simulated node.
 
 use quorate_consensus::{
     ConfigError, Effect, Input, Now, Partition, ReplicaStatus, Shard, ShardConfig, ShardWork,
@@ -9,7 +9,7 @@ use std::mem;
 pub(crate) struct Shards {
     partition: Partition,
     shards: Vec<Shard>,
-    /// The shard that steps first. It rotates, because real threads run in any order.
+    /// The index of the worker that steps first. It rotates, because real threads run in any order.
     first: usize,
 }
 
@@ -18,7 +18,7 @@ impl Shards {
         Ok(Self { partition, shards: Shard::for_node(config, partition)?, first: 0 })
     }
 
-    /// Steps the shards whose threads would wake: those with input and, in a tick, those that are not idle.
+    /// Steps the workers whose threads would wake: those with input and, in a tick, those that are not idle.
     pub(crate) fn step(&mut self, now: Now, inputs: &mut Vec<Input>, effects: &mut Vec<Effect>) {
         let mut parts = self.partition.split(mem::take(inputs));
         self.first = (self.first + 1) % parts.len();

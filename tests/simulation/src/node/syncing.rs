@@ -11,7 +11,7 @@ use quorate_replica::{StateSync, StoreSnapshot, ports::Snapshots};
 use quorate_types::{GroupId, Level, MachineKind, MemberRole, NodeId};
 
 const FAILED_SYNCS_PER_MILLE: u64 = 50;
-/// Stores reach about this size, so that they cross a lower threshold during a run.
+/// The approximate size that stores reach, so that they cross any lower threshold during a run.
 const STATE_BYTES: u64 = 300;
 
 /// Draws a node's settings. [`Node::snapshot_policy`] adds the level.
@@ -40,7 +40,7 @@ impl Simulation {
         }
     }
 
-    /// The groups with a store machine that runs on a node.
+    /// Returns the groups with a store machine that runs on the node.
     pub(crate) fn stores_on(&self, id: NodeId) -> Vec<GroupId> {
         let replicas = self.nodes[&id].running.iter().flat_map(|running| &running.replicas);
         replicas.filter(|(_, local)| local.kind == MachineKind::Store).map(|(group, _)| *group).collect()
@@ -88,7 +88,7 @@ impl Simulation {
     }
 
     pub(super) fn begin_measurement(&mut self, id: NodeId, group: GroupId, state: StoreSnapshot) {
-        // Slow, so that syncs and received snapshots overtake it.
+        // The measurement is slow, so that syncs and received snapshots overtake it.
         let after = delay(&mut self.random.states, self.faults.disk_delay_us_max * 100);
         let life = self.node(id).life;
         if let Some(local) = self.local(id, group) {

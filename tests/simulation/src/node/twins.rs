@@ -1,19 +1,20 @@
-//! A bug: a replica that led when it fell asleep is woken twice. The one that slept goes on, and beside it
-//! another is made from the disk, which leads because it did, without asking anybody.
+//! Implements `Bug::WokenTwice`, in which a hibernating leader is woken twice. The original replica
+//! continues, and a duplicate is loaded from the disk. The duplicate takes the leadership without a real
+//! election.
 
 use crate::{cluster::Simulation, disk::lock, planted::Bug};
 use quorate_consensus::{Effect, GroupInput, Input, Now, RaftMessage, RaftMessageType, RaftState, Shard};
 use quorate_types::{GroupId, Member, NodeId};
 use std::collections::BTreeSet;
 
-/// The second instances on a node.
+/// The duplicate replicas on a node, and the Raft worker that runs them.
 pub(crate) struct Twins {
     shard: Shard,
     groups: BTreeSet<GroupId>,
 }
 
 impl Simulation {
-    /// The groups that this node leads and that sleep; none unless they are woken twice.
+    /// Returns the hibernating groups that this node leads. The result is empty unless the bug is planted.
     pub(super) fn sleeping_leaders(&mut self, id: NodeId) -> Vec<GroupId> {
         if self.settings.bug != Some(Bug::WokenTwice) {
             return Vec::new();
@@ -25,7 +26,7 @@ impl Simulation {
         asleep.collect()
     }
 
-    /// What the second instances make of what has come.
+    /// Passes the relevant inputs to the duplicate replicas, and returns their effects.
     pub(super) fn step_twins(&mut self, id: NodeId, now: Now, inbox: &[Input]) -> Vec<Effect> {
         let Some(twins) = self.running(id).and_then(|running| running.twins.as_mut()) else {
             return Vec::new();
@@ -42,7 +43,7 @@ impl Simulation {
         effects
     }
 
-    /// Those of these groups that are awake now are woken again.
+    /// Creates a duplicate replica for each group in `hibernating` that has woken.
     pub(super) fn wake_again(&mut self, id: NodeId, now: Now, slept: Vec<GroupId>) {
         for group in slept {
             let status = self.status(id, group).filter(|status| !status.is_hibernating);

@@ -14,7 +14,7 @@ use std::time::Duration;
 /// An incoming state needs this multiple of its size, because of its snapshots.
 const DISK_BYTES_PER_STATE_BYTE: u64 = 3;
 
-/// Follows the catalog's log.
+/// The state of the checks on placement decisions, which follows the catalog's log.
 #[derive(Debug, Default)]
 pub(super) struct Decisions {
     catalog: CatalogState,
@@ -70,7 +70,8 @@ fn admit(
             {
                 return Err(format!("these moves are in flight: {moves:?}"));
             }
-            // Replacing a newcomer amends an operator's change, which holds no slot.
+            // Replacing a member that is still joining amends an operator's change, which does not count
+            // toward the limit on moves.
             if catalog
                 .group(group)
                 .is_some_and(|group| group.members.iter().any(|member| member.node == from))

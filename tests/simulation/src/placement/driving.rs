@@ -26,7 +26,7 @@ pub(crate) struct LocalDriver {
     driver: Driver,
     term: u64,
     wakes_at: Option<Duration>,
-    /// The driver's task does not run until then, while the rest of its node does.
+    /// The time until which the driver's task does not run, while the rest of its node does.
     pub(super) stalled_until: Duration,
     /// The surveys and the proposal in flight. The reply or the timeout ends each, whichever comes first.
     calls: BTreeSet<RequestId>,
@@ -36,7 +36,7 @@ pub(crate) struct LocalDriver {
     stale_catalog: Option<(Arc<CatalogState>, Duration)>,
 }
 
-/// An event at one node.
+/// A placement driver event at one node.
 #[derive(Debug)]
 pub(crate) enum DriverEvent {
     Timer,
@@ -84,7 +84,7 @@ impl Simulation {
         self.running(id)?.driver.as_mut()
     }
 
-    /// What `quorate placement plan` would be answered from.
+    /// Returns the driver's inspection, from which `quorate placement plan` would be answered.
     pub(super) fn inspect_driver(&mut self) -> Option<Inspection> {
         let id = self.leader_of(GroupId::CATALOG)?;
         let now = self.clocks(id).monotonic;
@@ -179,7 +179,7 @@ impl Simulation {
         }
     }
 
-    /// Sends one half of a call, which can be lost or delayed, but is never duplicated.
+    /// Sends the request or the response of a call, which can be lost or delayed, but is never duplicated.
     fn send_driver_event(&mut self, from: NodeId, to: NodeId, event: DriverEvent) {
         if from == to {
             self.push_driver_event(Duration::ZERO, to, event);

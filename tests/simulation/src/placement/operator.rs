@@ -1,4 +1,5 @@
-//! The first phase: everything that gives the driver work, or keeps it from working.
+//! The first phase of the placement scenario: operator actions and faults that give the driver work, or keep
+//! it from working.
 
 use super::profile::DISK_BYTES;
 use crate::{Scenario, cluster::Simulation, events::Event, faults::FaultKind};
@@ -148,7 +149,8 @@ impl Simulation {
         }
     }
 
-    /// A group with a replica on the node, or the catalog if the node has a vote in it or is to get one.
+    /// Returns a group with a replica on the node, or the catalog if the node has a vote in it or is about to
+    /// get one.
     pub(super) fn duty_of(&self, catalog: &CatalogState, node: NodeId) -> Option<GroupId> {
         let is_voter = |member: &Member| member.node == node && member.role == MemberRole::Voter;
         let configuration = self.checks.configuration(GroupId::CATALOG);

@@ -1,4 +1,4 @@
-//! A node's answer to a survey.
+//! Builds a node's report in response to the placement driver's survey.
 
 use super::profile::DISK_BYTES;
 use crate::{cluster::Simulation, disk::lock};
@@ -8,7 +8,8 @@ use quorate_types::{FolderId, GroupId, LeaderTransfer, NodeId, NodeReport, NodeV
 use std::time::Duration;
 
 impl Simulation {
-    /// Reports, and starts the survey's transfers. Returns `None` if the node is down.
+    /// Builds the node's report, and starts the leadership transfers that the survey requests. Returns `None`
+    /// if the node is down.
     pub(super) fn answer_survey(&mut self, id: NodeId, survey: &Survey) -> Option<NodeReport> {
         let uptime = self.clocks(id).monotonic;
         let (vitals, samples) = (self.vitals(id, uptime)?, self.samples(id, uptime));

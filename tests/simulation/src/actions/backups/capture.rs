@@ -17,21 +17,22 @@ use std::{
     time::Duration,
 };
 
-/// The shares of rounds in which a process is killed, hangs, or polls the nodes.
+/// The shares of rounds in which a backup process is killed, hangs, or polls the nodes.
 const KILLS_PER_MILLE: u64 = 8;
 const HANGS_PER_MILLE: u64 = 8;
 const POLLS_PER_MILLE: u64 = 150;
-/// Long enough for holds to expire.
+/// The longest hang of a backup process. It is long enough for log holds to expire.
 const HANG_MS_MAX: u64 = 2_500;
 const WRITES_PER_ROUND_MAX: u64 = 4;
-/// Small enough that a backlog needs several objects.
+/// The size limit of a log object, small enough that a backlog needs several objects.
 const LOG_OBJECT_BYTES_MAX: usize = 400;
 
-/// The memory of a process, which is lost when it is killed.
+/// The in-memory state of a backup process, which is lost when the process is killed.
 pub(super) struct Process {
     id: u64,
     is_continuous: bool,
-    /// Whether its fetches wait in the queue while their group is recovered, and so carry a cursor of the old epoch.
+    /// Whether the process delays queued fetches while their group is being recovered, so that they carry a
+    /// cursor of the old epoch.
     delays_fetches: bool,
     hangs_until: Duration,
     schedule: Schedule,
@@ -154,7 +155,7 @@ impl Simulation {
         poll
     }
 
-    /// Returns the remaining work.
+    /// Advances a job by one step, and returns the remaining work.
     fn advance_job(&mut self, process: &mut Process, id: &HistoryId, job: Job) -> Option<Job> {
         let now_ms = self.archive_ms();
         let (mut writes, started_ms, goal) = match job {

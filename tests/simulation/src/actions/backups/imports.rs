@@ -19,14 +19,14 @@ use std::{mem, time::Duration};
 const EXTRA_GROUPS_MAX: u64 = 2;
 /// The share of rounds in which a client is killed.
 const KILLS_PER_MILLE: u64 = 2;
-/// The time after which a client gives up, unless its state has been accepted.
+/// The time after which a client abandons its import, unless its upload has been accepted.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_DELAY: Duration = Duration::from_millis(300);
 
 /// A client with an import in progress.
 pub(super) struct Import {
     source: Source,
-    /// `None` once it is uploaded.
+    /// The state to upload. `None` once it is uploaded.
     payload: Option<Payload>,
     /// The requested number of voters, including witnesses.
     voters: usize,
@@ -124,7 +124,8 @@ impl Simulation {
             freeze_after_traps: freeze_after,
             placement: GroupPlacement::default(),
         };
-        // The catalog only stores the cluster's ID, so a unique one lets the client recognize its import.
+        // The catalog stores only the source cluster's ID, so a unique ID lets the client recognize its own
+        // import.
         let source = Source {
             cluster: ticket.to_string(),
             group: id.group,
@@ -157,7 +158,8 @@ impl Simulation {
         self.backups.imports = imports;
     }
 
-    /// Takes or repeats the next step. Returns `false` if the client has finished or gives up.
+    /// Takes or retries the next step of an import. Returns `false` if the client has finished or abandoned
+    /// it.
     fn advance_import(&mut self, import: &mut Import, catalog: &CatalogState) -> bool {
         let has_time = self.now < import.started + UPLOAD_TIMEOUT;
         let Some(group) = catalog.groups().find(|group| import.owns(group)) else { return has_time };
