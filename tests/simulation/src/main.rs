@@ -22,7 +22,7 @@ const TRACE_LINES: usize = 60;
 const PLANTED_SEEDS_MIN: u64 = 3_000;
 
 #[derive(Parser)]
-#[command(name = "simulation", about = "Whole clusters on one thread, each from one seed")]
+#[command(name = "simulation", about = "Simulates whole clusters on one thread, each determined by a seed")]
 struct Arguments {
     /// What the runs exercise; by default the general scenario, or the one that exposes --bug
     #[arg(long, value_enum, conflicts_with = "planted")]
@@ -151,7 +151,7 @@ fn planted(arguments: &Arguments) -> bool {
     show("");
     let mut caught = caught.into_inner().unwrap_or_default();
     caught.sort_by_key(|result: &Caught| result.bug);
-    println!("{:<28} {:>5}  {:<34} again by", "bug", "seeds", "caught by");
+    println!("{:<28} {:>5}  {:<34} reproduce with", "bug", "seeds", "caught by");
     for result in &caught {
         let Caught { bug, by } = result;
         match by {
@@ -173,7 +173,7 @@ fn report(settings: &Settings, outcome: &Outcome, shrinks: bool) {
     let Some(violation) = &outcome.violation else { return };
     println!("seed {}, step {}: {}: {}", settings.seed, violation.step, violation.invariant, violation.what);
     let again = Settings { steps: violation.step.min(settings.steps), ..settings.clone() };
-    println!("  again: {}", again.command());
+    println!("  reproduce with: {}", again.command());
     if shrinks {
         let (smaller, violation) = shrink(settings, violation);
         println!("  smaller: {}\n  {}: {}", smaller.command(), violation.invariant, violation.what);

@@ -210,7 +210,7 @@ impl Simulation {
         if looks.is_multiple_of(4) && self.checks.is_undecided(group) {
             self.decide(group);
         }
-        Some("a replica of it is corrupted or damaged, and not replaced".into())
+        Some("a corrupted or damaged replica has not been replaced".into())
     }
 
     /// Starts a recovery if a membership change has removed so many members that the group has no quorum

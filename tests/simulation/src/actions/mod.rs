@@ -419,7 +419,7 @@ impl Simulation {
             .recreation
             .deleted
             .pop()
-            .unwrap_or_else(|| format!("acme/group-{}", self.groups_named).parse().expect("a name"));
+            .unwrap_or_else(|| format!("acme/group-{}", self.groups_named).parse().expect("a valid name"));
         // In runs with backups, the first group uses background checkpoints, because only those produce
         // snapshots with a tail.
         let has_background_checkpoints = self.groups_named.is_multiple_of(2) != self.plan.backups.is_some();

@@ -229,7 +229,7 @@ impl Simulation {
             self.coverage.retained_events_read += 1;
             if self.random.retention.chance(BREAKS_PER_MILLE / 4) {
                 watcher.position =
-                    Some((cursor.parse().map_err(|_| format!("{cursor} is no cursor"))?, place));
+                    Some((cursor.parse().map_err(|_| format!("{cursor} is not a valid cursor"))?, place));
                 return Ok(false);
             }
         }

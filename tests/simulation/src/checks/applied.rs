@@ -123,7 +123,7 @@ impl Checks {
             let index = point.index;
             if let Some(known) = reference.at(index) {
                 if known.calls != calls {
-                    let what = format!("{who}: entry {index} gave {calls:?}, others {:?}", known.calls);
+                    let what = format!("{who}: entry {index} gave {calls:?}, but {:?} on other replicas", known.calls);
                     return Err((Invariant::ReplicasEqual, what));
                 }
                 return if known.point == *point { Ok(()) } else { Err(differs(who, &known.point, point)) };

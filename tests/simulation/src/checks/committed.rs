@@ -98,7 +98,8 @@ impl Committed {
                 return Ok(());
             }
             let what = format!(
-                "entry {index} is committed as {body:?} of term {term}, and was as {known_body:?} of term {known_term}"
+                "entry {index} is committed as {body:?} in term {term}, but was committed as \
+                     {known_body:?} in term {known_term}"
             );
             return Err((Invariant::Committed, what));
         }
@@ -210,7 +211,7 @@ impl Checks {
             self.check(group, |checks| match checks.committed.promised.first_key_value() {
                 None => Ok(()),
                 Some(((index, _), command)) => {
-                    let what = format!("{command:?} was acknowledged at entry {index}, and is lost");
+                    let what = format!("{command:?} was acknowledged at entry {index}, but is lost");
                     Err((Invariant::Acknowledged, what))
                 }
             });

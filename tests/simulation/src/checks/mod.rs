@@ -51,29 +51,29 @@ macro_rules! invariants {
 
 invariants! {
     /// A group has at most one leader in a term.
-    OneLeader = "one leader a term";
+    OneLeader = "one leader per term";
     /// A replica votes for at most one candidate in a term.
     OneVote = "one vote a term";
     /// A leader has every entry that was committed in earlier terms.
-    LeaderComplete = "a leader has all that is committed";
+    LeaderComplete = "leaders have all committed entries";
     /// If two logs have an entry with the same index and term, they are identical up to that entry.
     LogMatching = "logs match";
     /// A committed entry never changes.
-    Committed = "what is committed stays";
+    Committed = "committed entries never change";
     /// The timestamps of committed entries never decrease.
-    Stamps = "stamps never go back";
+    Stamps = "timestamps never decrease";
     /// A group's log time advances with the elapsed time, regardless of leader changes and wall clocks.
-    Time = "time is what elapses";
+    Time = "log time follows elapsed time";
     /// Every entry is applied exactly once, and in order.
     AppliedOnce = "applied in order and once";
     /// Replicas that have applied the same entries have the same state.
     ReplicasEqual = "replicas are equal";
     /// A snapshot equals the state at its index.
-    SnapshotsEqual = "a snapshot is the state";
+    SnapshotsEqual = "snapshots equal the state";
     /// A session command is applied once, and every retry gets the same reply.
-    ExactlyOnce = "commands of sessions are applied once";
+    ExactlyOnce = "session commands are applied once";
     /// A command that was acknowledged to a client is never lost.
-    Acknowledged = "what is acknowledged stays";
+    Acknowledged = "acknowledged commands are not lost";
     /// A read sees every operation that completed before the read began.
     ReadsFresh = "reads are never stale";
     /// The history of client operations is linearizable.
@@ -106,7 +106,7 @@ invariants! {
     /// No entry is compacted under a hold, and holds are bounded in time and in bytes.
     Holds = "holds are honored and bounded";
     /// A group's name refers either to no group, or to a group whose replicas all have the imported state.
-    WholeGroup = "a name leads to a whole group";
+    WholeGroup = "a name refers to a complete group";
     /// Neither a restore nor an undelete makes the indexes or terms of a name decrease.
     IndexesRise = "a name's indexes never decrease";
     /// The replicas of an imported group agree with each other and with the source's state, also after traps.
@@ -116,33 +116,33 @@ invariants! {
     /// A witness only votes, and stores no commands or state.
     Witness = "witnesses only vote";
     /// After a recovery, the excluded replicas neither lead nor answer linearizable reads.
-    Fenced = "lost members stay aside";
+    Fenced = "excluded replicas stay fenced";
     /// A recovery is refused while a majority of the voters is alive.
-    RecoveryRefused = "no recovery while a majority lives";
+    RecoveryRefused = "no recovery while a majority is alive";
     /// A healthy replica is never reported as diverged.
     FalseAlarm = "no false alarm";
     /// A plugin receives lifecycle callbacks in the order in which the events happened.
-    CallbacksInOrder = "callbacks come in order";
+    CallbacksInOrder = "callbacks are delivered in order";
     /// A plugin version is activated only after a majority of the voters is ready to run it.
     VersionsReady = "versions are ready when activated";
     /// Until the operator finalizes an upgrade, nothing is written that the previous release cannot read.
-    WayBack = "the previous release can be put back";
+    WayBack = "rollback remains possible";
     /// A member is promoted to voter only after it has caught up.
     MembersReady = "members vote when they have caught up";
     /// A membership change is reported as complete only after a majority of the voters has durably committed
     /// it.
-    MembersKnown = "a change is done when most know of it";
+    MembersKnown = "completed membership changes are durable";
     /// A vote request to a stopped replica gets a reply that says that the replica has stopped.
-    StoppedTold = "who has stopped is known to have";
+    StoppedTold = "stopped replicas are reported";
     /// No entry is written in a format that a node cannot read.
-    Readable = "nodes read what is written";
+    Readable = "nodes can read every entry";
     /// A removed node holds no replica and no catalog vote, and nodes that know of the removal reject its
     /// messages.
-    Removed = "removed nodes take no part";
+    Removed = "removed nodes do not participate";
     /// A leadership transfer at shutdown targets a replica that is allowed to lead.
-    Successor = "a successor may lead";
+    Successor = "successors are allowed to lead";
     /// A failed plugin compilation is retried only after a backoff.
-    Patience = "what failed has its pause";
+    Patience = "retries back off";
     /// A replica fails only because of an injected fault.
     ReplicasRun = "replicas do not fail";
     /// A log is compacted only up to a snapshot or the synced state.
@@ -164,7 +164,7 @@ invariants! {
     /// early.
     KeyTime = "a key's time and deadlines move with it";
     /// Once the faults end, the cluster heals and serves requests.
-    Available = "a cluster without faults serves";
+    Available = "a cluster without faults is available";
     /// Nothing panics.
     Panic = "nothing panics";
 }

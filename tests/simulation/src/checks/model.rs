@@ -197,7 +197,7 @@ impl Model {
             _ => None,
         };
         if expected.as_ref().is_some_and(|expected| expected.as_bytes() != reply.as_ref()) {
-            return Err(format!("{text:?} replied {reply:?}, and {expected:?} is right"));
+            return Err(format!("{text:?} replied {reply:?}, but {expected:?} was expected"));
         }
         Ok(())
     }

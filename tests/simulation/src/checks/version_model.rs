@@ -100,7 +100,7 @@ impl VersionModel {
             || (kind == MachineKind::Memory && (has("break-save") || has("break-load")));
         if fails != record.failure.is_some() {
             let must = if fails { "fail" } else { "succeed" };
-            return Err(format!("from version {} to {version} must {must}: {record:?}", self.running));
+            return Err(format!("the upgrade from version {} to {version} must {must}: {record:?}", self.running));
         }
         if fails {
             return Ok(None);

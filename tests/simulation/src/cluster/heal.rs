@@ -151,7 +151,8 @@ impl Simulation {
                 let known = shard.and_then(|shard| shard.status(group)).map(|status| status.commit);
                 if known != Some(committed) {
                     return Some(format!(
-                        "the witness on node {node} knows {known:?}, and {committed} is committed"
+                        "the witness on node {node} has the commit index {known:?}, but \
+                             {committed} is committed"
                     ));
                 }
                 continue;
@@ -161,7 +162,7 @@ impl Simulation {
             }
             let applied = self.local(*node, group).map(|local| local.applied().index);
             if applied != Some(committed) {
-                return Some(format!("node {node} has applied {applied:?}, and {committed} is committed"));
+                return Some(format!("node {node} has applied {applied:?}, but {committed} is committed"));
             }
         }
         let joint = self.checks.configuration(group).is_some_and(Configuration::is_joint);
@@ -207,7 +208,7 @@ impl Simulation {
         let next_ms = local.applied().timers.next_ms()?;
         let elapsed = monotonic.saturating_sub(at);
         let is_late = Duration::from_millis(next_ms) + TIMER_LATE < Duration::from_millis(time_ms) + elapsed;
-        is_late.then(|| format!("a timer was due at {next_ms}, and {elapsed:?} ago it was {time_ms}"))
+        is_late.then(|| format!("a timer was due at {next_ms}, and the log time was {time_ms} {elapsed:?} ago"))
     }
 
     /// Describes a leader whose wall clock is wrong although another voter could lead, if there is one.

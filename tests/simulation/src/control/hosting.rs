@@ -109,7 +109,7 @@ impl Simulation {
             ..new_log(&self.with_planted_origin(group), replica)
         };
         let is_made = self.node(id).disk.create(&new);
-        is_made.then_some(replica).ok_or_else(|| "it was removed, or another one is there".to_owned())
+        is_made.then_some(replica).ok_or_else(|| "the replica was removed, or the node has another replica of the group".to_owned())
     }
 
     fn open_replica(&mut self, id: NodeId, group: &Group, plugin: Option<CodeId>) -> Result<(), NotOpened> {

@@ -128,7 +128,7 @@ impl Simulation {
         let answer = match question {
             Question::Change(change) => ControlInput::Changed { change, is_made: is_done },
             Question::Members { group, number } => {
-                let refused = (!is_done).then(|| "raft did not take it".to_owned());
+                let refused = (!is_done).then(|| "Raft did not accept the change".to_owned());
                 ControlInput::MembersAnswered { group, number, refused }
             }
         };

@@ -107,7 +107,7 @@ impl LogQueue {
                 }
             }
         }
-        let why = "the disk refuses it".to_owned();
+        let why = "the disk refused the write".to_owned();
         written.outcome = self.writer.written(refused.map(|group| (group, RefusedWrite::Unfit { why })));
         Ok(written)
     }

@@ -124,7 +124,7 @@ impl Plugin for HeldPlugin {
 
     fn start(&self, group: &GroupInfo, limits: &GroupLimits) -> Result<Box<dyn Instance>, HostFault> {
         if !self.has_room() {
-            return Err(HostFault::no_room("as many instances live as may"));
+            return Err(HostFault::no_room("the instance limit is reached"));
         }
         if self.fails.load(Ordering::Relaxed) {
             return Err(HostFault::because("the engine starts no instance"));

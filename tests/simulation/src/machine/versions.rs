@@ -22,7 +22,7 @@ pub(crate) fn state_version(version: u32) -> u32 {
 }
 
 pub(crate) fn reference(kind: MachineKind, version: u32) -> PluginReference {
-    format!("acme/{kind}@{version}").parse().expect("a reference")
+    format!("acme/{kind}@{version}").parse().expect("a valid plugin reference")
 }
 
 pub(crate) fn digest(kind: MachineKind, version: u32) -> PluginDigest {

@@ -79,7 +79,7 @@ impl Simulation {
                 self.replication_stalled(id, group, is_stalled);
             }
             Effect::Apply { group, entries } => {
-                self.check_no_witness(id, group, "is to apply entries");
+                self.check_no_witness(id, group, "is asked to apply entries");
                 self.trace.add(&[3, id.0, group.0, entries.len() as u64]);
                 let Some(local) = self.local(id, group) else {
                     for request in requests_of(ApplyInput::Entries(entries)) {
@@ -91,7 +91,7 @@ impl Simulation {
                 let (term, told) = (local.term, local.told);
                 local.told = entries.last().map_or(told, |(last, _)| last.index);
                 if entries.first().is_some_and(|(first, _)| first.index != told + 1) {
-                    let what = format!("node {id}, group {group}: handed {entries:?} behind entry {told}");
+                    let what = format!("node {id}, group {group}: the applier receives {entries:?} after entry {told}");
                     self.checks.violate(Invariant::AppliedOnce, what);
                 }
                 if !self.is_fenced(id, group) {
@@ -106,7 +106,7 @@ impl Simulation {
                 self.work(id, group, ApplyInput::Entries(entries));
             }
             Effect::Restore { group, point, .. } => {
-                self.check_no_witness(id, group, "is to load a snapshot");
+                self.check_no_witness(id, group, "is asked to load a snapshot");
                 if let Some(local) = self.local(id, group) {
                     local.told = local.told.max(point.index);
                 }

@@ -172,7 +172,7 @@ pub(crate) struct Local {
 
 impl Local {
     pub(crate) fn replica(&self) -> &Replica {
-        self.applier.replica().expect("a replica that has stopped does not run here any more")
+        self.applier.replica().expect("a stopped replica has been removed from the running node")
     }
 
     pub(crate) fn applied(&self) -> &AppliedPoint {

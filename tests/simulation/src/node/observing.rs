@@ -154,7 +154,7 @@ impl Simulation {
     }
 
     pub(crate) fn observer_failed(&mut self, id: NodeId, group: GroupId) {
-        let fault = ReplicaFault::Stopped { cause: "it was dropped".to_owned() };
+        let fault = ReplicaFault::Stopped { cause: "the observer was dropped".to_owned() };
         self.work(id, group, ApplyInput::ObserverFailed { number: 0, fault });
     }
 

@@ -44,7 +44,7 @@ impl Simulation {
 
     pub(crate) fn check_witness_role(&mut self, id: NodeId, group: GroupId, role: Role) {
         if role != Role::Follower {
-            self.check_no_witness(id, group, "asks to lead");
+            self.check_no_witness(id, group, "tries to become the leader");
         }
     }
 }

@@ -83,7 +83,7 @@ fn admit(
         PlacementAction::TransferLeader { .. } | PlacementAction::SetCatalogVoters(_) => {}
         PlacementAction::AddReplica { .. } | PlacementAction::RemoveReplica { .. } => {
             if catalog.group(group).is_none_or(|group| group.compare_replicas().is_eq()) {
-                return Err("the group has its number of replicas".into());
+                return Err("the group already has its target number of replicas".into());
             }
         }
         PlacementAction::Split { .. } | PlacementAction::Merge { .. } => {
