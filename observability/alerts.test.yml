@@ -22,8 +22,7 @@ tests:
       - alertname: QuorateNodeDown
         eval_time: 6m
         exp_alerts: []
-  # A plugin rejects a thousand commands, and clients that ask wrongly or the wrong node are told so: nothing is wrong with
-  # the cluster.
+  # A plugin rejects a thousand commands, and invalid or misdirected requests are refused. Neither is a cluster fault.
   - interval: 1m
     input_series:
       - series: 'quorate_commands_total{instance="one",outcome="rejection"}'
@@ -53,7 +52,7 @@ tests:
             exp_annotations:
               summary: "1 requests per second are failing with NO_QUORUM"
               runbook: docs/operate/alerts.md#quoraterequestsfail
-  # A follower lags for long.
+  # A follower lags for a long time.
   - interval: 1m
     input_series:
       - series: 'quorate_follower_lag_entries_max{instance="one"}'
@@ -83,7 +82,7 @@ tests:
             exp_annotations:
               summary: "A certificate (public) of one expires in 15m 0s"
               runbook: docs/operate/alerts.md#quoratecertificateends
-  # A certificate comes to its last two weeks after an hour.
+  # After an hour, a certificate has only two weeks left.
   - interval: 1m
     input_series:
       - series: 'quorate_certificate_expiration_timestamp_seconds{instance="one",certificate="node"}'
@@ -99,7 +98,7 @@ tests:
             exp_annotations:
               summary: "A certificate (node) of one expires in 13d 23h 30m 0s"
               runbook: docs/operate/alerts.md#quoratecertificateends
-  # What a node says of itself from the second minute on, each for as long as may pass by itself, and a little longer.
+  # A node reports problems from the second minute on, each for slightly longer than its alert tolerates.
   - interval: 1m
     input_series:
       - { series: 'quorate_takes_part{instance="one"}', values: "1 0x30" }
@@ -214,7 +213,7 @@ tests:
             exp_annotations:
               summary: "acme is using 95% of its groups quota"
               runbook: docs/operate/alerts.md#quoratequotarunsout
-  # Half of all writes to the log take longer than they should, queues are full, and a plugin traps.
+  # Half of all log writes are slow, queues are full, and a plugin traps.
   - interval: 1m
     input_series:
       - series: 'quorate_hop_duration_seconds_bucket{instance="one",hop="disk",le="0.25"}'
@@ -252,7 +251,7 @@ tests:
             exp_annotations:
               summary: "Commands are trapping repeatedly: instruction"
               runbook: docs/operate/alerts.md#quorateplugintraps
-  # Ten groups elect a leader when they start, and after half an hour again and again.
+  # Ten groups elect a leader at startup, and then repeatedly after half an hour.
   - interval: 1m
     input_series:
       - series: 'quorate_elections_begun_total{instance="one"}'
