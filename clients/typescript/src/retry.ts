@@ -44,7 +44,7 @@ export function isBusy(error: unknown): boolean {
   return BUSY.has(reasonOf(error));
 }
 
-/** Whether the node waited in vain for other nodes, until shortly before the deadline. */
+/** Whether the node timed out waiting for other nodes, shortly before the deadline. */
 export function isQuorumTimeout(error: unknown): boolean {
   return ["NO_QUORUM", "RIGHTS_OUTDATED"].includes(reasonOf(error));
 }

@@ -1,4 +1,4 @@
-/* What quorate.h promises, over the canonical ABI of the contract's interfaces. */
+/* Implements quorate.h over the canonical ABI of the interfaces in machine.wit. */
 #include "quorate.h"
 
 #include <stdio.h>
@@ -8,7 +8,7 @@
 #define IMPORT(interface, name)                                                                    \
     __attribute__((import_module("quorate:machine/" interface "@0.1.0"), import_name(name)))
 
-/* How values lie in memory when they do not fit into the one result of a core function. */
+/* The memory layouts of results that do not fit in the single return value of a core function. */
 typedef struct {
     uint8_t is_there;
     quorate_bytes bytes;
@@ -50,9 +50,9 @@ void store_scan(const uint8_t *start, size_t start_length, int has_end, const ui
 IMPORT("snapshot-stream", "write") void stream_write(const uint8_t *data, size_t length);
 IMPORT("snapshot-stream", "read") void stream_read(uint32_t limit, quorate_bytes *result);
 
-/* ---- memory that lives for one call ---- */
+/* ---- per-call memory ---- */
 
-/* Before each piece of it; as large as the strictest alignment. */
+/* Precedes each allocation, and links all allocations of the call. Padded to the strictest alignment. */
 typedef struct piece {
     _Alignas(16) struct piece *before;
 } piece;
@@ -67,7 +67,7 @@ void *quorate_allocate(size_t length) {
     return made + 1;
 }
 
-/* The host allocates with this what it gives. */
+/* The host calls this to allocate the arguments and results that it passes in. */
 __attribute__((export_name("cabi_realloc"))) void *cabi_realloc(void *old, size_t old_length,
                                                                 size_t alignment, size_t length) {
     (void)alignment;
@@ -76,7 +76,7 @@ __attribute__((export_name("cabi_realloc"))) void *cabi_realloc(void *old, size_
     return made;
 }
 
-/* What translates the calls of WASI takes its own memory at the first of them, and keeps it. */
+/* The WASI adapter allocates its memory at the first WASI call and keeps it, so this must not be per-call memory. */
 __attribute__((export_name("cabi_realloc_adapter"))) void *
 cabi_realloc_adapter(void *old, size_t old_length, size_t alignment, size_t length) {
     (void)old_length, (void)alignment;
@@ -85,12 +85,12 @@ cabi_realloc_adapter(void *old, size_t old_length, size_t alignment, size_t leng
     return made;
 }
 
-/* ---- what is printed ---- */
+/* ---- standard output ---- */
 
-/* Weak, so that only programs that print have what prints in them. */
+/* Weak, so that stdio is linked only into programs that print. */
 extern FILE *const stdout __attribute__((weak));
 
-/* The C library would keep all lines but the first, and a trap would lose them. */
+/* By default, the C library buffers every line after the first, and a trap would lose them. */
 __attribute__((constructor)) static void print_by_line(void) {
     if (&stdout) setvbuf(stdout, NULL, _IOLBF, 0);
 }
@@ -99,7 +99,7 @@ static void print_rest(void) {
     if (&stdout) fflush(stdout);
 }
 
-/* ---- how a call ends ---- */
+/* ---- ending a call ---- */
 
 void *quorate_lower_(quorate_answer answer) {
     print_rest();
@@ -109,7 +109,7 @@ void *quorate_lower_(quorate_answer answer) {
 }
 
 void quorate_end_(void *result) {
-    /* A callback has none, and ends here. */
+    /* A callback has no result, so quorate_lower_ has not flushed its output. */
     if (!result) print_rest();
     while (newest_piece) {
         piece *before = newest_piece->before;
@@ -173,13 +173,13 @@ bool quorate_starts_with(quorate_bytes bytes, quorate_bytes prefix) {
            quorate_equal((quorate_bytes){bytes.data, prefix.length}, prefix);
 }
 
-/* How many bytes the first character has; 0 when it is not UTF-8. */
+/* Returns the length of the first character in bytes, or 0 if it is not valid UTF-8. */
 static size_t character_length(const uint8_t *at, const uint8_t *end) {
     uint8_t first = *at++;
     if (first < 0x80) return 1;
     size_t more = first >= 0xf0 ? 3 : first >= 0xe0 ? 2 : 1;
     if (first < 0xc2 || first > 0xf4 || (size_t)(end - at) < more) return 0;
-    /* Longer forms than needed, halves of pairs, and what is past the last character. */
+    /* Reject overlong encodings, surrogates, and code points above U+10FFFF. */
     if ((first == 0xe0 && *at < 0xa0) || (first == 0xed && *at > 0x9f) ||
         (first == 0xf0 && *at < 0x90) || (first == 0xf4 && *at > 0x8f))
         return 0;
@@ -198,7 +198,7 @@ bool quorate_is_text(quorate_bytes bytes) {
     return true;
 }
 
-/* The bytes as text, with U+FFFD for each that is not UTF-8: the host takes nothing else for a line or a reason. */
+/* Replaces each invalid byte with U+FFFD, because log messages and error strings must be valid UTF-8. */
 static quorate_bytes readable(quorate_bytes bytes) {
     static const uint8_t unknown[] = {0xef, 0xbf, 0xbd};
     if (quorate_is_text(bytes)) return bytes;
@@ -324,7 +324,7 @@ void quorate_cancel_timer(uint64_t id) { host_cancel_timer(id); }
 
 /* ---- the store ---- */
 
-/* Pairs of a scan that are asked for at a time, unless it says otherwise. */
+/* The default number of pairs that a scan fetches per host call. */
 #define PAGE_PAIRS 100
 
 bool quorate_get(quorate_bytes key, quorate_bytes *value) {
@@ -402,7 +402,7 @@ bool quorate_next(quorate_scan *scan, quorate_pair *pair) {
             scan->done = true;
             return false;
         }
-        /* A page may have ended early for its bytes, so only an empty one is the last. */
+        /* The byte limit can cut a page short, so only an empty page ends the scan. */
         quorate_bytes last = list.pairs[list.count - 1].key;
         if (scan->reverse) {
             scan->end = last;

@@ -32,8 +32,8 @@ func setTimer(id, atMs uint64)
 //go:wasmimport quorate:machine/host@0.1.0 cancel-timer
 func cancelTimer(id uint64)
 
-// early is given out before the runtime can allocate: what translates the calls of WASI takes its own memory, some 128 KiB,
-// at the first of them, and keeps it.
+// early serves allocations made before the Go runtime can allocate. The WASI adapter allocates about 128 KiB at the
+// first WASI call, and keeps it.
 var early struct {
 	memory [192 << 10]byte
 	used   uint32
@@ -59,7 +59,7 @@ func cabiRealloc(old unsafe.Pointer, oldLength, alignment, length uint32) unsafe
 	return unsafe.Pointer(uintptr(address + padding))
 }
 
-// Written by the host while the caller's stack may move.
+// groupResult is global because the stack may move while the host allocates.
 var groupResult struct {
 	id   uint64
 	name abi.Bytes

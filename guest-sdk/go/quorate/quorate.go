@@ -137,7 +137,7 @@ func (*Callback) Propose(command []byte) {
 	propose(command)
 }
 
-// readable gives bytes as text: the host takes nothing else for a line or a reason.
+// toValidUTF8 replaces invalid bytes with U+FFFD, because log messages and error strings must be valid UTF-8.
 func readable(text []byte) []byte {
 	if utf8.Valid(text) {
 		return text

@@ -28,7 +28,7 @@ export function bytes(value) {
   return encoded;
 }
 
-/** What a value is, in the words of the language, such as Array or Promise. */
+/** Returns the name of a value's built-in type, such as Array or Promise. */
 function kind(value) {
   return Object.prototype.toString.call(value).slice("[object ".length, -1);
 }
@@ -92,18 +92,18 @@ export function fromOrdered(encoded) {
   return new DataView(encoded.buffer, encoded.byteOffset, 8).getBigUint64(0);
 }
 
-/** A value as a line of the log shows it. */
+/** Formats a value for the log. */
 function shown(value) {
   if (value instanceof Uint8Array) return text(value) ?? String(value);
   if (typeof value !== "object" || value instanceof Error) return String(value);
   try {
     return JSON.stringify(value, (_, part) => {
-      // JSON has none of these, and gives up at the first.
+      // JSON cannot represent these types, and a BigInt would make `stringify` throw.
       if (typeof part === "bigint" || part instanceof Uint8Array || part instanceof Error) return shown(part);
       return part instanceof Map || part instanceof Set ? [...part] : part;
     });
   } catch {
-    // It holds itself.
+    // The value has a circular reference.
     return String(value);
   }
 }
@@ -198,7 +198,7 @@ export class Callback extends Host {
   }
 }
 
-/** A number of 64 bits: a BigInt where a number could not hold it. */
+/** Converts a u64 from the host to a number, or to a BigInt if a number cannot represent it exactly. */
 function exact(number) {
   return Number.isSafeInteger(number) && number >= 0 ? number : BigInt.asUintN(64, BigInt(number));
 }
@@ -213,7 +213,7 @@ function rejectionBytes(rejection) {
   return rejection.bytes;
 }
 
-/** Runs a call: a rejection is the error of its result, and anything else that is thrown is logged and traps. */
+/** Runs a call. A Rejection becomes its error result. Any other exception is logged, and traps. */
 export function answer(call, failed = rejectionBytes) {
   try {
     const result = call();
@@ -241,10 +241,10 @@ const CALLED = [
 ];
 const AsyncFunction = (async () => {}).constructor;
 
-/** Refuses a definition that lacks what every machine of its kind has, and lets whoever builds the plugin see what else is in
- * it. */
+/** Checks that a definition has the `needed` functions, and that all its functions are synchronous. Attaches it to
+ * `machine`, so that the toolchain can compare it with quorate.toml. */
 export function defined(machine, definition, needed) {
-  // The toolchain looks for the first word of these errors.
+  // The toolchain recognizes these errors by the prefix `quorate:`.
   const missing = needed.find((name) => typeof definition[name] !== "function");
   if (missing) throw new Error(`quorate: the machine in machine.js has no function \`${missing}\`; define it`);
   const waiting = CALLED.find((name) => definition[name] instanceof AsyncFunction);
@@ -256,7 +256,7 @@ export function defined(machine, definition, needed) {
   return Object.defineProperty(machine, Symbol.for("quorate.definition"), { value: definition });
 }
 
-/** The callbacks that a definition has, as the contract's interface. */
+/** Adapts a definition's callbacks to the `lifecycle` interface. */
 export function lifecycle(definition, state) {
   const call = (name, ...values) => {
     const told = definition[name];
@@ -274,7 +274,7 @@ export function lifecycle(definition, state) {
   };
 }
 
-/** The interface `timers` of a definition. */
+/** Adapts a definition to the `timers` interface. */
 export function timers(definition, state) {
   return {
     fired: (index, ordinal, timeMs, id) =>
@@ -282,11 +282,11 @@ export function timers(definition, state) {
   };
 }
 
-/** The interface `upgrade` of a definition; `migrate` calls its own. */
+/** Adapts a definition to the `upgrade` interface. `migrate` must call the definition's migration. */
 export function upgrade(definition, migrate) {
   return {
     stateVersion: () => definition.stateVersion,
-    // Of migrating an error is a text. A number of 32 bits may come with a sign.
+    // A migration's error is a string. The engine may pass a u32 as a negative number.
     migrate: (from) => answer(() => migrate(from >>> 0), (rejection) => rejection.message),
   };
 }
@@ -304,7 +304,7 @@ export function readAll(stream) {
   return join(...chunks);
 }
 
-/** The interface `resharding` of a definition. */
+/** Adapts a definition to the `resharding` interface. */
 export function resharding(definition, state, stream) {
   const message = (rejection) => rejection.message;
   return {
@@ -324,7 +324,7 @@ export function resharding(definition, state, stream) {
   };
 }
 
-// What programs expect to find. Lines go to the node's log, and numbers are those of the host.
+// Globals that programs expect. `console` writes to the node's log, and `Math.random` uses the host's generator.
 globalThis.console ??= {
   debug: (...values) => log("debug", ...values),
   log: (...values) => log("info", ...values),

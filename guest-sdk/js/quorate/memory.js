@@ -45,7 +45,7 @@ export { bytes, compare, fromOrdered, join, ordered, Rejection, text } from "./c
 
 /** Creates the exports of a memory machine. See the example at the top of this file. */
 export function memoryMachine(definition) {
-  // Of saving and loading an error is a text.
+  // The errors of `save` and `load` are strings.
   const words = (rejection) => rejection.message;
   return {
     machine: defined({

@@ -40,7 +40,7 @@ const PAGE_PAIRS = 100;
 /** The default limit on keys, which also applies to the bounds of a scan. */
 const KEY_BYTES_MAX = 4096;
 
-/** The bytes of a key. One that is missing, such as by a wrong name, is not the key without bytes. */
+/** Encodes a key. Throws for null and undefined, so that a misspelled property does not address the empty key. */
 function keyed(key) {
   if (key === undefined || key === null) throw new TypeError(`a key cannot be ${key}`);
   return bytes(key);
@@ -72,7 +72,7 @@ class StoreView {
     while (from) {
       const pairs = space.scan(from, to, page, reverse);
       yield* pairs;
-      // A page may have ended early for its bytes, so only an empty one is the last.
+      // The byte limit can cut a page short, so only an empty page ends the scan.
       if (!pairs.length) return;
       const last = pairs[pairs.length - 1].key;
       if (reverse) to = last;

@@ -11,7 +11,7 @@ def _interface(name: str) -> Any:
         return None
 
 
-# Imported while the component is made, not at the first call.
+# Imported at build time rather than at the first call.
 _host, _store, _stream, _caller = (_interface(name) for name in ("host", "store", "snapshot_stream", "caller"))
 _range, _event_key = _interface("range"), _interface("event_key")
 
@@ -25,7 +25,7 @@ def _there(interface: Any) -> Any:
     return interface
 
 
-# `host` and `store` call `_there` only to fail, because every call costs fuel.
+# `host` and `store` call `_require` only to fail, because every call costs fuel.
 def host() -> Any:
     return _there(_host) if _host is None else _host
 

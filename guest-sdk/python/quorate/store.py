@@ -38,7 +38,7 @@ KEY_BYTES_MAX = 4 << 10
 
 
 def _key(key):
-    """The bytes of a key. One that is missing is not the key without bytes."""
+    """Encodes a key. Raises for None, which `as_bytes` would turn into the empty key."""
     if key is None:
         raise TypeError("a key cannot be None")
     return as_bytes(key)
@@ -78,7 +78,7 @@ class StoreView:
         page, reverse = _unsigned("page", page, 32), bool(reverse)
         while start is not None:
             pairs = _store().scan(start, end, page, reverse)
-            # A page may have ended early for its bytes, so only an empty one is the last.
+            # The byte limit can cut a page short, so only an empty page ends the scan.
             if not pairs:
                 return
             for pair in pairs:

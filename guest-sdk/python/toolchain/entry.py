@@ -1,15 +1,15 @@
-"""What a component is made of: the classes of the SDK, once machine.py is found to have what quorate.toml says, and nothing that
-quorate.toml leaves out. Before this stand `KIND`, and `LISTED`: what quorate.toml lists as `exports`."""
+"""The component's entry module. Checks that machine.py defines exactly the interfaces that quorate.toml lists, and
+exports the SDK's classes. The toolchain prepends `KIND`, and `LISTED`, which holds the `exports` of quorate.toml."""
 
 import sys
 import warnings
 
-# What is printed is the node's to show when it is printed.
+# Send each printed line to the node's log immediately.
 sys.stdout.reconfigure(line_buffering=True)
 
 import machine as _source  # noqa: E402
 
-# What a machine has for each interface that a plugin may leave out.
+# The members of a machine that implement each optional interface.
 _PARTS = {
     "lifecycle": (
         "leader_start",
@@ -24,14 +24,14 @@ _PARTS = {
     "timers": ("fired",),
     "upgrade": ("migrate", "state_version"),
 }
-# Names that a machine may have for purposes of its own.
+# Common names that a machine may use for its own purposes, without exporting the interface.
 _COMMON = ("error", "shutdown", "release", "adopt")
 # CO_GENERATOR, CO_COROUTINE and CO_ASYNC_GENERATOR. Importing `inspect` for them would enlarge every component.
 _DEFERRED_FLAGS = 0x20 | 0x80 | 0x200
 
 
 def _refuse(why):
-    # The toolchain looks for the first word.
+    # The toolchain recognizes the error by the prefix `quorate:`.
     raise TypeError(f"quorate: {why}")
 
 

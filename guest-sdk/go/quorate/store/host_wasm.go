@@ -45,7 +45,7 @@ func exportQueryPost(unsafe.Pointer) {
 	abi.End()
 }
 
-// Written by the host while the caller's stack may move.
+// The results are global because the stack may move while the host allocates.
 var (
 	getResult struct {
 		isThere uint8

@@ -49,7 +49,7 @@ func (View) Scan(start, end []byte, limit uint32, reverse bool) []Pair {
 	return scan(start, end, limit, reverse)
 }
 
-// pagePairs are asked of the host at a time.
+// pagePairs is the number of pairs that a scan fetches per host call.
 const pagePairs = 100
 
 // Range iterates in key order from start (inclusive) to end (exclusive, or unbounded if nil).
@@ -71,7 +71,7 @@ func pairs(start, end []byte, reverse bool) iter.Seq[Pair] {
 	return func(yield func(Pair) bool) {
 		for {
 			page := scan(start, end, pagePairs, reverse)
-			// A page may have ended early for its bytes, so only an empty one is the last.
+			// The byte limit can cut a page short, so only an empty page ends the scan.
 			if len(page) == 0 {
 				return
 			}

@@ -1,6 +1,6 @@
 // Checks that a raw plugin defines exactly the interfaces that quorate.toml lists.
 
-/** What a definition has for each interface that a plugin may leave out. */
+/** The members of a definition that implement each optional interface. */
 const PARTS = {
   lifecycle: [
     "leaderStart",
@@ -15,10 +15,10 @@ const PARTS = {
   timers: ["fired"],
   upgrade: ["migrate", "stateVersion"],
 };
-/** Names that a definition may have for purposes of its own. */
+/** Common names that a definition may use for its own purposes, without exporting the interface. */
 const COMMON = ["error", "shutdown"];
 
-/** The toolchain looks for the first word. */
+/** Fails the build. The toolchain recognizes the error by the prefix `quorate:`. */
 function refuse(why) {
   throw new Error(`quorate: ${why}`);
 }
@@ -35,7 +35,7 @@ export function checkExports(plugin, listed, source) {
     if (!PARTS[name] && !exported(name)) refuse(`${source} exports no ${name}; write ${written(listed)}`);
   }
 
-  // Older copies of the SDK do not tell it.
+  // Older copies of the SDK do not attach the definition.
   const definition = plugin.machine[Symbol.for("quorate.definition")];
   for (const [name, functions] of Object.entries(PARTS)) {
     const has = definition && functions.filter((called) => definition[called] !== undefined);

@@ -1,4 +1,4 @@
-// Package abi is how values lie in memory between the host and a component. Nothing for plugins.
+// Package abi implements the canonical ABI's memory layouts and allocation. It is internal to the SDK.
 package abi
 
 import (
@@ -7,55 +7,55 @@ import (
 	"unsafe"
 )
 
-// Bytes are a list as it lies in memory, where a pointer has 4 bytes whatever Go makes of it.
+// Bytes is the ABI's layout of a list. Its pointer has 4 bytes, regardless of the size of a Go pointer.
 type Bytes struct {
 	address, length uint32
 }
 
-// At gives the bytes at a place that the host was handed or that it names.
+// At returns the bytes at an address, without copying them.
 func At(data unsafe.Pointer, length uint32) []byte {
 	return unsafe.Slice((*byte)(data), length)
 }
 
-// Of says where bytes are. They must stay alive until the host has read them.
+// Of returns the address and length of a slice, which must stay alive until the host has read it.
 func Of(bytes []byte) Bytes {
 	return Bytes{uint32(uintptr(unsafe.Pointer(unsafe.SliceData(bytes)))), uint32(len(bytes))}
 }
 
-// Pointer is where the bytes are.
+// Pointer returns the address of the first element.
 func (bytes Bytes) Pointer() unsafe.Pointer {
 	return unsafe.Add(unsafe.Pointer(nil), bytes.address)
 }
 
-// Length is how many there are, or how many elements of another list.
+// Length returns the number of elements, which are not always bytes.
 func (bytes Bytes) Length() uint32 {
 	return bytes.length
 }
 
-// Take gives what the host wrote, which lives as long as anybody holds it.
+// Take returns the bytes that the host wrote. They stay valid as long as they are referenced.
 func (bytes Bytes) Take() []byte {
 	return At(bytes.Pointer(), bytes.length)
 }
 
-// kept holds what the host allocated, and what it has yet to read, until the call is over: the collector does not see the
-// host.
+// kept references the buffers that the host allocated or has yet to read, until the call ends. The garbage collector
+// cannot see the host's pointers.
 var kept [][]byte
 
-// Keep holds bytes until the call is over.
+// Keep keeps bytes alive until the call ends, and returns their address and length.
 func Keep(bytes []byte) Bytes {
 	kept = append(kept, bytes)
 	return Of(bytes)
 }
 
-// End lets go of all that was kept.
+// End releases all buffers of the current call.
 func End() {
 	clear(kept)
 	kept = kept[:0]
 }
 
-// Allocate is what the host allocates with.
+// Allocate implements cabi_realloc, through which the host allocates in the component.
 func Allocate(old unsafe.Pointer, oldLength, alignment, length uint32) unsafe.Pointer {
-	// In words of the strictest alignment.
+	// Allocating 64-bit words satisfies the strictest alignment.
 	words := make([]uint64, max(1, (length+7)/8))
 	bytes := unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(words))), length)
 	if oldLength > 0 {
@@ -65,26 +65,26 @@ func Allocate(old unsafe.Pointer, oldLength, alignment, length uint32) unsafe.Po
 	return unsafe.Pointer(unsafe.SliceData(words))
 }
 
-// Result is how a call ends.
+// Result is the ABI's layout of a call's result.
 type Result struct {
 	IsError uint8
 	Bytes   Bytes
 }
 
-// The collector reads the clock, which a component must not while the host allocates in it, or is let know that a result was
-// read. So it runs where a call of the machine ends, and nowhere else.
+// The garbage collector reads the clock, and a component must not call the host during cabi_realloc or a post-return
+// function. Automatic collection is therefore disabled, and Collect runs it at the end of a call.
 var collector struct {
-	// Of what has been heard and said since it was last asked whether to run.
+	// Bytes counted since the last check of the heap size.
 	bytes uint64
-	// What was in use when it had run.
+	// The heap size after the last collection.
 	live uint64
 }
 
 const (
-	// askedBytes are heard and said before it is asked whether to run; a call counts callBytes beside.
+	// The heap size is checked once per checkIntervalBytes. Each call counts as callBytes plus its payload.
 	askedBytes = 1 << 20
 	callBytes  = 4 << 10
-	// spareBytes may be in use, beside twice what was, before it runs.
+	// A collection runs when the heap exceeds twice its live size plus spareBytes.
 	spareBytes = 8 << 20
 )
 
@@ -92,7 +92,7 @@ func init() {
 	debug.SetGCPercent(-1)
 }
 
-// Collect is called where a call ends that heard and said so many bytes.
+// Collect counts a finished call with a payload of the given size, and collects garbage if the heap has grown enough.
 func Collect(bytes int) {
 	collector.bytes += uint64(bytes) + callBytes
 	if collector.bytes < askedBytes {
@@ -108,13 +108,13 @@ func Collect(bytes int) {
 	}
 }
 
-// result is read by the host when the call is over, so it is not on the stack of the call.
+// result is global because the host reads it after the call has returned.
 var result Result
 
-// Lowered is where the host finds a result.
+// Lowered is the address at which the host reads a result.
 type Lowered = unsafe.Pointer
 
-// Answer lowers a reply or, when there is an error, its bytes.
+// Answer lowers a reply, or an error payload if isError is set.
 func Answer(bytes []byte, isError bool) Lowered {
 	Collect(len(bytes))
 	result = Result{Bytes: Keep(bytes)}

@@ -2,7 +2,7 @@
 
 package stream
 
-// A snapshot is there only in a component; what a machine has besides can be tested anywhere.
+// The stream exists only in a component. The rest of a machine can be tested natively.
 const nowhere = "snapshots are available only in a component; run the plugin with `quorate plugin test`"
 
 func write([]byte)       { panic(nowhere) }

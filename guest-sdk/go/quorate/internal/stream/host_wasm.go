@@ -14,7 +14,7 @@ func streamWrite(data unsafe.Pointer, length uint32)
 //go:wasmimport quorate:machine/snapshot-stream@0.1.0 read
 func streamRead(limit uint32, result unsafe.Pointer)
 
-// Written by the host while the caller's stack may move.
+// readResult is global because the stack may move while the host allocates.
 var readResult abi.Bytes
 
 func write(chunk []byte) {
