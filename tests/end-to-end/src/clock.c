@@ -1,5 +1,6 @@
-/* Preloaded into a node, shifts its time of day by SHIFT_SECONDS, and the clock that goes on while a machine is suspended
- * (CLOCK_BOOTTIME) by the seconds that the file SUSPENSION holds at any time. CLOCK_MONOTONIC stays as it is. */
+/* An LD_PRELOAD library that shifts a node's clocks. CLOCK_REALTIME is shifted by SHIFT_SECONDS. CLOCK_BOOTTIME,
+ * which advances while a machine is suspended, is shifted by the seconds currently in the file that SUSPENSION
+ * names. CLOCK_MONOTONIC is unchanged. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>

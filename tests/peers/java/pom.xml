@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- `mvn -Dfolder=FOLDER package` puts a peer with all it needs into FOLDER/sofajraft/lib and FOLDER/rheakv/lib. -->
+<!-- `mvn -Dfolder=DIR package` puts each system and its dependencies into DIR/sofajraft/lib and DIR/rheakv/lib. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>quorate.peers</groupId>
@@ -14,7 +14,7 @@
   </modules>
   <properties>
     <sofajraft.version>1.4.1</sofajraft.version>
-    <!-- Needs the JRaft of its own version. -->
+    <!-- RheaKV requires the same version of JRaft. -->
     <rheakv.version>1.3.15</rheakv.version>
     <folder>${java.io.tmpdir}/quorate-peers</folder>
     <maven.compiler.release>17</maven.compiler.release>

@@ -1,6 +1,6 @@
-"""What schemathesis cannot know of the requests that it makes up: names that exist, and which fields go together.
+"""Adjusts the valid requests that schemathesis generates, so that they use existing names and consistent fields.
 
-Wrong requests stay as they are. None takes away what the others need.
+Invalid requests are left unchanged. No request may remove a resource that other requests need.
 """
 
 import json
@@ -12,7 +12,7 @@ from schemathesis.generation import GenerationMode
 KNOWN = json.loads(os.environ["QUORATE_KNOWN"])
 GROUP, PLUGIN, NODE, SESSION = (KNOWN[name] for name in ["group", "plugin", "node", "session"])
 TENANT = GROUP.split("/")[0]
-# No token, node and session has such a number.
+# No token, node or session has this ID.
 NOBODY = "1000000"
 
 
@@ -22,7 +22,7 @@ def as_it_is(ctx, value):
 
 
 def fit(operation, body):
-    """Changes a right request so that it is about what exists."""
+    """Changes a valid request so that it refers to existing resources."""
     if operation not in ["Groups.Create", "Groups.Delete", "Groups.Recover", "Access.PauseGroup"]:
         if "/" in (body.get("name") or ""):
             body["name"] = GROUP
@@ -34,7 +34,7 @@ def fit(operation, body):
 
 
 def fit_together(operation, body):
-    """Changes fields that a schema can only describe one by one."""
+    """Enforces constraints between fields, which the schema cannot express."""
     match operation:
         case "Commands.Submit" if body.get("ticket"):
             body["ticket"] |= {"session": SESSION, "answeredBelow": 0}
@@ -79,7 +79,7 @@ def fit_together(operation, body):
             body["timeoutMs"] = 5000
         case "Access.ChangeTenant":
             for limit in (body.get("quotas") or {}).get("limitsMax") or []:
-                # Each has a least of its own.
+                # Each limit has its own minimum.
                 limit["max"] = "1000000000"
         case "Access.ChangeToken" | "Access.RevokeToken":
             body["id"] = NOBODY

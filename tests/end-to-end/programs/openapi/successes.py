@@ -1,8 +1,8 @@
-"""Calls every operation of /openapi.json once so that it succeeds, and has schemathesis check each answer.
+"""Calls every operation of /openapi.json successfully, and has schemathesis validate each response.
 
-Arguments: the address of a node, the number of one that is gone for good, and two versions of a plugin. The group
-test/lost had a replica on both nodes, and test/wide one on every node. The only range of test/lost-range was on the
-node that is gone.
+Arguments: the address of a node, the ID of a permanently lost node, and two versions of a plugin. The group
+test/lost had a replica on both nodes, and test/wide on every node. The only range of test/lost-range was on the lost
+node.
 """
 
 import pathlib
@@ -13,7 +13,7 @@ from json import dumps
 import schemathesis
 
 ADDRESS, GONE, PLUGIN, SECOND = sys.argv[1:]
-# They have no end.
+# These operations never finish, so they are not called.
 STREAMS = {"watch", "watchAudit"}
 PATIENCE_SECONDS = 60
 
@@ -28,7 +28,7 @@ def as_it_is(ctx, value):
 
 
 def call(operation, body=None, path=None, query=None, **more):
-    """The answer to a request that has to succeed."""
+    """Sends a request that must succeed, and returns the response."""
     known = schema.find_operation_by_id(operation)
     of_body = {} if body is None else {"body": body}
     case = known.Case(path_parameters=path or {}, query=query or {}, headers={**headers, **more}, **of_body)
@@ -56,7 +56,7 @@ def upgrades(group):
 for probe in ["alive", "ready", "description"]:
     call(probe)
 
-# From here on the cluster asks for tokens, and so every operation is tried without one, too.
+# From here on the cluster requires tokens, so schemathesis also tries every operation without a token.
 root = json("Access.CreateToken", name="root", role="TOKEN_ROLE_ADMIN")
 headers["Authorization"] = f"Bearer {root['text']}"
 json("Access.SetSecurity", step="SECURITY_STEP_REQUIRED", withoutNodes=[GONE])
@@ -151,11 +151,11 @@ for method in ["Groups.Split", "Groups.Merge"]:
     until("the keys have moved", lambda: "reshardings" not in json("Groups.Ranges", name=sharded, statistics=True))
 json("Groups.StopResharding", name=sharded)
 
-# One of its nodes can never prepare it.
+# The lost node can never prepare this upgrade, so it stays pending.
 json("Groups.Upgrade", name="test/wide", plugin="test/counter@next")
 json("Groups.CancelUpgrade", name="test/wide")
 
-# Without the node that is gone.
+# Recover from the loss of the node, and remove it.
 status = json("Nodes.Status")
 assert json("Nodes.ClusterVersion")["finalized"]
 assert json("Nodes.Finalize")["level"] == status["level"]

@@ -1,7 +1,7 @@
 package clients;
 
-/** What the program with Dubbo offers. */
+/** The service that the Dubbo application provides. */
 public interface Greeter {
-    /** A greeting. */
+    /** Returns a greeting for the name. */
     String greet(String name);
 }

@@ -20,8 +20,8 @@ import org.apache.dubbo.rpc.RpcException;
 import org.apache.dubbo.rpc.model.ApplicationModel;
 
 /**
- * A program with Dubbo: it offers a service, calls it by what Nacos says, and finds a program with Spring there.
- * Arguments: the servers, a folder.
+ * A Dubbo application that provides a service, calls it through Nacos discovery, and discovers the Spring application.
+ * Arguments: the servers, a directory.
  */
 public class Greeting {
     static final long PATIENCE_S = 120;
@@ -32,7 +32,7 @@ public class Greeting {
         }
     }
 
-    /** An instance of a service that another program registered. */
+    /** Waits for an instance of a service to be registered, and returns it. */
     static ServiceInstance find(String service) throws InterruptedException {
         long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(PATIENCE_S);
         while (true) {
@@ -47,7 +47,7 @@ public class Greeting {
         }
     }
 
-    /** What the service says, once Nacos has told where it is. */
+    /** Calls the service, and retries until Nacos has supplied its address. */
     static String greet(Greeter greeter) throws InterruptedException {
         long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(PATIENCE_S);
         while (true) {
@@ -62,7 +62,7 @@ public class Greeting {
         }
     }
 
-    /** Waits until the other program has ended, which it does once it has seen this one, too. */
+    /** Waits for the Spring application to exit, which it does once it has discovered this application. */
     static void awaitEnd(HttpClient client, HttpRequest question) throws InterruptedException {
         long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(PATIENCE_S);
         while (System.nanoTime() < end) {
@@ -76,7 +76,7 @@ public class Greeting {
     }
 
     public static void main(String[] arguments) throws Exception {
-        // Otherwise it gives others an address of this machine's network.
+        // Otherwise Dubbo registers the address of an external network interface.
         System.setProperty("dubbo.network.interface.ignored", ".*");
         ApplicationConfig application = new ApplicationConfig("greeter");
         application.setQosEnable(false);
@@ -85,7 +85,7 @@ public class Greeting {
         service.setRef(name -> "hello " + name);
         ReferenceConfig<Greeter> reference = new ReferenceConfig<>();
         reference.setInterface(Greeter.class);
-        // By the registry, although it is in the same process.
+        // Call through the registry, although the provider is in the same process.
         reference.setScope("remote");
         reference.setCheck(false);
         reference.setTimeout(60_000);

@@ -1,4 +1,4 @@
-// What a program with nacos-sdk-go does. Arguments: the servers, a folder for caches.
+// Acceptance test with nacos-sdk-go. Arguments: the servers, a cache directory.
 package main
 
 import (
@@ -24,7 +24,7 @@ func check(what string, ok bool, err error) {
 	}
 }
 
-// Asks until it holds; only a test that would hang is ended by the clock.
+// until polls a condition until it holds. The timeout only stops a test that would hang.
 func until(what string, ask func() bool) {
 	for end := time.Now().Add(patience); !ask(); time.Sleep(300 * time.Millisecond) {
 		if time.Now().After(end) {
@@ -57,7 +57,7 @@ func configs(param vo.NacosClientParam) {
 	client, err := clients.NewConfigClient(param)
 	check("a config client", true, err)
 	app := vo.ConfigParam{DataId: "go.json", Group: "clients", Content: `{"a":1}`}
-	// The client gives up after 3 seconds, and the machine may be busy with other things.
+	// Retry, because the client times out after 3 seconds and the machine may be heavily loaded.
 	published := func() bool {
 		ok, err := client.PublishConfig(app)
 		return err == nil && ok
@@ -116,7 +116,7 @@ func naming(param vo.NacosClientParam) {
 	client.CloseClient()
 }
 
-// All servers are started anew, one by one, and something is published after each.
+// surviveRestarts stays connected while the test restarts each server in turn, and publishes after each restart.
 func stay(param vo.NacosClientParam) {
 	naming, err := clients.NewNamingClient(param)
 	check("a naming client", true, err)

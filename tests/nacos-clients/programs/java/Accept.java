@@ -10,7 +10,7 @@ import java.util.Set;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ConcurrentHashMap;
 
-/** What a program with nacos-client does. Arguments: the servers. */
+/** Acceptance test with nacos-client. Arguments: the servers. */
 class Accept {
     static final long PATIENCE_MS = 120_000;
 
@@ -20,7 +20,7 @@ class Accept {
         }
     }
 
-    /** Asks until it holds; only a test that would hang is ended by the clock. */
+    /** Polls a condition until it holds. The timeout only stops a test that would hang. */
     static void until(String what, Callable<Boolean> ask) throws Exception {
         long end = System.currentTimeMillis() + PATIENCE_MS;
         while (!ask.call()) {
@@ -39,7 +39,7 @@ class Accept {
     public static void main(String[] arguments) throws Exception {
         Properties properties = new Properties();
         properties.setProperty("serverAddr", arguments[0]);
-        // The machine may be busy with other things.
+        // Long timeouts, because the machine may be heavily loaded.
         properties.setProperty("configRequestTimeout", "60000");
         properties.setProperty("namingRequestTimeout", "60000");
         properties.setProperty("username", "ada");
@@ -96,7 +96,7 @@ class Accept {
         other.shutDown();
     }
 
-    /** All servers are started anew, one by one, and something is published after each. */
+    /** Stays connected while the test restarts each server in turn, and publishes after each restart. */
     static void stay(Properties properties) throws Exception {
         NamingService naming = NacosFactory.createNamingService(properties);
         naming.registerInstance("java-stays", "clients", instance(80));

@@ -6,8 +6,8 @@ import java.util.Properties;
 import java.util.concurrent.Callable;
 
 /**
- * What users of a secured cluster may, with nacos-client. Arguments: the servers, the tokens of ada, who may write, and
- * of eve, who may read.
+ * Tests permissions on a secured cluster with nacos-client. Arguments: the servers, ada's write token, eve's read
+ * token.
  */
 class Users {
     static void check(String what, boolean holds) {
@@ -19,7 +19,7 @@ class Users {
     static Properties of(String servers, String user, String password) {
         Properties properties = new Properties();
         properties.setProperty("serverAddr", servers);
-        // The machine may be busy with other things.
+        // Long timeouts, because the machine may be heavily loaded.
         properties.setProperty("configRequestTimeout", "60000");
         properties.setProperty("namingRequestTimeout", "60000");
         properties.setProperty("username", user);

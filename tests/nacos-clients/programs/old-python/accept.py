@@ -1,4 +1,4 @@
-"""What a program with nacos-sdk-python 2.0 does, over HTTP. Arguments: the server, a folder for caches."""
+"""Acceptance test with nacos-sdk-python 2.0, over HTTP. Arguments: the server, a cache directory."""
 
 import os
 import sys
@@ -8,12 +8,12 @@ import nacos
 
 SERVER, FOLDER = sys.argv[1:3]
 PATIENCE_S = 120
-# The machine may be busy with other things.
+# Long, because the machine may be heavily loaded.
 REQUEST_TIMEOUT_S = 60
 
 
 def until(what, ask):
-    """Asks until it holds; only a test that would hang is ended by the clock."""
+    """Polls a condition until it holds. The timeout only stops a test that would hang."""
     for _ in range(PATIENCE_S * 2):
         if ask():
             return
@@ -43,7 +43,7 @@ def main():
     assert hosts() == {80: True, 81: True}, hosts()
     beat = client.send_heartbeat("old", "127.0.0.1", 80, group_name="clients")
     assert beat["code"] == 10200, beat
-    # One of them is heard, and the other is not.
+    # Only the instance on port 80 sends heartbeats.
 
     def after_beat(condition):
         client.send_heartbeat("old", "127.0.0.1", 80, group_name="clients")
@@ -54,7 +54,7 @@ def main():
     assert client.remove_naming_instance("old", "127.0.0.1", 80, group_name="clients")
     assert hosts() == {}, hosts()
     print("accepted", flush=True)
-    # The watcher's threads never end, and its process does only when it is told to.
+    # The watcher's threads never exit, and its helper process must be shut down explicitly.
     client.process_mgr.shutdown()
     os._exit(0)
 

@@ -1,4 +1,4 @@
-"""What a program with nacos-sdk-python 3 does. Arguments: the servers, a folder for caches."""
+"""Acceptance test with nacos-sdk-python 3. Arguments: the servers, a cache directory."""
 
 import asyncio
 import logging
@@ -11,7 +11,7 @@ from v2.nacos import (
 
 SERVERS, FOLDER = sys.argv[1:3]
 PATIENCE_S = 120
-# The machine may be busy with other things.
+# Long, because the machine may be heavily loaded.
 REQUEST_TIMEOUT_MS = 60_000
 
 
@@ -20,13 +20,13 @@ def client_config(name):
     builder = ClientConfigBuilder().server_address(SERVERS).log_dir(folder).cache_dir(folder)
     builder.grpc_config(GRPCConfig(grpc_timeout=REQUEST_TIMEOUT_MS))
     config = builder.username("ada").password("secret").log_level(logging.WARNING).build()
-    # Otherwise the last instance of a service is never seen to go.
+    # Otherwise the client ignores the removal of a service's last instance.
     config.update_cache_when_empty = True
     return config
 
 
 async def until(what, ask):
-    """Asks until it holds; only a test that would hang is ended by the clock."""
+    """Polls a condition until it holds. The timeout only stops a test that would hang."""
     for _ in range(PATIENCE_S * 2):
         if await ask():
             return
@@ -104,7 +104,7 @@ async def naming():
         return [one.port for one in await other.list_instances(asked)] == [80]
 
     await until("the instance is gone", sees_one)
-    # What a client published goes with it.
+    # A client's instances are removed when it disconnects.
     await service.shutdown()
 
     async def is_gone():
@@ -115,7 +115,7 @@ async def naming():
 
 
 async def stay():
-    """All servers are started anew, one by one, and something is published after each."""
+    """Stays connected while the test restarts each server in turn, and publishes after each restart."""
     naming = await NacosNamingService.create_naming_service(client_config("naming"))
     registered = RegisterInstanceParam(service_name="python-stays", group_name="clients", ip="127.0.0.1", port=80)
     assert await naming.register_instance(registered)

@@ -1,6 +1,6 @@
-"""What users of a secured cluster may, with nacos-sdk-python 3.
+"""Tests permissions on a secured cluster with nacos-sdk-python 3.
 
-Arguments: the servers, the tokens of ada, who may write, and of eve, who may read, a folder for caches.
+Arguments: the servers, ada's write token, eve's read token, a cache directory.
 """
 
 import asyncio
@@ -14,7 +14,7 @@ from v2.nacos.common.nacos_exception import NacosException
 
 SERVERS, WRITER, READER, FOLDER = sys.argv[1:5]
 NO_RIGHT = 403
-# The machine may be busy with other things.
+# Long, because the machine may be heavily loaded.
 REQUEST_TIMEOUT_MS = 60_000
 
 APP = ConfigParam(data_id="python-users", group="clients")
@@ -53,5 +53,5 @@ async def main():
 
 asyncio.run(asyncio.wait_for(main(), timeout=300))
 print("accepted", flush=True)
-# Clients that are refused go on trying.
+# Exit explicitly, because refused clients keep retrying.
 sys.exit(0)

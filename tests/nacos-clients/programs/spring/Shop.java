@@ -14,8 +14,8 @@ import org.springframework.web.bind.annotation.GetMapping;
 import org.springframework.web.bind.annotation.RestController;
 
 /**
- * A program with Spring Cloud Alibaba: its configuration and the services that it calls come from Nacos, and others
- * find it there. Arguments: the servers, a folder.
+ * A Spring Cloud Alibaba application that uses Nacos for configuration, registration and discovery. Arguments: the
+ * servers, a directory.
  */
 @SpringBootConfiguration(proxyBeanMethods = false)
 @EnableAutoConfiguration
@@ -54,7 +54,7 @@ public class Shop {
         }
         System.out.println("found " + found.get(0).getUri());
         check("nobody has found it", WAS_ASKED.await(PATIENCE_S, TimeUnit.SECONDS));
-        // The answer goes out before all ends.
+        // Close gracefully, so that the response is sent before the process exits.
         context.close();
         System.out.println("accepted");
         System.exit(0);

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// A load is what is asked of a system, and how it comes: OPERATION:callers|pipeline|rate:NUMBER:SECONDS.
+// A load is a workload's operation and arrival pattern: OPERATION:callers|pipeline|rate:NUMBER:SECONDS.
 type load struct {
 	Operation, Arrival string
 	Number, Seconds    int
@@ -34,7 +34,7 @@ func parseLoad(text string) (load, error) {
 	return l, err
 }
 
-// forEach does something at the same time for so many numbers, and waits for all.
+// forEach calls do concurrently for 0 to count-1, and waits for all calls.
 func forEach(count int, do func(int)) {
 	var running sync.WaitGroup
 	for i := range count {
@@ -47,10 +47,10 @@ func forEach(count int, do func(int)) {
 	running.Wait()
 }
 
-// When the operations of a load count: those that end in this time.
+// A period is the measurement window. Only operations that finish within it are counted.
 type period struct{ begin, end time.Time }
 
-// The first second does not count.
+// period starts the measurement window after one second of warm-up.
 func (l load) period() period {
 	begin := time.Now().Add(time.Second)
 	return period{begin, begin.Add(time.Duration(l.Seconds) * time.Second)}

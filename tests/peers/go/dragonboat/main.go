@@ -1,10 +1,10 @@
-// A group of three dragonboat nodes, each in a process of its own, and the load for it.
+// Command dragonboat runs one node of a three-node dragonboat cluster, or its load generator.
 //
-//	dragonboat node FOLDER NUMBER RAFT_ADDRESSES LOAD_ADDRESSES SHARDS
+//	dragonboat node DIRECTORY NODE_ID RAFT_ADDRESSES LOAD_ADDRESSES SHARDS
 //	dragonboat load LOAD_ADDRESSES VALUE_BYTES SHARDS RANDOM_KEYS
 //
-// dragonboat is a library without a protocol for clients: its load runs in the process of each leader, so that
-// nothing of it crosses a network. `load` only asks for the one that each line of its standard input names.
+// dragonboat is a library without a client protocol, so the workload runs inside each leader's process and its requests
+// cross no network. `load` only reads one workload per line of standard input, and asks the leaders to run it.
 package main
 
 import (

@@ -16,13 +16,13 @@ import (
 const (
 	keys    = 1000
 	timeout = 10 * time.Second
-	// How far the keys of two callers are apart.
+	// The offset between the first keys of consecutive callers.
 	stride = 31
-	// The longest time that is told from others.
+	// The highest latency that the histogram records. Higher values are clamped.
 	microsMax = 60_000_000
 )
 
-// A measurement is one load, and its figures. src/load/ of this workspace does the same in Rust.
+// A measurement runs one workload and records its results. src/load/ of this workspace does the same in Rust.
 type measurement struct {
 	task
 	period
@@ -97,7 +97,7 @@ func (m *measurement) note(begun time.Time, done bool) {
 	}
 }
 
-// ask does one operation, and waits for it. There are no reads by lease: those are linearizable, too.
+// execute runs one operation, and reports whether it succeeded. Lease reads are unsupported, and run as linearizable.
 func (m *measurement) ask(number int) bool {
 	patience, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -113,7 +113,7 @@ func (m *measurement) ask(number int) bool {
 	return err == nil
 }
 
-// call is one caller, who waits for each answer.
+// call runs one closed-loop caller, which waits for each response before its next request.
 func (m *measurement) call(caller int) {
 	for number := caller * stride; ; number++ {
 		begun := time.Now()
@@ -124,7 +124,7 @@ func (m *measurement) call(caller int) {
 	}
 }
 
-// open asks at a fixed rate. What is late because others take long counts from when it was due.
+// runOpenLoop sends at a fixed rate. Latency counts from the scheduled time, which avoids coordinated omission.
 func (m *measurement) open() {
 	var running sync.WaitGroup
 	first := m.begin.Add(-time.Second)
@@ -143,14 +143,14 @@ func (m *measurement) open() {
 	running.Wait()
 }
 
-// pipeline keeps puts on their way without waiting for each.
+// pipeline keeps a fixed number of puts in flight.
 func (m *measurement) pipeline() {
 	type proposal struct {
 		begun time.Time
 		state *dragonboat.RequestState
 	}
 	session := m.host.GetNoOPSession(m.shard())
-	// One more is with the reader, and one with the sender.
+	// Outside the channel, the reader and the sender each hold one more proposal.
 	sent, done := make(chan proposal, max(m.Number-2, 0)), make(chan struct{})
 	go func() {
 		defer close(done)

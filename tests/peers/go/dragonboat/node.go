@@ -19,7 +19,7 @@ func serve(folder string, number uint64, raftAddresses, loadAddresses []string, 
 		logger.GetLogger(name).SetLevel(logger.ERROR)
 	}
 	address := raftAddresses[number-1]
-	// These times have no defaults; the others are as dragonboat has them, with a synced log.
+	// The timing settings have no defaults. The rest are dragonboat's defaults, including a synced log.
 	settings := config.NodeHostConfig{NodeHostDir: folder, RTTMillisecond: 100, RaftAddress: address}
 	if shards > 1 {
 		// Many shards use all 16 log databases, whose default write buffers preallocate over 10 GB per node.

@@ -7,12 +7,12 @@ import (
 	"github.com/lni/dragonboat/v4/statemachine"
 )
 
-// pairs is the machine: keys and values in a map. dragonboat keeps reads and commands apart.
+// pairs is the state machine, a key-value map. It needs no lock, because dragonboat serializes reads with updates.
 type pairs map[string][]byte
 
 func newPairs(uint64, uint64) statemachine.IStateMachine { return pairs{} }
 
-// command has the length of the key in a byte, the key, and the value.
+// command encodes a put as one byte of key length, the key, and the value.
 func command(key string, value []byte) []byte {
 	bytes := make([]byte, 0, 1+len(key)+len(value))
 	return append(append(append(bytes, byte(len(key))), key...), value...)

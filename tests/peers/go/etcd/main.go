@@ -1,4 +1,4 @@
-// A member of etcd, as its own binary is, which also ends with its standard input.
+// Command etcd runs a standard etcd member that also exits when its standard input closes.
 package main
 
 import (

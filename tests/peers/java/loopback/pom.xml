@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- JRaft's RPC, kept to this machine. The peer brings the JRaft. -->
+<!-- Binds JRaft's RPC server to the loopback address. The module that uses this one provides JRaft. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <parent>

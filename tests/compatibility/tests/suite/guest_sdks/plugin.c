@@ -1,4 +1,4 @@
-/* A plugin that names every function and type of the SDK, each with the type that it was released with. */
+/* A plugin that uses every function and type of the SDK with its released signature. */
 #include "quorate.h"
 #include "ranges.h"
 

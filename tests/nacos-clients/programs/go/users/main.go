@@ -1,5 +1,5 @@
-// What users of a secured cluster may, with nacos-sdk-go. Arguments: the servers, the tokens of ada, who may write,
-// and of eve, who may read, a folder for caches.
+// Tests permissions on a secured cluster with nacos-sdk-go. Arguments: the servers, ada's write token, eve's read
+// token, a cache directory.
 package main
 
 import (
@@ -56,7 +56,7 @@ func main() {
 	}
 	configs, naming := services("ada", os.Args[2])
 	done, err := configs.PublishConfig(app)
-	// The client gives up after 3 seconds, and the machine may be busy with other things.
+	// Retry, because the client times out after 3 seconds and the machine may be heavily loaded.
 	for end := time.Now().Add(patience); !done && time.Now().Before(end); done, err = configs.PublishConfig(app) {
 		time.Sleep(300 * time.Millisecond)
 	}

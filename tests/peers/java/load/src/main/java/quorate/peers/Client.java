@@ -2,9 +2,9 @@ package quorate.peers;
 
 import java.util.concurrent.CompletableFuture;
 
-/** A client of the system that is loaded. It never waits: its answers say whether an operation was done. */
+/** An asynchronous client of the system under test. Each future reports whether the operation succeeded. */
 public interface Client {
-    /** How fresh a value must be. */
+    /** The consistency level of a read. */
     enum Read {
         LINEARIZABLE,
         LEASE,

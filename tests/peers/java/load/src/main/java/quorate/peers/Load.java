@@ -4,7 +4,7 @@ import java.util.Locale;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ThreadLocalRandom;
 
-/** What is asked of a system, and how it comes: `OPERATION:callers|pipeline|rate:NUMBER:SECONDS`. */
+/** A workload's operation and arrival pattern: `OPERATION:callers|pipeline|rate:NUMBER:SECONDS`. */
 record Load(String operation, String arrival, int number, int seconds) {
     /** Precedes the percentage of linearizable reads among puts. */
     private static final String MIXED = "mixed-";

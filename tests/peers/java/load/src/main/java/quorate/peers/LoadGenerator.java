@@ -12,10 +12,9 @@ import java.util.stream.IntStream;
 import java.util.stream.Stream;
 
 /**
- * Puts every key once, then carries out the load that each line of its standard input names, and prints a
- * line of figures for it.
+ * Writes every key once. Then runs one workload per line of standard input, and prints a line of results for each.
  *
- * <p>It does what src/load/ of this workspace does for clients in Rust.
+ * <p>src/load/ of this workspace does the same for Rust clients.
  */
 public final class LoadGenerator {
     static final int KEYS = 1000;
@@ -31,7 +30,7 @@ public final class LoadGenerator {
      */
     public static void run(String[] arguments, Function<String, Client> connect) {
         PrintStream figures = System.out;
-        // Libraries print to it, too.
+        // Keep the output of libraries out of the results.
         System.setOut(System.err);
         try {
             int clients = arguments.length > 3 ? Integer.parseInt(arguments[3]) : 1;

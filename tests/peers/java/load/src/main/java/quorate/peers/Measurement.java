@@ -9,21 +9,22 @@ import java.util.concurrent.locks.LockSupport;
 import org.HdrHistogram.ConcurrentHistogram;
 
 /**
- * One load, and its figures. What ends in its first second, or after its time, does not count.
+ * Runs one workload and records its results. Operations that finish during the first second, or after the workload's
+ * duration, are not counted.
  *
- * <p>Callers are no threads: each asks again from the answer to its last operation, which costs less on a
- * machine that the nodes share.
+ * <p>Callers are not threads: each sends its next request from the callback of the previous one, which takes less CPU
+ * from the nodes on the same machine.
  */
 final class Measurement {
     private static final long LEAD_IN_NANOS = TimeUnit.SECONDS.toNanos(1);
     /** How long a caller waits after a failure. */
     private static final int PAUSE_MS = 100;
-    /** How far the keys of two callers are apart. */
+    /** The offset between the first keys of consecutive callers. */
     private static final int STRIDE = 31;
 
     private final ConcurrentHistogram micros = new ConcurrentHistogram(3);
     private final LongAdder failed = new LongAdder();
-    /** Has a permit for each caller that has ended, or for each operation of an open loop. */
+    /** Receives a permit when a caller finishes or, in an open loop, when an operation finishes. */
     private final Semaphore ended = new Semaphore(0);
     private final List<Client> clients;
     private final Load load;
@@ -38,14 +39,14 @@ final class Measurement {
         end = begin + TimeUnit.SECONDS.toNanos(load.seconds());
     }
 
-    /** Operations a second, median and 99th percentile in microseconds, and failures. */
+    /** Returns operations per second, p50 and p99 latency in microseconds, and the number of failures. */
     String run() {
         ended.acquireUninterruptibly(load.isOpen() ? open() : closed());
         return "%d %d %d %d".formatted(micros.getTotalCount() / load.seconds(), micros.getValueAtPercentile(50),
             micros.getValueAtPercentile(99), failed.sum());
     }
 
-    /** As many on their way as there are callers, or places in the pipeline. */
+    /** Keeps one operation in flight per caller or pipeline slot. Returns the number of callers. */
     private int closed() {
         for (int caller = 0; caller < load.number(); caller++) {
             next(caller, caller * STRIDE);
@@ -71,7 +72,10 @@ final class Measurement {
         });
     }
 
-    /** One that is late because others take long counts from when it was due. */
+    /**
+     * Sends at a fixed rate, and returns the number of operations. Latency counts from the scheduled time, which avoids
+     * coordinated omission.
+     */
     private int open() {
         long first = begin - LEAD_IN_NANOS;
         for (int number = 0;; number++) {

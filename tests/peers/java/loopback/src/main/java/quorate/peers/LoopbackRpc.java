@@ -6,7 +6,7 @@ import com.alipay.sofa.jraft.rpc.impl.BoltRpcServer;
 import com.alipay.sofa.jraft.util.Endpoint;
 import com.alipay.sofa.jraft.util.SPI;
 
-/** JRaft's default RPC, listening at the node's own address alone; by itself it takes every interface. */
+/** JRaft's default RPC, bound only to the node's own address instead of all interfaces. */
 @SPI(priority = 1)
 public final class LoopbackRpc extends BoltRaftRpcFactory {
     @Override

@@ -8,7 +8,7 @@ import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * Loads RheaKV by its own client, which sends together what its callers ask at the same time. Arguments: see
+ * Generates load through RheaKV's own client, which batches concurrent requests. Arguments: see
  * {@link LoadGenerator#run}.
  */
 public final class RheaKvLoad implements Client {
@@ -36,7 +36,7 @@ public final class RheaKvLoad implements Client {
         return store.put(key, value);
     }
 
-    /** It has no reads by lease for a single request: those are linearizable, too. */
+    /** RheaKV cannot select a lease read per request, so lease reads run as linearizable reads. */
     @Override
     public CompletableFuture<Boolean> get(String key, Read read) {
         return store.get(key, read != Read.LOCAL).thenApply(Objects::nonNull);

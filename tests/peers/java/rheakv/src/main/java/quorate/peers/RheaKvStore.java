@@ -9,8 +9,8 @@ import com.alipay.sofa.jraft.rhea.options.configured.StoreEngineOptionsConfigure
 import java.io.OutputStream;
 
 /**
- * One store of three with RheaKV's defaults, except for its {@link Regions}. Arguments: FOLDER OWN_ADDRESS
- * ALL_ADDRESSES. Ends with its standard input.
+ * Runs one of three stores with RheaKV's defaults, except for its {@link Regions}. Arguments: DIRECTORY OWN_ADDRESS
+ * ALL_ADDRESSES. Exits when its standard input closes.
  */
 public final class RheaKvStore {
     static final String CLUSTER = "peers";

@@ -7,7 +7,7 @@ import com.alipay.sofa.jraft.core.StateMachineAdapter;
 import java.nio.ByteBuffer;
 import java.util.concurrent.ConcurrentHashMap;
 
-/** The machine: keys and values in a map. */
+/** The state machine: an in-memory key-value map. */
 final class Pairs extends StateMachineAdapter {
     private final ConcurrentHashMap<String, byte[]> pairs = new ConcurrentHashMap<>();
 

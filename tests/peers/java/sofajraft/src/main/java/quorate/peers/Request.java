@@ -4,15 +4,15 @@ import java.io.Serializable;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 
-/** What clients send to the node that leads. */
+/** The requests that clients send to the leader. */
 final class Request {
     static final String GROUP = "pairs";
-    /** The answer to a put. Any other text says why not; a value comes as bytes. */
+    /** The response to a successful put. Any other string is an error. A get responds with bytes. */
     static final String DONE = "";
 
     private Request() {}
 
-    /** A command of the log: the length of the key in a byte, the key, the value. */
+    /** A log command, encoded as one byte of key length, the key, and the value. */
     static final class Put implements Serializable {
         private static final long serialVersionUID = 1;
         final byte[] command;
@@ -22,7 +22,7 @@ final class Request {
             command = ByteBuffer.allocate(1 + name.length + value.length).put((byte) name.length).put(name).put(value).array();
         }
 
-        /** Reads the key, and leaves the value. */
+        /** Reads the key, and leaves the buffer positioned at the value. */
         static String key(ByteBuffer command) {
             byte[] name = new byte[command.get()];
             command.get(name);

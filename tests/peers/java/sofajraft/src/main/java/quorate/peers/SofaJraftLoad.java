@@ -9,9 +9,7 @@ import com.alipay.sofa.jraft.rpc.impl.cli.CliClientServiceImpl;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeoutException;
 
-/**
- * Loads the group's leader by JRaft's own RPC, over one connection. Arguments: see {@link LoadGenerator#run}.
- */
+/** Sends load to the leader over one connection of JRaft's RPC. Arguments: see {@link LoadGenerator#run}. */
 public final class SofaJraftLoad implements Client {
     private static final int TIMEOUT_MS = 5000;
 

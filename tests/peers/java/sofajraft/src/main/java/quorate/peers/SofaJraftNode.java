@@ -20,7 +20,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.concurrent.CompletableFuture;
 
-/** One node of the group. Arguments: FOLDER OWN_ADDRESS ALL_ADDRESSES. Ends with its standard input. */
+/** Runs one node of the group. Arguments: DIRECTORY OWN_ADDRESS ALL_ADDRESSES. Exits when its standard input closes. */
 public final class SofaJraftNode {
     private final Pairs pairs = new Pairs();
     private final CompletableFuture<Node> started = new CompletableFuture<>();
@@ -35,7 +35,7 @@ public final class SofaJraftNode {
         PeerId self = PeerId.parsePeer(address);
         Configuration all = new Configuration();
         all.parse(addresses);
-        // All else is as JRaft has it: a synced log in RocksDB, among others.
+        // All other options are JRaft's defaults, including a synced log in RocksDB.
         NodeOptions options = new NodeOptions();
         options.setInitialConf(all);
         options.setFsm(pairs);
