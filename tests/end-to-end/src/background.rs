@@ -1,4 +1,4 @@
-//! A child process that runs while a test continues.
+//! Runs a child process in the background while a test continues.
 
 use crate::{Output, wait};
 use std::{
@@ -30,7 +30,7 @@ impl Background {
         Self { child: child.expect("the program starts"), stdout, stderr }
     }
 
-    /// The process ID.
+    /// Returns the child's process ID.
     #[must_use]
     pub fn id(&self) -> u32 {
         self.child.id()

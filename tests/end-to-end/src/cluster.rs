@@ -1,4 +1,4 @@
-//! A cluster that runs the binary under test.
+//! Runs a cluster of the binary under test.
 
 use crate::{Output, binary, quorate, sessions::IdleSessions, wait};
 use quorate_cluster::Settings;
@@ -15,7 +15,8 @@ pub const DISK_CAPACITY: (&str, &str) = ("QUORATE_CONFIG_PLACEMENT__DISK_CAPACIT
 
 static USES_DEFAULT_THREADS: AtomicBool = AtomicBool::new(false);
 
-/// The nodes of a test, which [`quorate_cluster::Cluster`] starts and ends, and what a test does with them.
+/// The nodes of a test. Wraps [`quorate_cluster::Cluster`], which starts and stops the processes, and adds
+/// test helpers.
 #[derive(Debug)]
 pub struct Cluster {
     processes: quorate_cluster::Cluster,
@@ -44,12 +45,12 @@ impl Cluster {
         USES_DEFAULT_THREADS.store(true, Ordering::Relaxed);
     }
 
-    /// Three nodes that run, each of which knows all of them.
+    /// Starts three nodes, and waits until they all know each other.
     pub async fn start() -> Self {
         Self::start_with(Settings::default()).await
     }
 
-    /// Such a cluster with other settings.
+    /// Starts a cluster with the given settings, and waits until it is ready.
     pub async fn start_with(settings: Settings) -> Self {
         let mut cluster = Self::prepare(&settings);
         cluster.start_founders().unwrap_or_else(|error| panic!("{error}"));
@@ -57,10 +58,10 @@ impl Cluster {
         cluster
     }
 
-    /// The folders and configurations of a cluster whose nodes are not started yet.
+    /// Creates the directories and configuration files of a cluster, without starting its nodes.
     ///
     /// # Panics
-    /// When there is no room for them.
+    /// If they cannot be written.
     #[must_use]
     pub fn prepare(settings: &Settings) -> Self {
         let cluster = quorate_cluster::Cluster::prepare("end-to-end", &binary(), settings);
@@ -77,18 +78,19 @@ impl Cluster {
         Self { processes, idle_sessions: IdleSessions::default() }
     }
 
-    /// Waits until every node that runs is registered, hears the others that run and knows the catalog's leader.
+    /// Waits until every running node is registered, is in contact with the other running nodes, and knows
+    /// the catalog's leader.
     ///
     /// # Panics
-    /// When a node ends by itself, or that takes longer than [`wait::PATIENCE`].
+    /// If a node exits, or the wait exceeds [`wait::PATIENCE`].
     pub async fn ready(&self) {
         self.processes.ready().await.unwrap_or_else(|error| panic!("{error}"));
     }
 
-    /// The state of a node, as it says itself.
+    /// Returns the status that a node reports about itself.
     ///
     /// # Errors
-    /// When it cannot be asked.
+    /// If the request fails.
     pub async fn status(&self, id: u64) -> Result<NodeStatusResponse, String> {
         let mut client = NodesClient::new(channel(self.node(id).address()).await?);
         Ok(client
@@ -98,10 +100,11 @@ impl Cluster {
             .into_inner())
     }
 
-    /// Waits until a node has logged this text since it was last started: a thread of its own writes the log.
+    /// Waits until a node has logged `text` since its last start. The wait is needed because a separate
+    /// thread writes the log.
     ///
     /// # Panics
-    /// When it never does.
+    /// If the text never appears.
     pub async fn has_logged(&self, node: u64, text: &str) {
         wait::until(&format!("node {node} has logged {text:?}"), async || {
             let log = self.node(node).log();
@@ -110,10 +113,10 @@ impl Cluster {
         .await;
     }
 
-    /// A connection to one node.
+    /// Opens a gRPC channel to one node.
     ///
     /// # Panics
-    /// When it cannot be reached.
+    /// If the node cannot be reached.
     pub async fn channel(&self, id: u64) -> Channel {
         wait::until(&format!("node {id} can be reached"), || channel(self.node(id).address())).await
     }
@@ -124,7 +127,7 @@ impl Cluster {
         self.quorate_with_input(arguments, "")
     }
 
-    /// The same with something on standard input.
+    /// Runs `quorate` against all nodes, with `input` on standard input.
     #[must_use]
     pub fn quorate_with_input(&self, arguments: &[&str], input: &str) -> Output {
         quorate(&self.addresses().join(","), arguments, input)

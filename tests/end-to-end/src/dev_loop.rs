@@ -1,4 +1,4 @@
-//! A running `quorate dev PLUGIN_DIR`, observed through its JSON events.
+//! Runs `quorate dev PLUGIN_DIR`, and observes it through its JSON events.
 
 use crate::binary;
 use quorate_client::{Client, ClientConfig};
@@ -15,14 +15,14 @@ use tokio::{
     time::timeout,
 };
 
-/// The first build may install a toolchain.
+/// How long to wait for an event. The first build may have to install a toolchain.
 const EVENT_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Dropping it closes the process's standard input, which stops it.
+/// A running `quorate dev` process. Dropping the value closes the process's standard input, which stops it.
 ///
 /// All methods panic if the process exits early or hangs.
 pub struct DevLoop {
-    /// A client of the node.
+    /// A client connected to the development node.
     pub client: Client,
     child: Child,
     events: Lines<BufReader<ChildStdout>>,
@@ -30,7 +30,8 @@ pub struct DevLoop {
 }
 
 impl DevLoop {
-    /// Runs `quorate dev .` in `directory`, on a free port. Its data and its log are among the sources.
+    /// Runs `quorate dev .` in `directory`, on a free port. The process's data and log are written to that
+    /// source directory.
     pub async fn start(directory: &Path, arguments: &[&str], environment: &[(&str, &Path)]) -> Self {
         let log = directory.join("stderr.txt");
         let mut child = Command::new(binary())
@@ -60,7 +61,7 @@ impl DevLoop {
         }
     }
 
-    /// Standard error so far.
+    /// Returns the process's standard error so far.
     #[must_use]
     pub fn log(&self) -> String {
         fs::read_to_string(&self.log).unwrap_or_default()
@@ -68,7 +69,7 @@ impl DevLoop {
 
     /// Sends SIGINT, and asserts that the process exits successfully.
     pub async fn interrupt(mut self) {
-        // `wait` would close it, which also stops the process.
+        // `wait` would close standard input, which would also stop the process.
         let _input = self.child.stdin.take();
         let kill = format!("kill -INT {}", self.child.id().expect("it is running"));
         assert!(Command::new("sh").args(["-c", &kill]).status().await.expect("a shell").success());

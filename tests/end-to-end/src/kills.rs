@@ -1,4 +1,4 @@
-//! Nodes that are killed at random, one at a time, while clients submit.
+//! Kills random nodes, one at a time, while clients submit commands.
 
 use crate::{Cluster, Settings, wait};
 use quorate_client::{Client, ClientConfig, Consistency, Outcome};
@@ -16,45 +16,45 @@ use tokio::{sync::watch, task::JoinSet};
 /// The election timeout that these nodes are configured with.
 pub const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Clients of each of the two groups.
+/// The number of clients for each of the two groups.
 const CLIENTS: u64 = 3;
-/// Commands that are acknowledged between one kill and the next, of each group.
+/// The number of commands that each group must acknowledge between two kills.
 const COMMANDS_BETWEEN: u64 = 20;
-/// How long a client tries one command.
+/// How long a client retries one command.
 const COMMAND_DEADLINE: Duration = Duration::from_secs(30);
-/// The keys that are asked for in one query.
+/// The number of keys that one query reads.
 const KEYS_ASKED: usize = 200;
 
-/// What came of one kill.
+/// The measurement of one kill.
 #[derive(Clone, Copy, Debug)]
 pub struct Kill {
-    /// The node.
+    /// The ID of the killed node.
     pub node: u64,
-    /// Whether it led the group that is measured.
+    /// Whether the node led the measured group.
     pub led: bool,
-    /// From the kill to the acknowledgement of a command that was sent after it.
+    /// The time from the kill to the first acknowledgment of a command that was sent after it.
     pub pause: Duration,
 }
 
-/// What came of all of them.
+/// The results of a series of kills.
 #[derive(Clone, Debug, Default)]
 pub struct Kills {
-    /// One after the other.
+    /// The kills, in chronological order.
     pub kills: Vec<Kill>,
-    /// Commands that were acknowledged, all of which are there.
+    /// The number of acknowledged commands, all of which were found in the final state.
     pub acknowledged: u64,
-    /// Commands of which nobody knows, and which may be there.
+    /// The number of commands whose outcome is unknown, and which may have been applied.
     pub unknown: u64,
 }
 
-/// What clients were told of the commands of both groups.
+/// The outcomes that the clients of both groups have received.
 #[derive(Default)]
 struct Told {
     added: AtomicU64,
     added_unknown: AtomicU64,
     put: Mutex<BTreeSet<String>>,
     put_unknown: AtomicU64,
-    /// When the last command to the counter that was acknowledged had been sent.
+    /// The latest send time of an acknowledged counter command.
     last_sent: watch::Sender<Option<Instant>>,
     stop: AtomicBool,
 }
@@ -100,11 +100,11 @@ impl Told {
     }
 }
 
-/// Kills a node of three so many times, and starts it again each time, while clients add to a counter and put
-/// pairs. `told` hears of each kill. `seed` says which nodes.
+/// Kills and restarts one of three nodes `rounds` times, while clients increment a counter and write
+/// key-value pairs. `seed` selects the nodes, and `on_kill` is called after each kill.
 ///
 /// # Panics
-/// When an acknowledged command is lost or applied twice, replicas differ, or a node does not come back by
+/// If an acknowledged command is lost or applied twice, replicas diverge, or a node does not rejoin by
 /// itself.
 pub async fn rounds(rounds: u64, seed: u64, mut heard: impl FnMut(&Kill)) -> Kills {
     let election_ms = ELECTION_TIMEOUT.as_millis();
@@ -137,7 +137,7 @@ pub async fn rounds(rounds: u64, seed: u64, mut heard: impl FnMut(&Kill)) -> Kil
         cluster.node_mut(node).kill();
         let mut last_sent = told.last_sent.subscribe();
         let acknowledged = last_sent.wait_for(|sent| sent.is_some_and(|sent| sent > killed));
-        // What it gives locks the channel, and is not to be kept.
+        // The returned guard locks the channel, so it must be dropped immediately.
         let is_acknowledged = tokio::time::timeout(wait::PATIENCE, acknowledged).await.is_ok();
         assert!(is_acknowledged, "no command is acknowledged after node {node} was killed");
         let kill = Kill { node, led, pause: killed.elapsed() };
@@ -160,7 +160,7 @@ pub async fn rounds(rounds: u64, seed: u64, mut heard: impl FnMut(&Kill)) -> Kil
     kills
 }
 
-/// Waits until clients of both groups have had some more acknowledged.
+/// Waits until both groups have acknowledged `COMMANDS_BETWEEN_KILLS` more commands.
 async fn progress(told: &Told) {
     let (added, put) = told.counts();
     wait::until("clients make progress", || async {
@@ -171,8 +171,8 @@ async fn progress(told: &Told) {
     .await;
 }
 
-/// Waits until a node that was started has applied what the others had by then: the next kill must leave a
-/// majority.
+/// Waits until a restarted node has applied everything that the others had applied, because the next kill
+/// must leave a majority.
 async fn caught_up(cluster: &Cluster, node: u64) {
     cluster.ready().await;
     for group in ["count", "pairs"] {
@@ -190,7 +190,7 @@ async fn caught_up(cluster: &Cluster, node: u64) {
     }
 }
 
-/// Compares what is there with what was acknowledged.
+/// Checks the state of both groups against the acknowledged commands.
 async fn check(cluster: &Cluster, client: &Client, told: &Told) {
     let value: u64 = cluster.answer("count", "get").await.parse().expect("a number");
     let added = told.added.load(Ordering::Relaxed);

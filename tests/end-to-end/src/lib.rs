@@ -1,7 +1,8 @@
-//! What the end-to-end tests and the benchmarks do with a cluster of real processes.
+//! Provides the harness with which the end-to-end tests and the benchmarks drive a cluster of real processes.
 //!
-//! A [`Cluster`] is some `quorate serve` processes, which can be killed, started again and asked. Everything
-//! waits for a condition, never for an amount of time; [`wait::PATIENCE`] only ends a test that would hang.
+//! A [`Cluster`] is a set of `quorate serve` processes that can be killed, restarted and sent requests. Every
+//! wait is for a condition, never for a fixed time. [`wait::PATIENCE`] only fails a test that would otherwise
+//! hang.
 
 pub mod ask;
 mod background;

@@ -1,29 +1,29 @@
-//! The memory of a process, as Linux counts it.
+//! Reads the memory usage of a process from Linux's `/proc`.
 
 use std::fs;
 
-/// All that it holds, in bytes.
+/// Returns the resident memory of a process, in bytes.
 ///
 /// # Panics
-/// When it has ended.
+/// If the process has exited.
 #[must_use]
 pub fn resident_bytes(process: u32) -> u64 {
     status_bytes(process, "VmRSS:").expect("the process is running")
 }
 
-/// The same without the pages of files, such as those of its program.
+/// Returns the resident memory in bytes without file-backed pages, such as those of the executable.
 ///
 /// # Panics
-/// When it has ended.
+/// If the process has exited.
 #[must_use]
 pub fn anonymous_bytes(process: u32) -> u64 {
     status_bytes(process, "RssAnon:").expect("the process is running")
 }
 
-/// The most that it has held.
+/// Returns the peak resident memory of a process, in bytes.
 ///
 /// # Panics
-/// When it has ended.
+/// If the process has exited.
 #[must_use]
 pub fn peak_bytes(process: u32) -> u64 {
     peak_bytes_if_running(process).expect("the process is running")

@@ -1,4 +1,4 @@
-//! What stands between a node and all who call it, and can cut their connections.
+//! Provides a TCP proxy in front of a node, which can cut the connections of its clients.
 
 use tokio::{
     io::copy_bidirectional,
@@ -7,7 +7,7 @@ use tokio::{
     task::JoinHandle,
 };
 
-/// Passes connections on to a node.
+/// Forwards TCP connections to a node.
 #[derive(Debug)]
 pub struct Proxy {
     address: String,
@@ -16,10 +16,10 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// Has a port of its own for as long as the test runs.
+    /// Starts a proxy for `target`, which keeps its own port for the rest of the test.
     ///
     /// # Panics
-    /// When there is none.
+    /// If no port is free.
     pub async fn to(target: &str) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("it is bound").to_string();
@@ -28,7 +28,7 @@ impl Proxy {
         let accepting = tokio::spawn(async move {
             while let Ok((mut near, _)) = listener.accept().await {
                 let (target, mut cut) = (target.clone(), cut.clone());
-                // Of those before it knows nothing.
+                // Earlier cuts must not affect a new connection.
                 cut.mark_unchanged();
                 tokio::spawn(async move {
                     let Ok(mut far) = TcpStream::connect(target).await else { return };
@@ -42,13 +42,13 @@ impl Proxy {
         Self { address, cuts, accepting }
     }
 
-    /// Where it listens.
+    /// Returns the address on which the proxy listens.
     #[must_use]
     pub fn address(&self) -> &str {
         &self.address
     }
 
-    /// Cuts every connection that is open; later ones go through.
+    /// Cuts every open connection. New connections are still forwarded.
     pub fn cut(&self) {
         self.cuts.send_replace(());
     }

@@ -1,4 +1,5 @@
-//! Sessions in which tests submit commands, so that one whose answer is lost with a leader can be sent again.
+//! Pools the sessions in which tests submit commands, so that a command can be retried safely after a leader
+//! change.
 
 use quorate_proto::v1::Ticket;
 use std::{
@@ -6,19 +7,19 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-/// The sessions that no command uses now, by group: each with the ticket of its next command. They are used again, so
-/// that a loop of many commands opens one.
+/// The idle sessions of each group, each stored as the ticket for its next command. Sessions are reused, so
+/// that a loop of many commands opens only one.
 #[derive(Debug, Default)]
 pub(crate) struct IdleSessions(Mutex<BTreeMap<String, Vec<Ticket>>>);
 
 impl IdleSessions {
-    /// Takes the next ticket of a session of this group, if there is one.
+    /// Takes an idle session of `group` from the pool, and returns its next ticket.
     pub(crate) fn take(&self, group: &str) -> Option<Ticket> {
         let mut idle = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         idle.get_mut(group).and_then(Vec::pop)
     }
 
-    /// Lets others have the session of this ticket, whose command is answered.
+    /// Returns a session to the pool after the command with the ticket `answered` has completed.
     pub(crate) fn put_back(&self, group: &str, answered: Ticket) {
         let sequence = answered.sequence + 1;
         let next = Ticket { sequence, answered_below: sequence, ..answered };

@@ -1,11 +1,11 @@
-//! Waiting for a condition, or else failing the test.
+//! Waits for a condition, and fails the test on timeout.
 
 pub use quorate_cluster::wait::PATIENCE;
 
-/// Asks until there is an answer.
+/// Calls `poll` until it returns `Ok`, and returns that value.
 ///
 /// # Panics
-/// When there is none within [`PATIENCE`]; the message has the last reason why not.
+/// If `poll` does not succeed within [`PATIENCE`]. The message includes its last error.
 pub async fn until<T>(what: &str, ask: impl AsyncFnMut() -> Result<T, String>) -> T {
     let waited = quorate_cluster::wait::until(what, PATIENCE, ask).await;
     waited.unwrap_or_else(|timed_out| panic!("{timed_out}"))

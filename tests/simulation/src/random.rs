@@ -1,6 +1,6 @@
-//! Chance, all of it from the seed.
+//! Provides the simulator's pseudorandom numbers, all of which derive from the seed.
 
-/// A number that depends on all of these and looks like chance (SplitMix64's finalizer).
+/// Hashes `parts` into one pseudorandom number, using SplitMix64's finalizer.
 pub(crate) fn mix(parts: &[u64]) -> u64 {
     const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
     parts.iter().fold(GOLDEN, |state, &part| {
@@ -11,8 +11,8 @@ pub(crate) fn mix(parts: &[u64]) -> u64 {
     })
 }
 
-/// What chance is asked about. Each has a stream of its own, so that a fault that is switched off leaves the
-/// others as they were.
+/// The purpose of a random stream. Each purpose has its own stream, so that disabling one fault does not
+/// change the draws of the others.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Stream {
     Plan = 1,
@@ -43,7 +43,7 @@ pub(crate) enum Stream {
     Ranges,
 }
 
-/// A stream of numbers.
+/// A deterministic pseudorandom number generator.
 #[derive(Clone, Debug)]
 pub(crate) struct Random(u64);
 
@@ -57,12 +57,12 @@ impl Random {
         self.0
     }
 
-    /// Less than `end`; 0 when that is 0.
+    /// Returns a number less than `end`, or 0 if `end` is 0.
     pub(crate) fn below(&mut self, end: u64) -> u64 {
         self.next() % end.max(1)
     }
 
-    /// From `first` to `last`, both included.
+    /// Returns a number in `first..=last`.
     pub(crate) fn between(&mut self, first: u64, last: u64) -> u64 {
         first + self.below(last - first + 1)
     }
@@ -77,7 +77,7 @@ impl Random {
     }
 }
 
-/// All streams of a run.
+/// The random generators of a run, one per purpose.
 #[derive(Clone, Debug)]
 pub(crate) struct Randoms {
     pub(crate) network: Random,

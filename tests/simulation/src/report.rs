@@ -1,26 +1,26 @@
-//! What a run is asked for, and what came of it.
+//! Defines the settings of a simulation run, its coverage counters and its outcome.
 
 use crate::{Scenario, checks::Violation, faults::FaultKind, planted::Bug};
 use std::{collections::BTreeSet, fmt};
 
-/// What to run.
+/// The parameters of a simulation run.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Decides everything.
+    /// The seed from which every random decision derives.
     pub seed: u64,
     pub scenario: Scenario,
     /// The number of steps before the faults stop. A step is one event, or four outside the general scenario.
     pub steps: u64,
-    /// A bug that the host has.
+    /// The bug to plant in the host, if any.
     pub bug: Option<Bug>,
-    /// What is switched off.
+    /// The fault kinds that are disabled.
     pub without: BTreeSet<FaultKind>,
-    /// Whether to keep what happened in words.
+    /// Whether to record a human-readable trace.
     pub keeps_trace: bool,
 }
 
 impl Settings {
-    /// A run of this seed with everything that can go wrong.
+    /// Returns the settings for a run of the general scenario with all fault kinds enabled.
     #[must_use]
     pub fn new(seed: u64, steps: u64) -> Self {
         Self {
@@ -33,7 +33,7 @@ impl Settings {
         }
     }
 
-    /// The command that runs it again.
+    /// Returns the command line that reproduces this run.
     #[must_use]
     pub fn command(&self) -> String {
         let mut command = format!("cargo xtask sim --seed {} --steps {}", self.seed, self.steps);
@@ -53,19 +53,19 @@ impl Settings {
 
 macro_rules! coverage {
     ($($(#[$doc:meta])* $name:ident = $words:literal;)*) => {
-        /// How often a run, or many, got where.
+        /// Counts how often one or more runs reached each state of interest.
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
         pub struct Coverage {
             $($(#[$doc])* pub $name: u64,)*
         }
 
         impl Coverage {
-            /// Adds what another run did.
+            /// Adds the counters of `other` to these.
             pub fn add(&mut self, other: &Self) {
                 $(self.$name += other.$name;)*
             }
 
-            /// All counters with their names.
+            /// Returns all counters with their labels.
             #[must_use]
             pub fn counters(&self) -> Vec<(&'static str, u64)> {
                 vec![$(($words, self.$name)),*]
@@ -75,89 +75,90 @@ macro_rules! coverage {
 }
 
 coverage! {
-    /// Events.
+    /// Simulation events that were processed.
     steps = "steps";
-    /// Leaders that were elected.
+    /// Leader elections that completed.
     elections = "elections";
-    /// Crashes.
+    /// Node crashes.
     crashes = "crashes";
-    /// Crashes during a write that got to the disk.
+    /// Crashes during a log write that still reached the disk.
     crashes_after_write = "crashes with a write that survived";
-    /// Crashes that tore a write to the logs.
+    /// Crashes that tore a log write.
     writes_torn = "crashes with a torn write";
-    /// States that ended before a torn commit, though whole ones stood behind it.
+    /// States that a crash truncated at a torn commit, although intact commits followed it.
     states_torn = "states cut off at a torn commit";
-    /// Divisions of the network.
+    /// Network partitions.
     partitions = "partitions";
-    /// One-way divisions.
+    /// Network partitions in one direction only.
     one_way = "one-way partitions";
-    /// Messages that did not arrive because of them.
+    /// Messages that a partition dropped.
     messages_cut = "messages cut";
-    /// Jumps of wall clocks.
+    /// Wall clock jumps.
     clock_jumps = "clock jumps";
     /// Nodes that started with a newer version.
     nodes_upgraded = "nodes upgraded";
-    /// Nodes that started with the previous release again.
+    /// Nodes that were rolled back to the previous release.
     nodes_rolled_back = "nodes rolled back";
     /// Upgrades that an operator finalized.
     finalizations = "finalizations";
-    /// Times that what all nodes read was to be made use of.
+    /// Proposals to raise the cluster's level to one that all nodes support.
     levels_raised = "levels raised";
-    /// Nodes that were removed, counted at each node that heard of it.
+    /// Node removals, counted once at each node that learned of the removal.
     nodes_removed = "nodes removed";
-    /// Times that a node had no room for further instances.
+    /// Times that a node had no capacity for more plugin instances.
     filled = "nodes without room";
-    /// Nodes that were told to stop.
+    /// Graceful shutdowns of nodes.
     stops = "planned stops";
     /// Nodes that learned that their own clock is wrong.
     clocks_wrong = "clocks found wrong";
-    /// Machines that were suspended.
+    /// Simulated suspensions of a node's machine.
     suspensions = "suspensions";
-    /// Disks that finished nothing for a while.
+    /// Disks that completed no I/O for a while.
     disks_stalled = "disks stalled";
-    /// Of these, such that their nodes noticed.
+    /// Disk stalls that the node detected.
     stalls_seen = "stalls noticed";
-    /// Commands that clients had answers to.
+    /// Commands whose clients received an answer.
     commands_done = "commands done";
-    /// Sessions that were opened.
+    /// Client sessions that were opened.
     sessions_opened = "sessions opened";
-    /// Sessions that ended while their clients used them.
+    /// Sessions that expired while their clients were using them.
     sessions_expired = "sessions expired";
-    /// Commands of sessions that clients had answers to.
+    /// Session commands whose clients received an answer.
     commands_once = "commands of sessions done";
-    /// Commands of sessions that were sent again.
+    /// Session commands that were retried.
     commands_repeated = "commands of sessions repeated";
     /// Requests that were refused or lost.
     refused = "requests refused";
     /// Linearizable reads that were answered.
     reads_done = "reads done";
-    /// Reads that were asked again.
+    /// Reads that were retried.
     reads_again = "reads asked again";
-    /// Reads that a state answered that was known to be new enough.
+    /// Bounded-staleness reads that were served without confirmation, because the local state was known to be
+    /// recent enough.
     reads_unconfirmed = "reads within their staleness";
-    /// Reads that a leader answered by its lease.
+    /// Reads that a leader served under its lease.
     lease_reads = "reads by lease";
-    /// Queries that ran.
+    /// Plugin queries that ran on an observer instance.
     queries = "queries";
     /// Lifecycle callbacks that ran.
     callbacks = "callbacks";
     /// Timers of plugins that fired.
     timers_fired = "timers fired";
-    /// Queries that an observer was too late for.
+    /// Queries whose observer instance had missed the requested state.
     observers_behind = "observers behind";
-    /// Observers made anew.
+    /// Observer instances that had to be re-created after a fault.
     observers_renewed = "observers renewed";
-    /// Entries applied.
+    /// Log entries that were applied.
     entries_applied = "entries applied";
     /// Commands that trapped.
     traps = "traps";
-    /// Checkpoints applied.
+    /// Checkpoint entries that were applied.
     checkpoints = "checkpoints";
-    /// Checkpoints begun in the background.
+    /// Checkpoints that started in the background.
     checkpoints_begun = "checkpoints begun";
-    /// Of these, ready before they were taken over.
+    /// Background checkpoints that were ready before the replica switched to them.
     checkpoints_prepared = "checkpoints prepared";
-    /// Checkpoints that the machine could not make.
+    /// Checkpoints that the plugin failed to create.
     checkpoints_failed = "checkpoints failed";
     /// Snapshots of store machines.
     store_snapshots = "store snapshots";
@@ -167,11 +168,11 @@ coverage! {
     buffered_commits_lost = "buffered commits lost";
     /// Syncs of states that have no local snapshots.
     state_syncs = "states synced";
-    /// Those in clusters that began with the previous release.
+    /// State syncs without a snapshot, in clusters that started on the previous release.
     syncs_after_finalization = "states synced after finalization";
     /// Syncs that the disk failed.
     syncs_failed = "state syncs failed";
-    /// Scans that replaced a snapshot.
+    /// State scans that measured a state in place of a snapshot.
     states_measured = "states measured";
     /// Compactions that no snapshot covered.
     logs_cut_behind_state = "logs cut without a snapshot";
@@ -181,9 +182,9 @@ coverage! {
     states_rebuilt = "damaged states rebuilt locally";
     /// Replicas that were removed after losing their only copy of the state.
     states_replaced = "damaged states replaced";
-    /// Snapshots sent.
+    /// Snapshot transfers that were started.
     snapshots_sent = "snapshots sent";
-    /// Of these, lost.
+    /// Snapshot transfers that were lost.
     snapshots_lost = "snapshots lost";
     /// Transfers that their senders cancelled.
     transfers_cancelled = "snapshot transfers cancelled";
@@ -219,93 +220,94 @@ coverage! {
     old_tickets_refused = "tickets of deleted groups refused";
     /// Reads of the audit log by a tenant whose name was used before.
     recreated_tenants_audited = "audit logs of re-created tenants";
-    /// Snapshots loaded in place of a state.
+    /// Snapshots that were installed in place of a replica's state.
     snapshots_installed = "snapshots installed";
-    /// Logs cut.
+    /// Log compactions.
     logs_cut = "logs cut";
-    /// Reads of entries that were in memory no longer.
+    /// Disk reads of log entries that were no longer in memory.
     fetches = "fetches";
-    /// Configurations applied.
+    /// Membership configurations that were applied.
     configurations = "configurations";
-    /// Replicas that slept, counted at every tick of their shards.
+    /// Hibernating replicas, counted at every tick of their Raft workers.
     asleep = "ticks asleep";
-    /// Leaderships handed over.
+    /// Leadership transfers that were requested.
     transfers = "transfers asked for";
-    /// Of these, done.
+    /// Leadership transfers that completed.
     transferred = "transfers done";
-    /// Changes of members asked for.
+    /// Membership changes that were requested.
     member_changes = "member changes asked for";
-    /// Steps towards members that the catalog wants.
+    /// Proposed membership steps toward the members that the catalog specifies.
     member_steps = "steps of member changes";
-    /// Changes of members that were brought about.
+    /// Membership changes that completed.
     changes_completed = "member changes completed";
-    /// Changes of the catalog's own voters asked for.
+    /// Requested changes of the catalog's own voters.
     own_changes = "catalog voter changes asked for";
-    /// Majorities of voters that were lost for good.
+    /// Times that a group permanently lost a majority of its voters.
     majorities_lost = "majorities lost";
-    /// Times an operator asked to go on without them.
+    /// Recoveries that an operator requested after a quorum loss.
     recoveries_asked = "recoveries asked for";
-    /// Of these, refused.
+    /// Recovery requests that were refused.
     recoveries_refused = "recoveries refused";
-    /// Groups that went on with their survivors.
+    /// Groups that were recovered from their surviving replicas.
     recoveries = "recoveries done";
-    /// Committed entries that only the lost ones had.
+    /// Committed entries that only the lost replicas had.
     entries_lost = "entries lost with majorities";
-    /// Lost replicas that came back and were told so.
+    /// Lost replicas that returned after a recovery, and were notified that they had been superseded.
     superseded = "lost replicas set aside";
-    /// Groups that had no majority without replicas that were corrupted or damaged.
+    /// Groups whose healthy replicas were no longer a majority, because the others were corrupted or damaged.
     majorities_hurt = "majorities lost to corruption";
-    /// Recoveries asked for while all was well.
+    /// Recoveries that were requested for a healthy group.
     recoveries_needless = "needless recoveries asked for";
-    /// States that were made wrong.
+    /// Replica states that were deliberately corrupted.
     corruptions = "states corrupted";
-    /// Comparisons in which all replicas agreed.
+    /// Digest comparisons in which all replicas agreed.
     agreements = "comparisons agreed";
-    /// Verdicts on replicas that differed.
+    /// Digest comparisons that identified a diverged replica.
     verdicts = "verdicts";
-    /// Replicas that a verdict stopped.
+    /// Diverged replicas that a verdict stopped.
     outvoted = "replicas outvoted";
-    /// Leaders that said that replicas differ and nobody can tell which is right.
+    /// Digest comparisons in which replicas differed, but the leader could not determine which one had
+    /// diverged.
     undecided = "comparisons undecided";
-    /// Operators that said which was wrong, where nobody else could.
+    /// Diverged replicas that an operator removed after an undecided comparison.
     decided = "replicas an operator removed";
-    /// Replicas that were given up.
+    /// Replicas that their nodes abandoned as unusable.
     given_up = "replicas given up";
-    /// Logs that were damaged.
+    /// Logs that were deliberately damaged.
     damages = "logs damaged";
-    /// Replacements asked for.
+    /// Replacements that were requested for broken replicas.
     replaced = "replacements asked for";
-    /// Of these, of replicas that were no members yet.
+    /// Replacements of broken replicas that were not members yet.
     newcomers_replaced = "newcomers replaced";
-    /// Of these, of members without which a change of members could not come about.
+    /// Membership changes that were reverted to replace a broken member that they depended on.
     changes_taken_back = "changes of members taken back";
     /// Groups that were created.
     groups_created = "groups created";
-    /// Other versions that were asked for.
+    /// Requests to change a group's plugin version.
     versions_wanted = "versions asked for";
     /// Reconfigurations that were applied, on any replica.
     reconfigurations = "reconfigurations";
-    /// Of these, such that the group kept its settings.
+    /// Reconfigurations that failed, so that the group kept its settings.
     reconfigurations_failed = "reconfigurations failed";
-    /// Activations that were applied, on any replica.
+    /// Activations of a plugin version that were applied, on any replica.
     activations = "activations";
-    /// Of these, such that the version before went on.
+    /// Activations that failed, so that the previous plugin version kept running.
     activations_failed = "activations failed";
-    /// Replicas that stood still until they had compiled a version.
+    /// Replicas that were blocked until they had compiled a plugin version.
     stood_still = "replicas that lacked a version";
-    /// Groups that were frozen and are to go on.
+    /// Frozen groups that an operator asked to unfreeze.
     frozen = "groups frozen";
-    /// Groups whose tenants had stored all that they may.
+    /// Groups that were marked full because their tenant reached its storage quota.
     groups_full = "groups full";
     /// Groups that were deleted.
     groups_deleted = "groups deleted";
-    /// Manifests that were written.
+    /// Base manifests that were written to the archive.
     bases_archived = "bases archived";
-    /// Log objects that were written.
+    /// Log objects that were written to the archive.
     logs_archived = "log objects archived";
     /// Fetches for which no replica had the next entry.
     archive_gaps = "gaps in archived logs";
-    /// Requests to the store that failed or whose response was lost.
+    /// Object store requests that failed or whose response was lost.
     store_failures = "store requests failed";
     /// Backup processes that were killed with work in flight.
     backups_killed = "backup processes killed";
@@ -315,11 +317,11 @@ coverage! {
     chunks_collected = "chunks collected";
     /// Archived entries that were replayed and compared with the model.
     entries_replayed = "archived entries replayed";
-    /// Logs that only a hold retained, counted at every check.
+    /// Logs that only a backup hold kept from being compacted, counted at every check.
     compactions_delayed = "compactions delayed by holds";
-    /// Holds that timed out.
+    /// Backup holds that timed out.
     holds_expired = "holds expired";
-    /// Holds that exceeded the byte limit.
+    /// Backup holds that exceeded the byte limit.
     holds_revoked = "holds revoked";
     /// Imports from the archive that were requested.
     restores = "restores started";
@@ -329,7 +331,7 @@ coverage! {
     imports_killed = "import clients killed";
     /// Unfinished imports that were purged.
     imports_aborted = "imports aborted";
-    /// Imported groups that got their names.
+    /// Imports that finished, so that their groups received their names.
     imports_finished = "imports finished";
     /// Finished imports that replaced another group.
     groups_replaced = "groups replaced by imports";
@@ -337,19 +339,19 @@ coverage! {
     groups_undeleted = "groups undeleted";
     /// Deleted groups whose retention period ended.
     groups_expired = "deleted groups expired";
-    /// Reads and writes that a disk failed.
+    /// Disk reads and writes that failed.
     disk_errors = "disk errors";
-    /// Of the writes to logs, those of which a group's part was refused.
+    /// Log writes in which the disk refused one group's part.
     writes_refused = "writes refused";
-    /// Answers for replicas that had stopped.
+    /// Responses that a node sent on behalf of a stopped replica.
     stopped_answered = "answers for stopped replicas";
-    /// Snapshots of other nodes that were of no use.
+    /// Snapshots received from other nodes that were removed unused.
     snapshots_unused = "snapshots unused";
     /// Plugins that nodes fetched from others.
     plugins_fetched = "plugins fetched";
-    /// Witnesses that were opened.
+    /// Witness replicas that were opened.
     witnesses_opened = "witnesses opened";
-    /// Changes of priorities asked for.
+    /// Changes of leader priorities that were requested.
     priorities = "priorities asked for";
     /// Replicas that were opened.
     replicas_opened = "replicas opened";
@@ -405,11 +407,11 @@ coverage! {
     events_merged = "ranges: events merged";
     /// Restores that had to leave out entries, because the archived logs disagreed about a slice.
     restores_cut_back = "ranges: restores cut back";
-    /// Histories of clients that were checked.
+    /// Client histories that were checked for linearizability.
     histories = "histories checked";
-    /// Of these, too tangled to decide.
+    /// Client histories that were too complex for the checker to decide.
     histories_undecided = "histories undecided";
-    /// How long healing took, in virtual milliseconds.
+    /// The time that the cluster took to heal after the faults ended, in virtual milliseconds.
     heal_ms = "healing (virtual ms)";
 }
 
@@ -422,15 +424,15 @@ impl fmt::Display for Coverage {
     }
 }
 
-/// What came of a run.
+/// The result of a simulation run.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// What did not hold, if anything did not.
+    /// The invariant violation that the run found, if any.
     pub violation: Option<Violation>,
-    /// A number for everything that happened.
+    /// A hash of everything that happened in the run.
     pub trace_hash: u64,
-    /// What happened, in words, when that was asked for.
+    /// The human-readable trace, which is empty unless `keeps_trace` was set.
     pub trace: Vec<String>,
-    /// Where it got.
+    /// The states that the run reached.
     pub coverage: Coverage,
 }

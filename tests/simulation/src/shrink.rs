@@ -1,22 +1,22 @@
-//! Makes a failing run small: fewer steps, fewer kinds of faults, for as long as the same invariant does not
-//! hold.
+//! Shrinks a failing run to fewer steps and fewer fault kinds, as long as it violates the same invariant.
 
 use crate::{FaultKind, Settings, Violation, run};
 
-/// So many runs are spent on it at most.
+/// The maximum number of runs that one search may use.
 const RUNS_MAX: u32 = 66;
 
-/// The smallest run found that violates the same invariant, and how.
+/// Returns the settings and the violation of the smallest run found that violates the same invariant.
 #[must_use]
 pub fn shrink(settings: &Settings, violation: &Violation) -> (Settings, Violation) {
     let mut search = Search { best: (settings.clone(), violation.clone()), runs: 0 };
     search.best.0.keeps_trace = false;
-    // What is found while faults happen needs no step behind it.
+    // If the violation occurred while faults were active, the steps after it are unnecessary.
     search.cut();
     for kind in FaultKind::ALL {
         let mut fewer = search.best.0.clone();
         if fewer.without.insert(*kind) {
-            // Without this kind other things happen: there may be need of all the steps again.
+            // Disabling this kind changes the course of the run, so all the original steps may be needed
+            // again.
             fewer.steps = fewer.steps.max(settings.steps);
             if !search.fails(fewer) {
                 let mut fewer = search.best.0.clone();
@@ -35,7 +35,7 @@ struct Search {
 }
 
 impl Search {
-    /// Whether this run fails as well, in which case it is the best one.
+    /// Runs `settings`, and returns whether it violates the same invariant. If so, it becomes the best run.
     fn fails(&mut self, settings: Settings) -> bool {
         if self.runs >= RUNS_MAX {
             return false;
@@ -49,8 +49,8 @@ impl Search {
         true
     }
 
-    /// Fewer steps: the fewest of a run that fails before its faults stop, and fewer by halves of one that
-    /// fails after.
+    /// Reduces the number of steps: first to the step of the violation, if that occurred before the faults
+    /// stopped, and then by bisection.
     fn cut(&mut self) {
         let steps = self.best.0.steps.min(self.best.1.step);
         self.best.0.steps = steps;

@@ -1,4 +1,5 @@
-//! A few seeds. `cargo xtask endurance tests simulator` runs many, and plants every bug, with the optimized simulator.
+//! Tests of the simulator with a few seeds. `cargo xtask endurance tests simulator` runs many seeds and
+//! plants every bug, with an optimized build.
 
 use quorate_simulation::{
     Bug, Scenario, Settings, catch,
@@ -6,7 +7,7 @@ use quorate_simulation::{
     run, run_seeds, shrink,
 };
 
-/// As many as `cargo xtask sim` runs: what is rare takes long.
+/// The same number of steps as `cargo xtask sim` runs, because rare states take long to reach.
 const STEPS: u64 = 10_000;
 const SEEDS: u64 = 20;
 const SEEDS_PER_BUG: u64 = 80;

@@ -1,11 +1,11 @@
-//! Runs `quorate` while nodes fail.
+//! Runs `quorate` commands, and retries them while nodes fail.
 
 use crate::{Background, Cluster, binary, quorate_in, wait};
 use quorate_proto::reason;
 use serde_json::Value;
 use std::{fmt, path::PathBuf, process::Command};
 
-/// The reasons of failures that a killed or frozen node can cause, and that a repetition overcomes.
+/// The reasons of transient errors that a killed or frozen node can cause, and that a retry overcomes.
 const PASSING: [&str; 10] = [
     reason::DEADLINE_EXCEEDED,
     reason::GROUP_NOT_READY,
@@ -19,7 +19,7 @@ const PASSING: [&str; 10] = [
     reason::UNREACHABLE,
 ];
 
-/// The command line, in the cluster's directory.
+/// Runs `quorate` commands in the cluster's directory.
 pub(super) struct CommandLine {
     directory: PathBuf,
     servers: String,
@@ -49,7 +49,7 @@ impl CommandLine {
         Self { token_file: Some(file), ..self }
     }
 
-    /// Starts a command that names its own token, and runs until it is stopped.
+    /// Starts a long-running command in the background. `line` must name its own token.
     pub(super) fn spawn(&self, line: &str) -> Background {
         let mut command = Command::new(binary());
         command.args(line.split(' ')).current_dir(&self.directory).env("QUORATE_SERVER", &self.servers);
@@ -81,7 +81,8 @@ impl CommandLine {
         Err(Failure { reason, text: format!("quorate {line}: {}{}", output.stdout, output.stderr) })
     }
 
-    /// Repeats a command after passing failures and those in `repeated`. Returns `None` for a failure in `refusals`.
+    /// Retries a command after transient errors and those in `retryable`. Returns `None` for an error in
+    /// `refusals`.
     pub(super) async fn settle(&self, line: &str, repeated: &[&str], refusals: &[&str]) -> Option<Value> {
         wait::until(&format!("`quorate {line}` succeeds"), async || match self.run(line).await {
             Ok(output) => Ok(Some(output)),
@@ -94,7 +95,7 @@ impl CommandLine {
         .await
     }
 
-    /// Repeats a command until it succeeds.
+    /// Retries a command until it succeeds.
     pub(super) async fn ok(&self, line: &str) -> Value {
         self.settle(line, &[], &[]).await.unwrap_or_default()
     }

@@ -24,10 +24,10 @@ use std::{
 };
 use workload::{Plugin, Subject};
 
-/// The nodes that found the cluster, and the number of nodes including those that can join.
+/// The number of nodes that bootstrap the cluster. The remaining nodes, up to `NODES`, can join later.
 const FOUNDERS: u64 = 4;
 const NODES: u64 = 7;
-/// Small slices, snapshots and log margins make every mechanism work within seconds.
+/// Small slices, snapshot intervals and log margins, which trigger every mechanism within seconds.
 const CONFIGURATION: &str = "[timeouts]\nelection_ms = 1000\n[snapshots]\nentries = 200\nlog_margin_entries = 20\n\
     [resharding]\nslice_bytes = 4096\n";
 /// An empty custom section, which makes a second version of a component that behaves like the first.
@@ -134,13 +134,14 @@ impl Run {
         run
     }
 
-    /// Records an action or a fault.
+    /// Records an action or a fault in the run's log and totals.
     fn note(&self, kind: &str, detail: &str) {
         *self.totals.borrow_mut().actions.entry(kind.to_owned()).or_default() += 1;
         self.log.borrow_mut().push(format!("{:7.1} s  {kind} {detail}", self.began.elapsed().as_secs_f64()));
     }
 
-    /// Once the faults have ended, the cluster must have no problem, such as a replica that has diverged.
+    /// Waits until the cluster reports no problem, such as a diverged replica. Called after the faults have
+    /// ended.
     async fn await_health(&self) {
         crate::wait::until("the cluster has no problem", async || {
             let problems = self.admin.run("cluster problems").await.map_err(|failure| failure.to_string())?;

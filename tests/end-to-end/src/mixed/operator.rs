@@ -1,4 +1,4 @@
-//! The operator's actions. All except those that replace a group's state run under load.
+//! Performs the operator's random actions. All except those that replace a group's state run under load.
 
 use super::{
     FOUNDERS, NODES, Run,
@@ -57,7 +57,7 @@ const DECK: [Action; 19] = [
     Replace,
     Audit,
 ];
-/// The failures of a change that an earlier attempt has started.
+/// The error reasons returned when an earlier attempt has already started the change.
 const IN_PROGRESS: [&str; 2] = [reason::CHANGE_IN_PROGRESS, reason::UPGRADE_UNDER_WAY];
 
 impl Run {
@@ -73,7 +73,8 @@ impl Run {
                 |subject: &&Subject| ![Split, Merge].contains(&action) || subject.plugin != Plugin::Counter;
             let subjects: Vec<_> = self.subjects.iter().filter(is_suitable).collect();
             let subject = subjects[random.usize(..subjects.len())];
-            // The draws of one action, whose number depends on timing, do not shift those of the next.
+            // Each action gets its own generator, because its number of draws depends on timing and must not
+            // affect later actions.
             let random = &mut random.fork();
             self.note(
                 &format!("{action:?}"),
@@ -173,7 +174,8 @@ impl Run {
         }
     }
 
-    /// Waits for the first range, so that the next action often meets the changes of the others.
+    /// Changes the replica count. Waits only for the first range, so that the next action often overlaps the
+    /// changes of the other ranges.
     async fn resize(&self, name: &str, replicas: usize) {
         let described = self.admin.ok(&format!("group describe {name}")).await;
         self.admin.ok(&format!("group placement {name} --replicas {replicas}")).await;
@@ -205,14 +207,14 @@ impl Run {
             let Some(range) = random.choice(lower) else { return };
             format!("group merge {}", range["name"].as_str().expect("a name"))
         };
-        // The next action often meets the resharding in flight.
+        // With `--no-wait`, the next action often overlaps the resharding.
         let wait = if random.bool() { "--no-wait" } else { "" };
         if self.admin.settle(&format!("{line} {wait}"), &[], &refusals).await.is_some() {
             self.note("resharded", &line);
         }
     }
 
-    /// Empties a node, and then returns it to service.
+    /// Drains a node, and then returns it to service.
     async fn drain(&self, random: &mut Rng) {
         let node = random.choice(self.members.borrow().iter().copied()).expect("the cluster has nodes");
         // A group with a replica on every node has nowhere to move it, so the drain need not finish.

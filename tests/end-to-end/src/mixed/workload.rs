@@ -1,4 +1,4 @@
-//! The groups, and the clients that write to them and consume their events.
+//! Defines the groups of a mixed run, and the clients that write to them and consume their events.
 
 use super::{
     Run,
@@ -22,17 +22,18 @@ use tokio::{
 };
 
 pub(super) const CONSUMER: &str = "billing";
-/// The pauses of a writer and of the consumer, in milliseconds. The load leaves two cores time for everything else.
+/// The delay between a writer's operations, in milliseconds. It keeps the load low enough for a machine with
+/// two cores.
 const WRITE_PAUSE_MS: Range<u64> = 50..700;
 const READ_PAUSE_MS: Range<u64> = 200..2_000;
 const TIMER_DELAY_MS: Range<u64> = 1..3_000;
-/// A watch ends after this long without a first event, or without a further one, or after this many events.
+/// How long a watch waits for its first event before it ends.
 const FIRST_EVENT_WAIT: Duration = Duration::from_secs(1);
 const QUIET: Duration = Duration::from_millis(150);
 const DELIVERY_EVENTS_MAX: usize = 500;
-/// The size of a `kv` value. Those of all keys together exceed the split size.
+/// The size of a `kv` value. The values of all keys together exceed the split size.
 const VALUE_BYTES: usize = 5_000;
-/// The keys of `kv`'s counters and of all timers, and the borders of manual splits.
+/// The keys of `kv`'s counters and of all timers, which are also the boundaries of manual splits.
 pub(super) const KEYS: [&str; 5] = ["b", "g", "m", "r", "w"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +42,7 @@ pub(super) enum Plugin {
     Kv,
     /// A raw memory machine, which cannot split.
     Counter,
-    /// The typed Rust probe.
+    /// The typed Rust test plugin `probe-rust`.
     Typed,
 }
 
@@ -54,7 +55,7 @@ impl Plugin {
         }
     }
 
-    /// The command that raises a key by one, emits one event, and replies with the new value.
+    /// Returns the command that increments a key, emits one event, and replies with the new value.
     fn increment(self, key: &str) -> String {
         match self {
             Self::Kv => format!("batch allocate {key} 1 ; put {key} {}", "x".repeat(VALUE_BYTES)),
@@ -66,7 +67,8 @@ impl Plugin {
     /// The name of the timer that emitted an event.
     fn timer_of(self, event: &Event) -> Option<String> {
         match (self, event.topic.as_str()) {
-            // Setting a deadline emits an event too. It is no timer's, and the model follows none of this name.
+            // Setting a deadline emits an event too. The empty name makes the model ignore it, because no
+            // timer has that name.
             (Self::Kv, "put") if event.payload.len() > 1 => Some(String::new()),
             (Self::Kv, "expired") => Some(String::from_utf8_lossy(&event.payload).into_owned()),
             (Self::Typed, "ran") => {
@@ -77,7 +79,7 @@ impl Plugin {
     }
 }
 
-/// A group name, and the model of the group that has it now.
+/// A group name under test, and the model of the group that currently has that name.
 pub(super) struct Subject {
     pub(super) name: &'static str,
     pub(super) plugin: Plugin,
@@ -87,7 +89,7 @@ pub(super) struct Subject {
     /// The group's ID, and when it got the name, in milliseconds since the Unix epoch.
     pub(super) identity: Cell<(u64, u64)>,
     pub(super) model: RefCell<Model>,
-    /// Clients hold it shared during each operation. Holding it exclusively stops them.
+    /// Clients hold this lock in shared mode during each operation, so locking it exclusively pauses them.
     gate: RwLock<()>,
 }
 
@@ -120,7 +122,7 @@ pub(super) fn time_text(time_ms: u64) -> String {
     humantime::format_rfc3339_millis(SystemTime::UNIX_EPOCH + Duration::from_millis(time_ms)).to_string()
 }
 
-/// Repeats a call until no fault or pause is in its way.
+/// Retries a call until it succeeds, as long as it fails because of a fault or a paused group.
 async fn persist<T>(what: &str, mut call: impl AsyncFnMut() -> Result<T, ClientError>) -> T {
     wait::until(what, async || match call().await {
         Ok(answer) => Ok(answer),
@@ -134,7 +136,7 @@ fn is_passing(error: &ClientError) -> bool {
     error.is_transient() || error.outcome_unknown() || error.reason == reason::PAUSED
 }
 
-/// The first number of a reply.
+/// Parses the first number in a reply.
 fn number(outcome: &Outcome) -> usize {
     let Outcome::Reply(reply) = outcome else { panic!("expected a reply: {outcome:?}") };
     let text = String::from_utf8_lossy(reply);
@@ -143,7 +145,7 @@ fn number(outcome: &Outcome) -> usize {
 }
 
 impl Run {
-    /// One key's writer.
+    /// Runs the writer of one key until the run ends.
     pub(super) async fn write(&self, subject: &Subject, key: usize, mut random: Rng) {
         while !self.is_ending.get() {
             sleep(Duration::from_millis(random.u64(WRITE_PAUSE_MS))).await;
@@ -171,7 +173,7 @@ impl Run {
         persist(&what, async || range.submit_with_key(idempotency_key, command.to_owned()).await).await
     }
 
-    /// A name that no other command of the run has.
+    /// Returns a name that no other command of the run has.
     fn unique(&self, prefix: &str) -> String {
         let commands = &mut self.totals.borrow_mut().commands;
         *commands += 1;
@@ -191,7 +193,7 @@ impl Run {
         );
     }
 
-    /// Sends an acknowledged command again, to the subject or to a copy, and expects its first outcome.
+    /// Resends an acknowledged command, to the tracked group or to a copy, and expects its original outcome.
     pub(super) async fn repeat(&self, subject: &Subject, group: &str, key: usize, index: usize) {
         let (name, first) = (subject.keys[key], subject.model.borrow().writes(key)[index].clone());
         let answer = self.submit(group, name, &first.idempotency_key, &subject.plugin.increment(name)).await;
@@ -203,7 +205,7 @@ impl Run {
         );
     }
 
-    /// A key's value in the subject or in a copy.
+    /// Reads a key's value from the tracked group or from a copy.
     pub(super) async fn read(&self, subject: &Subject, group: &str, key: usize) -> usize {
         let name = subject.keys[key];
         let request = match subject.plugin {
@@ -240,7 +242,7 @@ impl Run {
         subject.model.borrow_mut().add_timer(name, event_key);
     }
 
-    /// A worker that restarts all the time, and often before it has acknowledged its events.
+    /// Runs a consumer that restarts constantly, often before it has acknowledged its events.
     pub(super) async fn consume(&self, subject: &Subject, mut random: Rng) {
         while !self.is_ending.get() {
             sleep(Duration::from_millis(random.u64(READ_PAUSE_MS))).await;
@@ -275,7 +277,7 @@ impl Run {
         subject.model.borrow_mut().deliveries.push(delivery);
     }
 
-    /// Stops the subject's clients until the guard is dropped, and checks the events that they have received.
+    /// Pauses the group's clients until the guard is dropped, and checks the events that they have received.
     pub(super) async fn quiesce<'a>(&self, subject: &'a Subject) -> RwLockWriteGuard<'a, ()> {
         let exclusive = subject.gate.write().await;
         subject.check_deliveries();
@@ -285,7 +287,8 @@ impl Run {
     /// Checks that no value, event or timer is missing.
     pub(super) async fn audit(&self, subject: &Subject) {
         let _exclusive = self.quiesce(subject).await;
-        // A new event of each key shows where the consumer stands, and the reply shows the value.
+        // Writing each key once more shows the consumer's progress through the event, and the key's value
+        // through the reply.
         for key in 0..subject.keys.len() {
             self.increment(subject, key).await;
         }

@@ -1,4 +1,4 @@
-//! Nodes whose power is cut, all at once, while clients submit.
+//! Cuts the power of all nodes simultaneously while clients submit commands.
 
 mod state;
 
@@ -17,38 +17,39 @@ use std::{
 };
 use tokio::task::JoinSet;
 
-/// Logs are compacted so often that the power also fails during compaction. Replacing a replica would hide its data loss.
+/// Compacts logs so often that the power also fails during compaction. Rebuilds are disabled, because
+/// replacing a replica would hide its data loss.
 const CONFIGURATION: &str = "[timeouts]\nelection_ms = 300\nheartbeat_ms = 50\n[replicas]\nrebuild = false\n\
      [snapshots]\nentries = 50\nlog_margin_entries = 10\n";
-/// A store machine, and a memory machine.
+/// The group that runs a store machine. `COUNT_GROUP` runs a memory machine.
 const PAIRS: &str = "pairs";
 const COUNT: &str = "count";
-/// Clients, by the group that they write to.
+/// The group that each client writes to.
 const WRITERS: [&str; 3] = [PAIRS, PAIRS, COUNT];
 const SESSION_TIMEOUT: Duration = Duration::from_secs(3600);
-/// How long a client tries a command before it tries again.
+/// The deadline of one attempt to submit a command.
 const ATTEMPT: Duration = Duration::from_secs(5);
-/// The longest wait of a client before it asks a node again that is being started.
+/// A client's maximum backoff before it retries a node that is restarting.
 const WAIT_MAX: Duration = Duration::from_millis(50);
-/// So many steps are noted under one key.
+/// The number of steps that are recorded under one key.
 const STEPS_PER_KEY: u64 = 100;
 const KEYS_ASKED: usize = 200;
-/// A node that is cut off while it starts has had less time than this.
+/// The maximum time that a node has had to start, when the power is cut during startup.
 const STARTING_MS_MAX: u64 = 400;
-/// A node that runs is cut off after at most so many further commands of each client.
+/// The maximum number of further commands per client before the power of running nodes is cut.
 const STEPS_BETWEEN_MAX: u64 = 30;
-/// Once in this many cuts, the state database first fills a memtable, so that it switches and deletes files.
+/// Once in this many cuts, the state database first fills a memtable, so that it rotates and deletes files.
 const CUTS_PER_CHURN: u64 = 15;
-/// Once in this many cuts, an additional one interrupts a memtable flush.
+/// Once in this many cuts, an additional cut interrupts a memtable flush.
 const CUTS_PER_FLUSH_CUT: u64 = 6;
 const CHURN_BYTES_MIN: u64 = 8 << 20;
 
-/// What came of many cuts.
+/// The results of a series of power cuts.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PowerCuts {
-    /// Commands that were acknowledged, all of which are there, once.
+    /// The number of acknowledged commands, each of which was applied exactly once.
     pub acknowledged: u64,
-    /// What the disk took back, of all cuts.
+    /// The unsynced data that the disk discarded, summed over all cuts.
     pub lost: Lost,
     /// Cuts that waited until a node had recent commands in neither its log nor a snapshot, only in its state database.
     pub after_state_sync: u64,
@@ -56,13 +57,13 @@ pub struct PowerCuts {
     pub during_flush: u64,
 }
 
-/// A client that submits numbered commands, each once it knows what became of the one before.
+/// A client that submits numbered commands, each after the previous one is acknowledged.
 #[derive(Debug)]
 struct Writer {
     group: &'static str,
     number: usize,
     acknowledged: AtomicU64,
-    /// Why a command of it was not applied.
+    /// The reason why one of the client's commands was not applied.
     refused: OnceLock<String>,
 }
 
@@ -78,7 +79,7 @@ impl Writer {
     fn command(&self, step: u64) -> String {
         match self.group {
             COUNT => "add 1".to_owned(),
-            // A step that is applied twice is seen.
+            // Appending the step number reveals a step that is applied twice.
             _ => format!("merge {} {step} ,", self.key(step / STEPS_PER_KEY)),
         }
     }
@@ -93,12 +94,12 @@ impl Writer {
                     Err(error) if error.reason == reason::SESSION_EXPIRED => {
                         break Some(error.message);
                     }
-                    // Nobody is there. The session has it applied once all the same.
+                    // No node is available. Retrying is safe, because the session deduplicates the command.
                     Err(_) => {}
                 }
             };
             if let Some(why) = why {
-                // There is one reason at most.
+                // The writer stops here, so the reason is set at most once.
                 let _ = self.refused.set(format!("step {step}: {why}"));
                 return;
             }
@@ -107,10 +108,10 @@ impl Writer {
     }
 }
 
-/// Nodes on one disk whose power can be cut, and clients that never stop.
+/// A cluster on one disk whose power can be cut, with clients that write continuously.
 #[derive(Debug)]
 pub struct PoweredCluster {
-    // Dropped in this order: the nodes end before their disk goes.
+    // Fields are dropped in this order, so the nodes exit before their disk is unmounted.
     cluster: Cluster,
     disk: VolatileDisk,
     writers: Vec<Arc<Writer>>,
@@ -119,10 +120,10 @@ pub struct PoweredCluster {
 }
 
 impl PoweredCluster {
-    /// Starts so many nodes, and the clients.
+    /// Starts `nodes` nodes and the clients.
     ///
     /// # Errors
-    /// When no file system can be mounted here.
+    /// If the volatile file system cannot be mounted on this machine.
     pub async fn start(nodes: u64) -> io::Result<Self> {
         let disk = VolatileDisk::mount()?;
         let settings = Settings { nodes, configuration: CONFIGURATION.to_owned(), ..Settings::default() };
@@ -149,22 +150,22 @@ impl PoweredCluster {
             writers.push(writer);
         }
         let started = Self { cluster, disk, writers, writing, cuts: 0 };
-        // What was compiled is on disk then, as it is of every node that has run for a minute. It is not
-        // synced, and compiling takes longer than all else between two cuts.
+        // Make the compiled plugins durable, as they are on any node that has run for a minute. The node does
+        // not sync them, and recompiling would take longer than everything else between two cuts.
         started.progress(1).await;
         started.disk.sync();
         Ok(started)
     }
 
-    /// From now on the disk says that it has synced, and has not.
+    /// Makes the disk acknowledge all further syncs without performing them.
     pub fn ignore_syncs(&self) {
         self.disk.ignore_syncs();
     }
 
-    /// Waits until each client has had so many more commands acknowledged.
+    /// Waits until each client has had `steps` more commands acknowledged.
     ///
     /// # Panics
-    /// When a command is refused.
+    /// If a command is refused.
     pub async fn progress(&self, steps: u64) {
         for writer in &self.writers {
             let before = writer.acknowledged();
@@ -179,10 +180,10 @@ impl PoweredCluster {
         }
     }
 
-    /// Cuts the power of all nodes at once, and starts them with what the disk has left.
+    /// Cuts the power of all nodes simultaneously, and restarts them on the data that survived.
     ///
     /// # Panics
-    /// When the disk cannot be mounted again.
+    /// If the disk cannot be mounted again.
     pub fn cut(&mut self, loss: Loss) -> Lost {
         self.disk.cut_power();
         let nodes = self.cluster.nodes().len() as u64;
@@ -202,10 +203,11 @@ impl PoweredCluster {
         self.cluster.ready().await;
     }
 
-    /// Compares what is there with what was acknowledged: of late, or ever.
+    /// Checks the state against the acknowledged commands: all of them if `full_history` is set, and
+    /// otherwise only recent ones.
     ///
     /// # Errors
-    /// When something is missing, or there twice.
+    /// If a command is missing or was applied twice.
     pub async fn check(&self, ever: bool) -> Result<(), String> {
         for writer in &self.writers {
             let acknowledged = writer.acknowledged();
@@ -215,7 +217,7 @@ impl PoweredCluster {
                 COUNT => self.cluster.answer(COUNT, "get").await.parse().expect("a number"),
                 _ => self.last_step(writer, first..=last + 1).await?,
             };
-            // One more may be on its way.
+            // One more command may be in flight.
             if !(acknowledged..=writer.acknowledged() + 1).contains(&there) {
                 return Err(format!(
                     "{acknowledged} commands of client {} were acknowledged, and {there} are there",
@@ -226,7 +228,8 @@ impl PoweredCluster {
         Ok(())
     }
 
-    /// The last step that is noted under these keys, if all before it are, in order.
+    /// Returns the last step recorded under these keys, or an error if an earlier step is missing or out of
+    /// order.
     async fn last_step(&self, writer: &Writer, places: RangeInclusive<u64>) -> Result<u64, String> {
         // Steps are counted from 1.
         let mut last = (places.start() * STEPS_PER_KEY).saturating_sub(1);
@@ -247,14 +250,14 @@ impl PoweredCluster {
     }
 }
 
-/// Cuts the power of so many nodes again and again, at moments that follow from the seed, also while they
-/// start. `heard` is told of each cut.
+/// Cuts the power of `nodes` nodes `cuts` times, at moments that derive from `seed`, including during
+/// startup. Calls `on_cut` after each cut.
 ///
 /// # Errors
-/// When no file system can be mounted here.
+/// If the volatile file system cannot be mounted on this machine.
 ///
 /// # Panics
-/// When a node or a replica does not start again, or a command that was acknowledged is lost or applied twice.
+/// If a node or a replica does not restart, or an acknowledged command is lost or applied twice.
 pub async fn rounds(nodes: u64, cuts: u64, seed: u64, mut heard: impl FnMut(u64)) -> io::Result<PowerCuts> {
     let mut cluster = PoweredCluster::start(nodes).await?;
     let mut done = PowerCuts::default();

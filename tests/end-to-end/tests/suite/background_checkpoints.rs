@@ -1,4 +1,4 @@
-//! Checkpoints of memory machines in the background, on real processes.
+//! Tests of background checkpoints of memory machines, on real processes.
 
 use quorate_end_to_end::{Cluster, Settings, wait};
 
@@ -20,7 +20,8 @@ fn assert_mode(cluster: &Cluster, mode: &str) {
     assert!(described.stdout.contains(&format!("memory machine, {mode} checkpoints")), "{described:?}");
 }
 
-/// Adds ones until a node has a snapshot behind this index, and says how many.
+/// Increments the counter until `node` has a snapshot after the index `after`, and returns the number of
+/// increments.
 async fn add_until_snapshot(cluster: &Cluster, node: u64, behind: u64) -> u64 {
     for added in 1..2_000 {
         cluster.submit("count", "add 1").await;

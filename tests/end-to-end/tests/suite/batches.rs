@@ -1,4 +1,4 @@
-//! Many callers on one client, whose commands travel together.
+//! Tests of many callers that share one client, which batches their commands.
 
 use futures::future::join_all;
 use quorate_client::{Client, ClientConfig, Outcome, reason};
@@ -14,14 +14,14 @@ use std::{
 const GROUPS: usize = 3;
 const CALLERS: usize = 24;
 
-/// What callers of one group were told.
+/// The outcomes that the callers of one group have received.
 #[derive(Default)]
 struct Told {
     applied: AtomicU64,
     unknown: AtomicU64,
 }
 
-/// Adds one until told to stop, in a session or not, and counts honestly.
+/// Increments a counter until `stop` is set, optionally in a session, and counts the outcomes.
 async fn increment(client: Client, group: String, in_session: bool, told: Arc<Told>, stop: Arc<AtomicBool>) {
     let session = match in_session {
         true => Some(client.open_session(&group, Duration::from_secs(300)).await.expect("room for one")),
@@ -43,7 +43,7 @@ async fn increment(client: Client, group: String, in_session: bool, told: Arc<To
         match added {
             Ok(_) => told.applied.fetch_add(1, Ordering::Relaxed),
             Err(error) if error.outcome_unknown() => told.unknown.fetch_add(1, Ordering::Relaxed),
-            // It was certainly not applied.
+            // Any other error guarantees that the command was not applied.
             Err(_) => 0,
         };
     }
@@ -64,7 +64,7 @@ async fn callers_of_many_groups_share_a_client_while_leaders_change_and_die() {
     let callers: Vec<_> = (0..CALLERS)
         .map(|caller| {
             let (group, told) = (caller % GROUPS, told[caller % GROUPS].clone());
-            // Of the first group all commands are in sessions: it has to come out exact.
+            // All commands of the first group use sessions, so its count must be exact.
             let name = format!("test/count-{group}");
             tokio::spawn(increment(client.clone(), name, group == 0, told, stop.clone()))
         })
@@ -81,7 +81,7 @@ async fn callers_of_many_groups_share_a_client_while_leaders_change_and_die() {
     };
     progress().await;
     for group in 0..GROUPS {
-        // Those whose own command is wrong hear of it, and nobody else.
+        // An invalid command fails only for its own caller, not for others in the batch.
         let [nowhere, rejected] = wait::until("both are answered", async || {
             let wrong =
                 join_all([client.submit("test/nowhere", "add 1"), client.submit("test/count-0", "what?")]);

@@ -1,4 +1,4 @@
-//! Plugins see the token behind each request, on a cluster that requires tokens.
+//! Tests that plugins see the token behind each request, on a cluster that requires tokens.
 
 use crate::load::patient;
 use futures::future::join_all;
@@ -7,9 +7,9 @@ use quorate_end_to_end::{Cluster, plain_http::ask, quorate_in, wait};
 use quorate_guests::Guest;
 use std::fs;
 
-/// A memory machine that replies with its caller, and traps on an empty command.
+/// A group whose memory machine replies with its caller, and traps on an empty command.
 const GROUP: &str = "test/who";
-/// A plugin that does not import `caller`.
+/// A group whose plugin does not import `caller`.
 const ECHO: &str = "test/echo";
 const ADA: &str = "test/ada/write";
 const BOB: &str = "test/bob/publish";
@@ -56,7 +56,8 @@ async fn secured_cluster() -> Cluster {
     cluster
 }
 
-/// Uses `Batch` without a session, with one and with a key, and then `SubmitStream`.
+/// Checks the caller over `Batch` without a session, with a session and with an idempotency key, and then
+/// over `SubmitStream`.
 async fn check_grpc(client: &Client, expected: &'static str) {
     let (group, mut pipeline) = (client.group(GROUP), client.pipeline(GROUP));
     for submitted in [
@@ -72,7 +73,8 @@ async fn check_grpc(client: &Client, expected: &'static str) {
     }
 }
 
-/// HTTP calls the unary methods. Followers forward commands, and answer queries themselves.
+/// Checks the caller over HTTP, which calls the unary methods. Followers forward commands, and answer queries
+/// themselves.
 async fn check_http(cluster: &Cluster) {
     let headers = format!(
         "authorization: Bearer {}\r\nquorate-caller: root\r\nx-forwarded-user: root\r\n",
@@ -107,7 +109,7 @@ async fn every_path_carries_the_verified_caller_through_failover_and_restart() {
     tokio::join!(check_grpc(&ada, ADA), check_grpc(&bob, BOB), check_grpc(&root, "root/admin"));
     check_http(&cluster).await;
 
-    // The trap rebuilds the machine from the log. A replica stops if that gives other replies.
+    // The trap rebuilds the machine from the log. A replica stops if that produces different replies.
     assert!(!matches!(bob.group(GROUP).submit("").await.expect("applied").outcome, Outcome::Reply(_)));
     // One of these nodes is the leader when it is killed.
     for node in 1..=3 {

@@ -1,4 +1,4 @@
-//! Certificates and keys that OpenSSL issues, as an operator's own CA would.
+//! Tests of certificates and keys issued by OpenSSL, as an operator's own CA would issue them.
 
 use quorate_end_to_end::{Cluster, Output, Settings, say_skipped, wait};
 use quorate_tls::{Certificates, Plain, PublicCertificate, Role, TlsSettings};
@@ -142,7 +142,7 @@ async fn clients_get_the_public_certificate_for_its_names_only() {
         "{connect} -servername node-1.end-to-end.quorate -CAfile root.pem -cert node.pem -key node.key"
     ));
 
-    // The CA lasts ten days and has just been created, which is no reason for an alarm.
+    // The CA is valid for only ten days, but has just been created, so it raises no alarm.
     let status = wait::until("the node reports its status", async || {
         let status = setup.0.quorate(&["node", "status", "--output", "json"]);
         if status.code == 0 { Ok(status.json()) } else { Err(format!("{status:?}")) }

@@ -1,4 +1,4 @@
-//! What a person types.
+//! Tests of the `quorate` command line, as a user types it.
 
 use quorate_end_to_end::{Cluster, Settings, binary, component};
 use serde_json::json;
@@ -126,7 +126,8 @@ async fn a_watch_ends_with_who_reads_it() {
     let mut said = String::new();
     let mut stderr = BufReader::new(watch.stderr.take().expect("it is piped"));
     stderr.read_line(&mut said).expect("it says that it watches");
-    // As `head` does once it has seen enough. Nothing is written any more that would tell.
+    // Close the pipe, as `head` does once it has read enough. No further event is written that would reveal
+    // the closed pipe.
     drop(watch.stdout.take());
     let ended = tokio::task::spawn_blocking(move || watch.wait()).await.expect("no panic");
     assert!(ended.expect("it is a child").success(), "{said}");

@@ -1,4 +1,4 @@
-//! A data folder that was copied, and runs twice.
+//! Tests of a second process that runs on a copy of a node's data directory.
 
 use crate::broken_states::Report;
 use quorate_end_to_end::{Cluster, quorate, wait};
@@ -32,11 +32,13 @@ async fn a_copy_of_a_data_folder_is_refused_while_the_node_goes_on_and_all_other
     let report =
         Report { group: "", kind: "node_alarm", words: "a copy of its data", alert: "QuorateNodeRunsTwice" };
     report.wait(&cluster, true).await;
-    // Whoever refused it first has told it, and the other.
+    // The first node to refuse the copy has notified both the copy and the other node, so only one log need
+    // contain its address.
     let is_logged = [1, 2].iter().any(|node| cluster.node(*node).log().contains(copy.address()));
     assert!(is_logged, "a log says where the copy is");
 
-    // The node itself is needed now, and heard; also by one that has yet to hear either of them.
+    // The original node is now needed for a quorum, and is accepted even by a restarted node that has not yet
+    // seen either process.
     cluster.node_mut(1).kill();
     assert_eq!(cluster.reply("count", "add 1").await, "2");
     cluster.node_mut(1).start();

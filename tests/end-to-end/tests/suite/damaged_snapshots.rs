@@ -1,4 +1,4 @@
-//! Snapshots whose files are damaged or gone.
+//! Tests of snapshots whose files are damaged or missing.
 
 use quorate_end_to_end::{Cluster, Settings, damage, wait};
 use quorate_proto::v1::Consistency;
@@ -7,7 +7,7 @@ use std::{fs, path::PathBuf};
 const VICTIM: u64 = 3;
 const COMMANDS: u64 = 60;
 
-/// A counter whose log is cut behind snapshots on all nodes, and the victim is stopped.
+/// Starts a counter group whose log is compacted after snapshots on all nodes, and stops the victim.
 async fn with_snapshots() -> Cluster {
     let configuration = "[snapshots]\nentries = 20\nlog_margin_entries = 5\n".to_owned();
     let mut cluster = Cluster::start_with(Settings { configuration, ..Settings::default() }).await;
@@ -31,7 +31,7 @@ async fn with_snapshots() -> Cluster {
     cluster
 }
 
-/// The folders of the snapshots of the counter on the victim.
+/// Returns the paths of the files named `file` in the victim's snapshots of the counter.
 fn snapshots(cluster: &Cluster, file: &str) -> Vec<PathBuf> {
     let mut found = damage::files(&cluster.node(VICTIM).data().join("snapshots"), file);
     found.retain(|path| !path.to_string_lossy().contains("snapshots/0/"));
@@ -39,8 +39,8 @@ fn snapshots(cluster: &Cluster, file: &str) -> Vec<PathBuf> {
     found
 }
 
-/// Starts the victim with what was done to its files. Its replica is not to say anything wrong, and comes
-/// back by itself: with what is left, or as a new one in its place.
+/// Starts the victim on its damaged files. Asserts that its replica never returns a wrong value and recovers
+/// by itself, either from the remaining files or by being replaced.
 async fn comes_back(cluster: &mut Cluster) {
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
@@ -85,7 +85,7 @@ async fn a_replica_whose_snapshots_are_gone_comes_back() {
 async fn a_damaged_snapshot_of_the_leader_is_not_what_a_replica_that_lags_gets() {
     let mut cluster = with_snapshots().await;
     let behind = cluster.replica(1, "count").await.expect("a replica").log_last;
-    // The logs of the others go on without it, until they do not reach back to it.
+    // Advance the other nodes' logs until they have compacted the entries that the victim needs.
     let mut count = COMMANDS + cluster.outgrow_log("count", behind, |_| "add 1".to_owned()).await;
     let leader = cluster.leader("count").await;
     for file in damage::files(&cluster.node(leader).data().join("snapshots"), "data") {
@@ -95,7 +95,7 @@ async fn a_damaged_snapshot_of_the_leader_is_not_what_a_replica_that_lags_gets()
     }
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
-    // A newer snapshot heals it, which is taken as the log grows.
+    // The growing log triggers a newer snapshot, from which the victim catches up.
     for _ in 0..60 {
         cluster.reply("count", "add 1").await;
         count += 1;

@@ -1,4 +1,4 @@
-//! Groups are deleted, and never come back.
+//! Tests that deleted groups are removed from all nodes and never reappear.
 
 use quorate_end_to_end::{Cluster, ask::reason_of, wait};
 use quorate_proto::{
@@ -6,7 +6,7 @@ use quorate_proto::{
     v1::{DeleteGroupRequest, groups_client::GroupsClient},
 };
 
-/// Three nodes and two groups with something in them, each with a snapshot on its leader.
+/// Starts three nodes and two non-empty groups, each with a snapshot on its leader.
 async fn with_groups() -> Cluster {
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
@@ -22,7 +22,7 @@ async fn with_groups() -> Cluster {
     cluster
 }
 
-/// Deletes a group at a node that holds a replica of it, and returns its number.
+/// Deletes and purges a group through a node that has a replica of it, and returns the group's ID.
 async fn delete(cluster: &Cluster, node: u64, group: &str) -> u64 {
     let number = cluster.replica(node, group).await.expect("a replica").group;
     let request = DeleteGroupRequest { name: format!("test/{group}"), purge: true };
@@ -38,7 +38,7 @@ async fn delete(cluster: &Cluster, node: u64, group: &str) -> u64 {
         };
         match reason_of(&status).as_str() {
             reason::GROUP_NOT_FOUND if may_be_done => return Ok(()),
-            // Who led the catalog may just have been killed.
+            // The catalog's leader may have just been killed.
             reason::OUTCOME_UNKNOWN => may_be_done = true,
             reason::NO_QUORUM => {}
             _ => panic!("{status:?}"),
@@ -49,7 +49,7 @@ async fn delete(cluster: &Cluster, node: u64, group: &str) -> u64 {
     number
 }
 
-/// Waits until a node holds nothing of a group.
+/// Waits until a node has neither a replica nor snapshots of a group.
 async fn is_gone_from(cluster: &Cluster, node: u64, group: u64) {
     wait::until(&format!("node {node} holds nothing of group {group}"), || async {
         let status = cluster.status(node).await?;
@@ -62,7 +62,8 @@ async fn is_gone_from(cluster: &Cluster, node: u64, group: u64) {
     .await;
 }
 
-/// Waits until every node that runs has heard that a group is deleted. None may take a command for it.
+/// Waits until every running node knows that a group is deleted, and asserts that no node accepts a command
+/// for it.
 async fn nobody_knows(cluster: &Cluster, group: &str) {
     for node in cluster.nodes().iter().filter(|node| node.is_running()) {
         wait::until(&format!("node {} knows no {group}", node.id()), async || {
@@ -144,7 +145,7 @@ async fn a_node_that_was_down_from_creation_to_deletion_never_makes_a_replica() 
     cluster.node_mut(3).start();
     cluster.ready().await;
     is_gone_from(&cluster, 3, id).await;
-    // Its log says whatever it did.
+    // The node's log would show a replica that existed even briefly.
     assert!(!cluster.node(3).log().contains("replica created"), "{}", cluster.node(3).log());
 }
 

@@ -1,4 +1,4 @@
-//! `quorate dev`, as the test fixtures of the client libraries start it.
+//! Tests of `quorate dev`, started as the test fixtures of the client libraries start it.
 
 use quorate_end_to_end::{binary, plain_http, wait};
 use serde_json::Value;

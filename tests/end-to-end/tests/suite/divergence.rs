@@ -1,5 +1,5 @@
-//! A replica whose state is wrong without any checksum noticing it: found by comparing, stopped, and
-//! replaced.
+//! Tests that a replica whose state is wrong despite valid checksums is detected by digest comparison,
+//! stopped and replaced.
 
 use quorate_end_to_end::{Cluster, Settings, wait};
 use quorate_proto::v1::{Consistency, ReplicaState, ReplicaStatus};
@@ -8,7 +8,7 @@ use quorate_storage::{DataFolder, NodeIdentity};
 use quorate_types::{GroupId, NodeId, ReplicaId};
 use std::io::{Read, Write};
 
-/// The node whose state is wrong.
+/// The node whose state is corrupted.
 const VICTIM: u64 = 3;
 const CONFIGURATION: &str = "[replicas]\ncheck_entries = 10\ncheck_interval_ms = 1000\n";
 
@@ -20,7 +20,7 @@ async fn cluster_with(plugin: &str) -> Cluster {
     cluster
 }
 
-/// The victim's data folder, while the victim is stopped.
+/// Opens the victim's data directory. The victim must be stopped.
 fn folder(cluster: &Cluster) -> DataFolder {
     let identity = NodeIdentity { cluster: "end-to-end".to_owned(), node: NodeId(VICTIM) };
     DataFolder::open(cluster.node(VICTIM).data(), identity).expect("the folder of the victim")
@@ -33,7 +33,8 @@ async fn stop(cluster: &mut Cluster) -> ReplicaStatus {
     replica
 }
 
-/// Gives the key of the store machine on the victim a value that nobody has put there.
+/// Stops the victim, and overwrites a value in its store with one that no command wrote. Returns the
+/// replica's last status.
 async fn spoil_store(cluster: &mut Cluster) -> ReplicaStatus {
     let replica = stop(cluster).await;
     let folder = folder(cluster);
@@ -49,12 +50,12 @@ async fn spoil_store(cluster: &mut Cluster) -> ReplicaStatus {
     replica
 }
 
-/// Runs commands, each of which shows what the state holds, until the victim has another replica that is like
-/// the others.
+/// Submits `command` until the victim's diverged replica has been replaced by one that matches the others.
+/// Then checks the alarm and the retained evidence.
 async fn is_replaced(cluster: &Cluster, before: &ReplicaStatus, command: &str) {
     wait::until("the replica is stopped and replaced", || async {
         for _ in 0..10 {
-            // The leader may be the one that stops.
+            // Errors are ignored, because the replica that stops may be the leader.
             let _ = cluster.quorate(&["submit", "test/group", command]);
         }
         let replica = cluster.replica(VICTIM, "group").await?;
@@ -68,7 +69,7 @@ async fn is_replaced(cluster: &Cluster, before: &ReplicaStatus, command: &str) {
     .await;
     cluster.replicas_are_equal("group").await;
     wait::until("what became of it is shown", async || {
-        // A node that is slow to answer is passed over.
+        // Retry, because `group describe` skips a node that is slow to respond.
         let described = cluster.quorate(&["group", "describe", "test/group"]);
         let parts = ["the replica has diverged", "(replaced ", "has kept the files of a broken replica"];
         let missing = parts.iter().find(|part| !described.stdout.contains(**part));
@@ -118,7 +119,7 @@ async fn a_leader_with_a_wrong_state_stops_itself_and_not_the_others() {
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
     cluster.hand_to("group", VICTIM).await;
-    // It answers what it has: it is not known to be wrong yet.
+    // The leader replies from its corrupted state, because the divergence has not been detected yet.
     cluster.submit("group", "swap key right").await;
     is_replaced(&cluster, &before, "put other value").await;
     assert_eq!(cluster.answer("group", "get key").await, "right");
@@ -157,14 +158,14 @@ async fn replicas_that_agree_go_on_and_an_idle_group_is_left_alone() {
     }
     let term = cluster.replica(1, "group").await.expect("a replica").term;
     let index = cluster.replicas_are_equal("group").await;
-    // Time passes until everything new has been compared, and then nothing more comes.
+    // Once all new entries have been compared, the group appends no more entries and hibernates.
     let settled = wait::until("all is compared", || async {
         let leader = cluster.leader("group").await;
         let replica = cluster.replica(leader, "group").await?;
         if replica.asleep { Ok(replica) } else { Err(format!("{replica:?}")) }
     })
     .await;
-    // A leader that is elected meanwhile begins with an entry, which is compared as well.
+    // Each leader elected in the meantime appends an entry, which is compared as well.
     let entries_max = 2 * (1 + settled.term.saturating_sub(term));
     assert!(settled.log_last >= index && settled.log_last <= index + entries_max, "{settled:?}");
     let described = cluster.quorate(&["group", "describe", "test/group", "--output", "json"]).json();

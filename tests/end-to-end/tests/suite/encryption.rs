@@ -1,4 +1,4 @@
-//! Clusters that speak TLS, and come to do so, while their clients go on.
+//! Tests of clusters that use TLS, or switch to it while their clients keep running.
 
 use crate::load::{Load, patient, takes_part};
 use prost::Message;
@@ -19,7 +19,7 @@ use std::{
     time::Duration,
 };
 
-/// The folder with what `quorate certificates create` has made for a cluster.
+/// A directory with the files that `quorate certificates create` generated for a cluster.
 struct Certificates(PathBuf);
 
 impl Certificates {
@@ -45,7 +45,8 @@ impl Certificates {
         fs::read_to_string(self.file("authorities.pem")).expect("it was made")
     }
 
-    /// Has the nodes of a cluster use it from their next start on.
+    /// Configures the cluster's nodes to use these certificates from their next start. `plain` is the value
+    /// of `tls.plain`.
     fn configure(&self, cluster: &Cluster, plain: &str) {
         for node in cluster.nodes() {
             let (path, file) =
@@ -62,7 +63,7 @@ impl Certificates {
     }
 }
 
-/// Kills a node and starts it again, and waits until it takes part.
+/// Kills and restarts a node, and waits until it participates in the cluster.
 async fn restart(cluster: &mut Cluster, id: u64, authorities: Option<&str>) {
     let node = cluster.node_mut(id);
     node.kill();
@@ -75,7 +76,8 @@ async fn restart(cluster: &mut Cluster, id: u64, authorities: Option<&str>) {
     takes_part(&client).await;
 }
 
-/// What curl gets, with these arguments in front of the address; none where there is no curl.
+/// Runs curl with `arguments` on `address`, and returns its output or its error message. Returns `None` if
+/// curl is not installed.
 fn curl(authorities: &Path, arguments: &[&str], address: &str) -> Option<Result<String, String>> {
     let mut command = Command::new("curl");
     command.args(["--silent", "--show-error", "--max-time", "60", "--cacert"]).arg(authorities);
@@ -98,11 +100,11 @@ async fn a_running_cluster_comes_to_speak_tls_alone() {
     let authorities = made.authorities();
     made.configure(&cluster, "everybody");
     for id in 1..=3 {
-        // Nodes with and without TLS beside each other, and clients that know nothing of it.
+        // Nodes with and without TLS coexist, and the clients still use plaintext.
         load.goes_on().await;
         restart(&mut cluster, id, None).await;
     }
-    // What the manual has operators wait for.
+    // The manual tells operators to wait for this metric to reach zero.
     for node in cluster.nodes() {
         wait::until("no node is spoken to in plain", || async {
             let metrics = plain_http::ask(node.address(), "GET /metrics", "", b"").await.body;
@@ -130,7 +132,7 @@ async fn a_running_cluster_comes_to_speak_tls_alone() {
     assert_eq!(plain_http::ask(address, "GET /readyz", "", b"").await.status, 200);
     assert_eq!(plain_http::ask(address, "GET /metrics", "", b"").await.status, 409);
     let file = made.file("authorities.pem").display().to_string();
-    // A node that is slow to answer, or was not heard of lately, is passed over.
+    // Retry, because `node status` skips a node that is slow to respond or has had no recent contact.
     wait::until("all show until when they are certified", async || {
         let status = cluster.quorate(&["node", "status", "--authorities", &file]);
         let certified = status.stdout.matches("certificate valid until").count();
@@ -142,7 +144,7 @@ async fn a_running_cluster_comes_to_speak_tls_alone() {
     a_gateway_serves(&cluster, &file).await;
 }
 
-/// Has a reader run the commands of the page, beside the configuration of a node.
+/// Runs the commands of the encryption page, in a directory that holds a node's configuration.
 async fn follow_the_page(cluster: &Cluster) {
     fs::copy(cluster.node(1).configuration(), cluster.folder().join("node.toml")).expect("room");
     let walk = Walk::through(&["docs/operate/encryption.md"], &[], cluster);
@@ -150,7 +152,8 @@ async fn follow_the_page(cluster: &Cluster) {
     assert!(outputs.len() > 1, "{outputs:?}");
 }
 
-/// Clients that offer HTTP/1.1, HTTP/2, both or neither while they agree on keys. Any node asks the leader.
+/// Checks that every node serves clients that offer HTTP/1.1, HTTP/2, both or neither in the TLS handshake.
+/// Followers forward the command to the leader.
 async fn everybody_is_answered(cluster: &Cluster, made: &Certificates) {
     for (offer, version) in [
         ("--http1.1", "1.1"),
@@ -162,7 +165,7 @@ async fn everybody_is_answered(cluster: &Cluster, made: &Certificates) {
         for node in cluster.nodes() {
             let address = format!("https://{}/v1/groups/test/group/commands", node.address());
             let arguments = [offer, "--data-binary", "add 0", "--write-out", " by %{http_version}"];
-            // A node that has just started may still open its replica.
+            // A node that has just started may still be opening its replica.
             let asked = wait::until("a node answers", async || {
                 let Some(answer) = curl(&made.file("authorities.pem"), &arguments, &address) else {
                     return Ok(None);
@@ -177,7 +180,7 @@ async fn everybody_is_answered(cluster: &Cluster, made: &Certificates) {
     }
 }
 
-/// The gateway for Nacos creates its groups over TLS, and is ready then.
+/// Checks that the Nacos gateway creates its groups over TLS and becomes ready.
 async fn a_gateway_serves(cluster: &Cluster, authorities: &str) {
     let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
     let port = (30_000..31_000).find(|port| is_free(*port) && is_free(port + 1000)).expect("a free port");
@@ -190,7 +193,7 @@ async fn a_gateway_serves(cluster: &Cluster, authorities: &str) {
         .spawn()
         .expect("the gateway is built beside the node");
     wait::until("the gateway is ready", || async {
-        // It listens before it has anything to say.
+        // The gateway accepts connections before it can respond, so the request needs a timeout.
         let mut ready = Command::new("curl");
         ready.args(["--silent", "--fail", "--max-time", "5"]);
         let asked = ready.arg(format!("http://{listen}/nacos/v1/console/health/readiness")).output();
@@ -234,17 +237,18 @@ async fn the_authority_of_a_running_cluster_is_exchanged() {
     fs::write(made.file("authorities.pem"), &both).expect("room");
     taken_over(&proxies).await;
     for id in 1..=3 {
-        // What is read between the two is of no use, and left alone.
+        // A node that reloads between the two copies finds a mismatched pair, and ignores it.
         for kind in ["key", "pem"] {
             let name = format!("node-{id}.{kind}");
             fs::copy(other.file(&name), made.file(&name)).expect("room");
         }
     }
-    // Those to the others go on with the old certificates, until the authority of these is gone.
+    // Only connections to node 1 are cut. The others keep using the old certificates until their CA is
+    // removed.
     taken_over(&proxies[..1]).await;
     fs::write(made.file("authorities.pem"), &new).expect("room");
     taken_over(&[]).await;
-    // Connections of nodes end with the old authority, and there are new ones.
+    // Removing the old CA closes the connections between nodes that relied on it, and the nodes reconnect.
     wait::until("the old connections end", || async {
         let has_ended = |log: String| log.contains("its CA is no longer trusted");
         let ended = cluster.nodes().iter().any(|node| has_ended(node.log()));
@@ -257,7 +261,8 @@ async fn the_authority_of_a_running_cluster_is_exchanged() {
     let sum = load.end().await;
     cluster.ready().await;
 
-    // All certificates have ended, and nobody runs: files alone bring the cluster back.
+    // With all certificates expired and all nodes stopped, new files alone must be enough to bring the
+    // cluster back.
     for id in 1..=3 {
         cluster.node_mut(id).terminate();
     }
@@ -267,7 +272,7 @@ async fn the_authority_of_a_running_cluster_is_exchanged() {
     let config = cluster.node(1).configuration().display().to_string();
     let refused = quorate("", &["serve", "--config", &config, "--stop-with-input"], "");
     assert!(refused.code != 0 && refused.stderr.contains("expired"), "{refused:?}");
-    // The same authority gets more time, too.
+    // The CA's own certificate is renewed too, with the same key.
     fs::remove_file(made.file("authorities.pem")).expect("it is there");
     assert_eq!(made.create(&cluster, &["--renew"]).code, 0);
     for id in 1..=3 {
@@ -280,7 +285,8 @@ async fn the_authority_of_a_running_cluster_is_exchanged() {
     assert_eq!(queried.outcome, Outcome::Reply(sum.into()));
 }
 
-/// Has all that nodes and clients say to the nodes of a cluster pass these, from their first start on.
+/// Puts a proxy in front of each node, and configures the nodes to reach each other through the proxies. Must
+/// be called before their first start.
 async fn behind_proxies(cluster: &Cluster) -> Vec<Proxy> {
     let mut proxies = Vec::new();
     for node in cluster.nodes() {
@@ -307,7 +313,7 @@ async fn nobody_passes_for_a_node() {
     let token = cluster.quorate(&["token", "create", "ada", "--role", "admin", "--output", "json"]).json();
     let token = format!("authorization: Bearer {}", token["text"].as_str().expect("its text"));
 
-    // What a node says first.
+    // The handshake with which a node opens a connection to a peer.
     let hello =
         Hello { cluster: "end-to-end".to_owned(), from: 2, to: 1, protocol_version: 1, ..Hello::default() };
     let message = MeetRequest { hello: Some(hello) }.encode_to_vec();
@@ -354,7 +360,8 @@ async fn nobody_passes_for_a_node() {
         let refused = greet(own_name, &names).expect("curl is there").expect("an answer");
         assert!(refused.contains("KIND_UNPROVEN"), "{names:?}: {refused}");
     }
-    // Without a certificate nobody comes to the side for nodes, and by the other one nobody is a node.
+    // The server name for peers requires a client certificate. Under any other name, no client is treated as
+    // a node.
     greet(own_name, &[]).expect("curl is there").expect_err("no certificate is shown");
     for names in [[].as_slice(), &["node-2.end-to-end.quorate"]] {
         let refused = greet("127.0.0.1", names).expect("curl is there").expect("an answer");

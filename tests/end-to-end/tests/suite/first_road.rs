@@ -1,4 +1,4 @@
-//! From an upload to replies.
+//! Tests of the basic workflow, from uploading a plugin to receiving replies.
 
 use quorate_end_to_end::{
     Cluster,
@@ -89,7 +89,7 @@ async fn commands_of_one_stream_enter_the_log_in_their_order() {
     let cluster = Cluster::start().await;
     cluster.upload("kv").await;
     cluster.create("pairs", "kv").await;
-    // Who leads when the stream begins may lead no more before it ends.
+    // Retry, because the leader may change while the stream is open.
     wait::until("one leader answers all", async || {
         let leader = cluster.leader("pairs").await;
         let commands = (0..COMMANDS).map(|sequence| SubmitStreamRequest {

@@ -1,4 +1,4 @@
-//! A disk without room.
+//! Tests of a node whose disk is full.
 
 use crate::broken_states::Report;
 use quorate_end_to_end::{Cluster, Settings, ask, binary, plain_http, say_skipped, wait};
@@ -14,14 +14,14 @@ use tonic_health::pb::{
 };
 
 const VICTIM: u64 = 3;
-/// The size of its disk.
+/// The mount option that sets the size of the victim's disk.
 const DISK: &str = "size=64m";
 
-/// A small disk, which is taken away at the end.
+/// A small tmpfs, which is unmounted on drop.
 struct SmallDisk(PathBuf);
 
 impl SmallDisk {
-    /// None where this is not allowed.
+    /// Mounts the disk at `path`. Returns `None` if mounting is not permitted.
     fn mount(path: &Path) -> Option<Self> {
         fs::create_dir_all(path).expect("a folder of the test's own");
         let mut mount = Command::new("mount");
@@ -33,12 +33,12 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Lazily: a node that is being killed may hold it for a moment.
+        // The unmount is lazy, because a node that is being killed may hold the disk for a moment.
         let _ = Command::new("umount").arg("--lazy").arg(&self.0).status();
     }
 }
 
-/// Takes all the room that is left.
+/// Fills all free space with a file at `path`.
 fn fill(path: &Path) {
     let mut file = File::create(path).expect("a file of the test's own");
     for block in [1 << 16, 1 << 10, 1] {
@@ -47,7 +47,8 @@ fn fill(path: &Path) {
     }
 }
 
-/// Waits until the node says this of itself to whoever asks for its health, which it tells a little later.
+/// Waits until the victim's gRPC health check returns `expected`. The health status lags slightly behind the
+/// node's state.
 async fn is_told(cluster: &Cluster, expected: ServingStatus) {
     wait::until(&format!("its health is {expected:?}"), async || {
         let mut client = HealthClient::new(cluster.channel(VICTIM).await);
@@ -58,7 +59,8 @@ async fn is_told(cluster: &Cluster, expected: ServingStatus) {
     .await;
 }
 
-/// Has others lead the group, whatever is elected: what a leader is given as its disk fills has an unknown outcome.
+/// Keeps the victim from leading the group, because a command sent to a leader whose disk fills up has an
+/// unknown outcome.
 async fn never_leads(cluster: &Cluster) {
     let victim = VICTIM.to_string();
     let arguments = ["group", "priority", "test/pairs", "--node", &victim, "--priority", "0"];
@@ -93,7 +95,7 @@ async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
 
     let ballast = data.join("lost+found");
     fill(&ballast);
-    // Until its log has met the end of the disk. The others acknowledge without it.
+    // Write until the victim's log runs out of space. The other nodes form a quorum without it.
     let value = "x".repeat(10_000);
     let mut acknowledged = 0;
     let said = loop {
@@ -112,9 +114,9 @@ async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
     assert!(said.message().contains("No space left"), "{said:?}");
     assert_eq!(cluster.answer("pairs", "get before").await, "full");
 
-    // Everybody says the same of it.
+    // The health check, the probes and the other nodes all report the failure.
     is_told(&cluster, ServingStatus::NotServing).await;
-    // To start it again would mend nothing.
+    // The node stays live but not ready, because a restart would not help.
     for (probe, status) in [("GET /healthz", 200), ("GET /readyz", 503)] {
         assert_eq!(
             plain_http::ask(cluster.node(VICTIM).address(), probe, "", b"").await.status,
@@ -139,7 +141,7 @@ async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
     .await;
     Report::node_failed("space").wait(&cluster, true).await;
 
-    // A node that is started now waits for room as well.
+    // A node that starts on a full disk also waits for free space.
     cluster.node_mut(VICTIM).kill();
     fill(&ballast);
     cluster.node_mut(VICTIM).start();
@@ -149,7 +151,7 @@ async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
     fs::remove_file(&installed).expect("it exists");
     fs::write(&installed, "another release").expect("a file");
 
-    // Nobody starts it again.
+    // Once space is freed, the node recovers without an external restart.
     fs::remove_file(&ballast).expect("a file of the test's own");
     wait::until("the node takes part again", || async {
         let status = cluster.status(VICTIM).await?;

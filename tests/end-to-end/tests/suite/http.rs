@@ -1,4 +1,4 @@
-//! HTTP at a cluster of three, as curl asks.
+//! Tests of the HTTP API on a cluster of three nodes, with requests like those of curl.
 
 use quorate_end_to_end::{
     Cluster, Settings, memory,
@@ -17,7 +17,7 @@ use tokio::{
 };
 
 const COMMANDS: &str = "/v1/groups/test/count/commands";
-/// Where clients call from. No node does.
+/// The source address of the test's clients, which no node uses.
 const CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
 
 async fn counting() -> Cluster {
@@ -36,7 +36,7 @@ async fn submit(cluster: &Cluster, node: u64, headers: &str) -> Told {
     ask_from(CLIENT, cluster.node(node).address(), &format!("POST {COMMANDS}"), headers, b"add 1").await
 }
 
-/// Opens a session at a node, and returns its id.
+/// Opens a session through `node`, and returns its ID.
 async fn session(cluster: &Cluster, node: u64) -> String {
     let opened = wait::until("a session is opened", async || {
         let first = "POST /v1/groups/test/count/sessions";
@@ -69,7 +69,7 @@ async fn every_node_takes_a_command_and_sends_a_client_on_only_if_it_asks() {
         let leader = cluster.leader("count").await;
         let follower = (1..=3).find(|node| *node != leader).expect("three nodes");
         let (sent_on, done) = (add_nothing(follower).await, add_nothing(leader).await);
-        // Where clients reach the leader, which other nodes call by another name.
+        // The redirect uses the leader's advertised client address, which differs from its peer address.
         let place = format!("http://localhost:{}{COMMANDS}", port(cluster.node(leader).address()));
         let is_sent_on = (sent_on.status, sent_on.header("location")) == (307, Some(place.as_str()));
         if is_sent_on && done.body == "3" { Ok(()) } else { Err(format!("{sent_on:?} {done:?}")) }
@@ -98,12 +98,13 @@ async fn a_command_outlives_its_leader_with_a_ticket_and_is_not_repeated_without
         let leader = cluster.leader("count").await;
         let other = cluster.nodes().iter().find(|node| node.is_running() && node.id() != leader);
         let follower = other.expect("two of three run").id();
-        // From now on it is connected to the leader.
+        // This command opens the follower's connection to the leader.
         submit(&cluster, follower, "").await;
         cluster.node(leader).pause();
         let told = submit(&cluster, follower, "connect-timeout-ms: 500\r\n").await;
         cluster.node(leader).resume();
-        // On a slow machine the follower has given the leader up before.
+        // On a slow machine, the follower may have detected the leader's loss before it forwarded the
+        // command.
         if told.status == 409 { Ok(told) } else { Err(format!("{told:?}")) }
     })
     .await;
@@ -114,7 +115,7 @@ async fn a_command_outlives_its_leader_with_a_ticket_and_is_not_repeated_without
 async fn a_command_that_may_be_done_is_not_said_to_have_failed() {
     let mut cluster = counting().await;
     let leader = cluster.leader("count").await;
-    // Without it nobody can lead once the leader is gone.
+    // Without this node, no new leader can be elected once the leader is lost.
     cluster.node_mut(leader % 3 + 1).kill();
     let session = session(&cluster, leader).await;
     let headers = format!("connect-timeout-ms: 5000\r\nquorate-ticket: {session}.1\r\n");
@@ -122,13 +123,13 @@ async fn a_command_that_may_be_done_is_not_said_to_have_failed() {
         let leader = cluster.leader("count").await;
         let other = cluster.nodes().iter().find(|node| node.is_running() && node.id() != leader);
         let follower = other.expect("two of three run").id();
-        // From now on it is connected to the leader.
+        // This command opens the follower's connection to the leader.
         submit(&cluster, follower, "").await;
         cluster.node(leader).pause();
         let address = cluster.node(follower).address().to_owned();
         let first = format!("POST {COMMANDS}");
         let lose = async {
-            // The leader gets the command, and is lost before it answers.
+            // The leader receives the command, and is killed before it responds.
             sleep(Duration::from_secs(1)).await;
             cluster.node_mut(leader).kill();
         };
@@ -136,7 +137,8 @@ async fn a_command_that_may_be_done_is_not_said_to_have_failed() {
         if told.header("quorate-reason") == Some("outcome_unknown") {
             return Ok((follower, told));
         }
-        // On a slow machine the follower has given the leader up before.
+        // On a slow machine, the follower may have detected the leader's loss before it forwarded the
+        // command.
         cluster.node_mut(leader).start();
         Err(format!("{told:?}"))
     })
@@ -196,7 +198,8 @@ async fn a_huge_body_is_refused_before_it_takes_memory() {
     assert!(grown < 32 << 20, "{grown} bytes more");
 }
 
-/// Calls a method with JSON at a node, with these headers, and returns its status with what it says.
+/// Calls an API method on `node` with a JSON body and extra headers. Returns the status and the JSON
+/// response.
 async fn call(cluster: &Cluster, node: u64, method: &str, headers: &str, json: &Value) -> (u16, Value) {
     let headers = format!("content-type: application/json\r\n{headers}");
     let first = format!("POST /quorate.v1.{method}");
@@ -205,9 +208,9 @@ async fn call(cluster: &Cluster, node: u64, method: &str, headers: &str, json: &
     (told.status, serde_json::from_str(&told.body).unwrap_or_else(|error| panic!("{error}: {told:?}")))
 }
 
-/// Why a node does not let a caller do something, if it does not.
+/// Returns the reason if `node` denies `method` to the caller. `caller` is the caller's authorization header.
 async fn refusal(cluster: &Cluster, node: u64, method: &str, caller: &str) -> Option<Value> {
-    // A command goes on to the leader, and a query, too.
+    // Commands and queries name a real group, so that followers forward them to the leader.
     let of_group = method.starts_with("Commands/");
     let request = if of_group { json!({ "group": "test/count" }) } else { json!({}) };
     let (status, told) = call(cluster, node, method, caller, &request).await;
@@ -243,7 +246,7 @@ async fn every_node_lets_callers_do_what_is_theirs_whatever_they_say_of_themselv
         assert_eq!(submit(&cluster, node, forged).await.status, 200, "node {node}");
     }
     for node in 1..=3 {
-        // The leader, too, to which the others have passed the commands on.
+        // This includes the leader, to which the other nodes forwarded the commands.
         let told = security(node).await;
         let clients = told["clients"].as_array().expect("a list");
         assert!(clients.len() == 1 && clients[0]["address"] == CLIENT.to_string(), "node {node}: {told}");
@@ -255,13 +258,14 @@ async fn every_node_lets_callers_do_what_is_theirs_whatever_they_say_of_themselv
     assert_eq!(call(&cluster, 1, "Access/SetSecurity", &root, &required).await.0, 200);
     assert!(metrics().await.contains("\nquorate_tokens_required 1"));
     for node in 1..=3 {
-        // It hears of the step a little later.
+        // Each node learns of the new security step after a short delay.
         wait::until("the node asks for tokens", async || {
             let told = submit(&cluster, node, forged).await;
             if told.status == 401 { Ok(()) } else { Err(format!("{told:?}")) }
         })
         .await;
-        // Nothing of what a stranger says is read: whoever waited for it would not answer.
+        // The body of an unauthenticated request is never read. A node that waited for the announced body
+        // would not respond.
         let announced = format!("{forged}content-length: 1000000\r\n");
         let (address, first) = (cluster.node(node).address(), format!("POST {COMMANDS}"));
         let told = ask_from(CLIENT, address, &first, &announced, b"").await;
@@ -279,7 +283,7 @@ async fn every_node_lets_callers_do_what_is_theirs_whatever_they_say_of_themselv
         }
         let (_, told) = call(&cluster, node, "Access/ListRefusals", &root, &json!({})).await;
         let refusals = told["refusals"].as_array().expect("a list");
-        // While it started, the cluster may have been asked for something in vain.
+        // Skip any unrelated refusals from the cluster's startup.
         let mut of_clients =
             refusals.iter().filter(|one| one["reason"] == "TOKEN_MISSING" || one["actor"] == "ada");
         assert!(of_clients.all(|refusal| refusal["from"] == CLIENT.to_string()), "{told}");

@@ -1,4 +1,4 @@
-//! Idempotency keys, through the command line, HTTP and the Rust client.
+//! Tests of idempotency keys through the command line, HTTP and the Rust client.
 
 use crate::retained_events::{assert_fails, cluster, crash, handle, json, run};
 use futures::future::try_join_all;

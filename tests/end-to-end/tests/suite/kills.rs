@@ -1,8 +1,8 @@
-//! Nodes die at random, again and again.
+//! Tests that no acknowledged command is lost when random nodes are killed repeatedly.
 
 use quorate_end_to_end::kills;
 
-/// More of them are `cargo xtask bench failover`.
+/// The number of kills. `cargo xtask bench failover` runs more.
 const ROUNDS: u64 = 5;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

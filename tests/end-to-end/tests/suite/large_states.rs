@@ -1,13 +1,13 @@
-//! States that are too large to be sent at once.
+//! Tests of snapshot transfers of states that are too large for one message.
 
 use quorate_end_to_end::{Cluster, Settings, wait};
 use std::{fs, path::PathBuf};
 
-/// The node that gets a replica.
+/// The node that receives a new replica.
 const NEWCOMER: u64 = 4;
 const VALUES: u64 = 24;
 const VALUE_BYTES: usize = 256 * 1024;
-/// What the values come to, and how much of that is sent in a second: it takes a while.
+/// The total size of the values. At `BYTES_PER_SECOND`, their transfer takes three seconds.
 const STATE_BYTES: u64 = VALUES * VALUE_BYTES as u64;
 const BYTES_PER_SECOND: u64 = STATE_BYTES / 3;
 
@@ -15,7 +15,8 @@ fn value(number: u64) -> String {
     char::from(b'a' + u8::try_from(number % 26).expect("a letter")).to_string().repeat(VALUE_BYTES)
 }
 
-/// The files of this name on the newcomer among the snapshots of groups. Folders may come and go meanwhile.
+/// Returns the files named `name` in the new node's snapshots, except the catalog's. Directories may appear
+/// and disappear during the scan.
 fn files(cluster: &Cluster, name: &str) -> Vec<PathBuf> {
     let folders = |folder: PathBuf| {
         let entries = fs::read_dir(folder).into_iter().flatten().flatten();
@@ -49,7 +50,8 @@ async fn a_large_state_reaches_a_new_replica_although_its_node_is_killed_meanwhi
     })
     .await;
     cluster.node_mut(NEWCOMER).kill();
-    // The transfer may begin anew, with this in its state: so it takes nothing away from that.
+    // The transfer may restart with a snapshot that includes this command, so the command must not shrink the
+    // state.
     cluster.submit("pairs", "put later other").await;
     cluster.node_mut(NEWCOMER).start();
     cluster.ready().await;
@@ -62,7 +64,7 @@ async fn a_large_state_reaches_a_new_replica_although_its_node_is_killed_meanwhi
     assert_eq!(cluster.answer("pairs", "get later").await, "other");
     assert!(files(&cluster, "data").is_empty(), "it was written once");
 
-    // The database is gone: what came in is the replica's own snapshot.
+    // Remove the state database. The received snapshot must serve as the replica's own for the rebuild.
     assert!(cluster.node_mut(NEWCOMER).terminate().success());
     fs::remove_dir_all(cluster.node(NEWCOMER).data().join("state")).expect("it was there");
     cluster.submit("pairs", "put key-001 other").await;

@@ -1,9 +1,9 @@
-//! Plugins are told who leads.
+//! Tests of the lifecycle callbacks that notify plugins of leadership and membership changes.
 
 use quorate_end_to_end::{Cluster, Settings, damage, wait};
 use quorate_proto::v1::Consistency;
 
-/// The terms of which the plugin noted that it was told.
+/// Returns the terms for which the plugin has recorded a new leader.
 async fn terms(cluster: &Cluster, group: &str) -> Vec<String> {
     let noted = cluster.answer(group, "leaders").await;
     noted.lines().map(|line| line.split(" at ").next().unwrap_or_default().to_owned()).collect()
@@ -43,7 +43,7 @@ async fn a_store_machine_is_told_of_a_change_of_leader() {
     a_change_of_leader_reaches_the_plugin("kv").await;
 }
 
-/// Waits until the node's log has a line about this callback.
+/// Waits until the node's log shows that the plugin's `callback` was called.
 async fn told(cluster: &Cluster, node: u64, what: &str) {
     cluster.has_logged(node, &format!("lifecycle: {what}")).await;
 }
@@ -58,7 +58,7 @@ async fn a_plugin_is_told_everything_of_its_replicas_life() {
     let follower = if leader == 1 { 2 } else { 1 };
     told(&cluster, leader, "leader-start").await;
     told(&cluster, follower, "start-following").await;
-    // What it proposed when it was told is applied, in the order of the log.
+    // The command that the plugin proposed from its callback is applied through the log.
     wait::until("the proposal is applied", || async {
         let noted = cluster.answer("group", "noted").await;
         if noted.contains("leader-start") { Ok(()) } else { Err(noted) }
@@ -77,8 +77,8 @@ async fn a_plugin_is_told_everything_of_its_replicas_life() {
     told(&cluster, follower, "configuration-committed").await;
     told(&cluster, leader, "configuration-committed").await;
 
-    // The replica cannot be made again after a trap, because its snapshot is damaged: it stops, and its
-    // plugin is told by the observer, which has caught up before.
+    // With a damaged snapshot, the replica cannot be rebuilt after a trap, so it stops. The observer
+    // instance, which has already caught up, delivers the error callback.
     let taken = cluster.quorate(&["group", "snapshot", "test/group"]);
     assert_eq!(taken.code, 0, "{taken:?}");
     cluster.replicas_are_equal_on("group", &[1, 2, 3, 4]).await;

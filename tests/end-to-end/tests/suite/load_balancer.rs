@@ -1,4 +1,4 @@
-//! Nodes behind a load balancer, configured as the manual shows.
+//! Tests of nodes behind a load balancer that is configured as the manual shows.
 
 use futures::future::join_all;
 use quorate_cluster::Ports;
@@ -22,7 +22,7 @@ const PAGE: &str = include_str!("../../../../docs/operate/load-balancer.md");
 /// The clients' address, which differs from the proxy's.
 const CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
 const SESSIONS: usize = 4;
-/// Commands that must succeed before each restart and after the last one.
+/// The number of commands that must succeed before each restart and after the last one.
 const COMMANDS_PER_STEP: u64 = 20;
 
 /// The page's code block in this language, with its example values replaced.
@@ -92,7 +92,7 @@ impl Load {
         ask_from(CLIENT, &self.proxy, &format!("POST {path}"), &headers, body).await
     }
 
-    /// Returns the counter value from each reply.
+    /// Submits commands with tickets until the load ends, and returns the counter value from each reply.
     async fn with_tickets(self: Arc<Self>, session: String) -> Vec<u64> {
         let mut values = Vec::new();
         while !self.is_over.load(Ordering::Relaxed) {

@@ -1,4 +1,4 @@
-//! A majority is gone.
+//! Tests of a node whose cluster has lost its quorum.
 
 use quorate_end_to_end::{Cluster, ask::reason_of, wait};
 use quorate_proto::{
@@ -17,7 +17,7 @@ async fn a_node_that_is_left_alone_says_so() {
     cluster.node_mut(2).kill();
     cluster.node_mut(3).kill();
 
-    // Without a deadline of the caller's, so that it waits for what the node says, however late that comes.
+    // The request has no deadline, so that it waits for the node's own error, however long that takes.
     let request = Request::new(QueryRequest {
         group: "test/count".to_owned(),
         request: b"get".as_slice().into(),

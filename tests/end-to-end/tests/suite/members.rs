@@ -1,13 +1,13 @@
-//! Groups change their members while they run.
+//! Tests of membership changes in running groups.
 
 use quorate_end_to_end::{Cluster, Output, Settings, wait};
 use quorate_proto::v1::{ListNodesRequest, ReplicaRole, nodes_client::NodesClient};
 use serde_json::Value;
 
-/// As long as a test may wait.
+/// The timeout of commands, which is as long as a test may wait.
 const TIMEOUT: &str = "60s";
 
-/// Four nodes, and the group `test/count` on the first three, with a count of 3.
+/// Starts four nodes, creates `test/group` on the first three, and submits three writes.
 async fn three_of_four(plugin: &str) -> Cluster {
     let cluster = Cluster::start_with(Settings { nodes: 4, ..Settings::default() }).await;
     cluster.upload(plugin).await;
@@ -23,7 +23,7 @@ async fn write(cluster: &Cluster, plugin: &str, number: u64) {
     cluster.submit("group", &command).await;
 }
 
-/// Whether all that was written up to this number is there.
+/// Asserts that the group's state includes the write with this number.
 async fn holds(cluster: &Cluster, plugin: &str, number: u64) {
     let request = if plugin == "kv" { format!("get key-{number}") } else { "get".to_owned() };
     assert_eq!(cluster.answer("group", &request).await, number.to_string());
@@ -36,13 +36,13 @@ fn members(cluster: &Cluster, arguments: &[&str]) -> Output {
     cluster.quorate(&all)
 }
 
-/// The nodes with a member of this role.
+/// Returns the IDs of the nodes whose member has `role` in a `group members` report.
 fn nodes_of(report: &Value, role: &str) -> Vec<u64> {
     let members = report["members"].as_array().expect("members").iter();
     members.filter(|one| one["role"] == role).map(|one| one["node"].as_u64().expect("a node")).collect()
 }
 
-/// Node, number and role of each member: what only a change of members changes.
+/// Returns the node, replica ID and role of each member, which only a membership change alters.
 fn placed(report: &Value) -> Vec<[&Value; 3]> {
     let members = report["members"].as_array().expect("members").iter();
     members.map(|one| ["node", "replica", "role"].map(|key| &one[key])).collect()
@@ -69,8 +69,8 @@ async fn a_group_is_shown_with_its_leader_by_nodes_that_hold_no_replica_of_it() 
     }
 }
 
-/// Waits until a node holds no replica of the group, and nothing of it is on its disk but the log's own
-/// files.
+/// Waits until a node has neither a replica nor snapshots of the group. The files of the shared Raft log are
+/// not checked.
 async fn is_gone_from(cluster: &Cluster, node: u64, group: u64) {
     wait::until(&format!("node {node} holds nothing of the group"), || async {
         let status = cluster.status(node).await?;
@@ -101,7 +101,7 @@ async fn a_node_joins_and_votes(plugin: &str) {
     assert_eq!(report["change"], Value::Null, "{report}");
     write(&cluster, plugin, 4).await;
     cluster.replicas_are_equal("group").await;
-    // It is one of the three that a majority of four needs.
+    // With node 1 down, the new member is one of the three voters that a majority of four needs.
     cluster.node_mut(1).kill();
     write(&cluster, plugin, 5).await;
     holds(&cluster, plugin, 5).await;
@@ -127,7 +127,7 @@ async fn a_learner_follows_and_is_promoted() {
     assert_eq!((nodes_of(&report, "voter"), nodes_of(&report, "learner")), (vec![1, 2, 3], vec![4]));
     cluster.replicas_are_equal("group").await;
     assert_eq!(cluster.replica(4, "group").await.expect("a replica").role(), ReplicaRole::Learner);
-    // Adding it once more is no change, and adding it as something else is none that adding makes.
+    // Adding the learner again changes nothing, and `add` cannot change its role.
     let again = members(&cluster, &["add", "test/group", "--node", "4", "--learner"]).json();
     assert_eq!((placed(&again), &again["change"]), (placed(&report), &Value::Null), "{again}");
     assert_eq!(reason(&members(&cluster, &["add", "test/group", "--node", "4"])), "INVALID_ARGUMENT");
@@ -149,7 +149,7 @@ async fn a_replica_that_is_removed_is_destroyed_and_comes_back_as_another() {
     assert_eq!(output.code, 0, "{output:?}");
     for node in [3, 1] {
         let before = cluster.replica(node, "group").await.expect("a replica").replica;
-        // Whoever leads: also the leader is removed.
+        // Make the node the leader first, so that the test covers the removal of a leader.
         cluster.hand_to("group", node).await;
         let report = members(&cluster, &["remove", "test/group", "--node", &node.to_string()]).json();
         assert_eq!(nodes_of(&report, "voter").len(), 2, "{report}");
@@ -199,16 +199,16 @@ async fn a_change_goes_on_when_leaders_die_and_nodes_are_down() {
         if waits_for.contains("node 4") { Ok(()) } else { Err(report.to_string()) }
     })
     .await;
-    // Nobody waits for it for ever.
+    // The command times out instead of waiting forever.
     let impatient = ["group", "members", "add", "test/group", "--node", "4,3", "--timeout", "1s"];
     wait::until("who has no patience is told that the change goes on", async || {
         let output = cluster.quorate(&impatient);
         assert_ne!(output.code, 0, "{output:?}");
-        // In so short a time a busy machine may not even record it.
+        // Retry, because a busy machine may not even record the change within the timeout.
         if output.stderr.contains("MEMBERS_CHANGING") { Ok(()) } else { Err(format!("{output:?}")) }
     })
     .await;
-    // Every node that knows of it goes down, one after the other.
+    // Kill and restart the leader twice while the change is pending.
     for _ in 0..2 {
         let leader = cluster.leader("group").await;
         cluster.node_mut(leader).kill();
@@ -266,7 +266,7 @@ async fn members_that_no_group_can_have_are_refused_with_a_reason() {
     }
     let refused = |arguments: &[&str]| reason(&members(&cluster, arguments));
     assert_eq!(refused(&["remove", "test/group", "--node", "2"]), "NOT_ENOUGH_NODES");
-    // The one that is down may go; its vote is not missed.
+    // The node that is down can be removed, because the quorum does not need its vote.
     let report = members(&cluster, &["remove", "test/group", "--node", "3"]).json();
     assert_eq!(nodes_of(&report, "voter"), [1, 2]);
     assert_eq!(report_of(&cluster)["change"], Value::Null);

@@ -1,4 +1,4 @@
-//! A token that is given in place of another argument is never repeated or stored.
+//! Tests that a token passed in place of another argument is never echoed or stored.
 
 use quorate_end_to_end::{Cluster, Settings, binary, plain_http::ask, wait};
 use quorate_types::{Secret, TokenId, TokenText};

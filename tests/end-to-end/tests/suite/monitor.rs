@@ -1,4 +1,5 @@
-//! The cluster-wide views and the server-side fork, through one node of a cluster that requires tokens.
+//! Tests of the cluster-wide views and the server-side fork, through one node of a cluster that requires
+//! tokens.
 
 use crate::retained_events::{json, run};
 use quorate_end_to_end::{Cluster, component, plain_http::ask, wait};
@@ -185,7 +186,7 @@ async fn a_fork_can_be_awaited_on_another_node(owner: &Caller, address: &str) {
         (response["group"]["name"] == "test/copy").then_some(()).ok_or(response.to_string())
     })
     .await;
-    // "get" and "7" in base64.
+    // The request and the reply are "get" and "7" in base64.
     let answer = owner.call("Commands/Query", json!({"group": "test/copy", "request": "Z2V0"})).await;
     assert_eq!(answer["outcome"]["reply"], "Nw==", "{answer}");
     request["name"] = "test/loud".into();

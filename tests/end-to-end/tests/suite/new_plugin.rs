@@ -1,4 +1,4 @@
-//! From nothing to a reply of one's own plugin, as the documentation has it.
+//! Tests the documented workflow from `quorate plugin new` to the plugin's first reply.
 
 use quorate_end_to_end::{Cluster, Output, quorate_in};
 use std::path::Path;
@@ -22,7 +22,8 @@ async fn a_new_plugin_of_either_kind_is_built_checked_uploaded_and_replies() {
     for (name, kind, replies) in
         [("words", "store", [("tea", "1"), ("tea", "2")]), ("sum", "memory", [("5", "5"), ("7", "12")])]
     {
-        // The other kind gets a copy of the SDK, because the directory is outside the clone.
+        // Without `--sdk`, the project gets its own copy of the SDK, because its directory is outside the
+        // repository.
         let sdk = if kind == "store" { format!(" --sdk {SDK}") } else { String::new() };
         done(&run(&format!("plugin new {name} --kind {kind}{sdk}")));
         done(&run(&format!("plugin build {name}")));

@@ -1,4 +1,5 @@
-//! `/openapi.json`, held to what nodes really take and answer, by requests that schemathesis makes from it.
+//! Tests that `/openapi.json` matches what nodes really accept and return, with requests that schemathesis
+//! generates from it.
 
 use quorate_end_to_end::{Cluster, component, say_skipped};
 use serde_json::Value;
@@ -10,14 +11,14 @@ use std::{
 
 const PACKAGE: &str = "schemathesis==4.32.5";
 const SEED: &str = "15";
-/// The node that is gone for good when the requests begin.
+/// The node that is killed permanently before the requests begin.
 const GONE: u64 = 3;
 
 fn programs() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("programs/openapi")
 }
 
-/// What a command says, also when it fails.
+/// Runs a command and returns its standard output, or an error with all its output if it fails.
 fn run(command: &mut Command) -> Result<String, String> {
     let output = command.stdin(Stdio::null()).output().map_err(|error| format!("{command:?}: {error}"))?;
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -27,7 +28,8 @@ fn run(command: &mut Command) -> Result<String, String> {
     Err(format!("{:?}: {said}{}", command.get_program(), String::from_utf8_lossy(&output.stderr)))
 }
 
-/// The folder with schemathesis, which is kept between runs; why there is none, where it cannot be had.
+/// Installs schemathesis into a directory that is cached between runs, and returns its `bin` directory.
+/// Returns the reason if it cannot be installed.
 fn install() -> Result<PathBuf, String> {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(PACKAGE.replace("==", "-"));
     let done = folder.join("installed");
@@ -50,7 +52,8 @@ async fn every_operation_does_what_the_document_says_in_a_long_search() {
     check_operations(&["--max-examples", "10"]).await;
 }
 
-/// `search` has the options of schemathesis that decide how many requests it generates.
+/// Checks all operations. `search` holds the schemathesis options that determine how many requests it
+/// generates.
 async fn check_operations(search: &[&str]) {
     let programs_of_python = match install() {
         Ok(folder) => folder,
@@ -76,7 +79,7 @@ async fn check_operations(search: &[&str]) {
     made_up.arg("--config-file").arg(programs().join("schemathesis.toml"));
     made_up.args(["run", &format!("{address}/openapi.json"), "--checks", "all", "--continue-on-failure"]);
     made_up.args(search).args(["--seed", SEED, "--generation-database", "none"]);
-    // They have no end.
+    // These operations stream without end, so they are excluded.
     made_up.args(["--exclude-operation-id", "watch", "--exclude-operation-id", "watchAudit", "--no-color"]);
     made_up
         .args(["--header", &format!("Authorization: Bearer {}", told["token"].as_str().expect("a token"))]);

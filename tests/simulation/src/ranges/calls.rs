@@ -1,4 +1,5 @@
-//! Calls to a replica, over a network that loses and delays them, and that repeats proposals much later.
+//! Delivers calls to replicas over a network that drops and delays them, and that duplicates proposals much
+//! later.
 
 use super::{resharding::Leader, route};
 use crate::{
@@ -16,18 +17,18 @@ use quorate_types::{GroupId, NodeId, RangeState};
 use std::{sync::Arc, time::Duration};
 
 const TIMEOUT: Duration = Duration::from_millis(500);
-/// The share of proposals that arrive a second time, and the longest delay of that copy.
+/// The share of proposals that the network delivers a second time.
 const REPEATED_PER_MILLE: u64 = 200;
 const REPEAT_DELAY_MS_MAX: u64 = 3_000;
 
-/// The events of the scenario.
+/// An event of the ranges scenario.
 #[derive(Debug)]
 pub(crate) enum RangeEvent {
     Tick,
     Step(Leader),
     /// A call reaches its node.
     Arrive(Call),
-    /// A copy of a proposal reaches whichever node leads by then.
+    /// A duplicate of a proposal reaches the group's current leader.
     Repeat(GroupId, Payload),
     Return(Origin, Reply),
     Expire(RequestId),
@@ -36,7 +37,7 @@ pub(crate) enum RangeEvent {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
-    /// None if the caller has given up.
+    /// The caller that waits for the reply, or `None` for a duplicate.
     origin: Option<Origin>,
     pub(super) node: NodeId,
     pub(super) group: GroupId,
@@ -47,7 +48,7 @@ pub(crate) struct Call {
 pub(crate) enum Origin {
     Client(usize),
     Resharder(Leader),
-    /// The first half of a resharder's refresh.
+    /// The first half of a resharder's refresh: a read barrier on the catalog.
     CatalogBarrier(Leader),
 }
 
@@ -62,7 +63,7 @@ pub(crate) enum Payload {
 #[derive(Debug)]
 pub(crate) enum Reply {
     Outcome(Outcome),
-    /// The state after an order or a barrier.
+    /// The range's state after a control entry or a read barrier.
     State(Option<Arc<RangeState>>),
     /// The call failed, or its outcome is unknown.
     Failed,
@@ -95,7 +96,7 @@ impl Simulation {
         }
     }
 
-    /// Starts a call, which returns to `origin` exactly once. Without a node, it fails.
+    /// Starts a call whose reply reaches `origin` exactly once. The call fails if `node` is `None`.
     pub(super) fn call(&mut self, origin: Origin, node: Option<NodeId>, group: GroupId, payload: Payload) {
         let is_proposal = matches!(payload, Payload::Command(_) | Payload::Order(_));
         if is_proposal
@@ -141,14 +142,14 @@ impl Simulation {
         self.push_range_event(TIMEOUT, RangeEvent::Expire(request));
     }
 
-    /// Returns the reply to a request, if it is a call of this scenario that is still in flight.
+    /// Sends `reply` to the caller, if `request` is a call of this scenario that is still in flight.
     pub(crate) fn end_range_call(&mut self, request: RequestId, reply: Reply) {
         if let Some(origin) = self.ranges.calls.remove(&request).and_then(|call| call.origin) {
             self.transmit(origin, RangeEvent::Return(origin, reply));
         }
     }
 
-    /// Takes the answer to a proposal, and the range's state after its entry.
+    /// Completes a proposal with its answer. `range` is the range's state after the proposal's entry.
     pub(crate) fn answer_range_call(
         &mut self,
         request: RequestId,
@@ -167,7 +168,7 @@ impl Simulation {
         self.end_range_call(request, reply);
     }
 
-    /// Takes the index that a read must wait for.
+    /// Makes a confirmed read wait until its replica has applied `index`.
     pub(crate) fn confirm_range_read(&mut self, request: RequestId, index: u64) {
         if let Some(&Call { node, group, .. }) = self.ranges.calls.get(&request) {
             self.work(

@@ -30,10 +30,11 @@ use quorate_replica_testing::Flaw;
 use quorate_types::{GroupId, NodeId, Route};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-/// Few enough that requests often meet a slice in flight.
+/// The number of keys, small enough that requests often hit a slice in flight.
 const KEYS: u64 = 16;
 const TICK: Duration = Duration::from_millis(50);
-/// Makes targets refuse some slices, and sources fail to take some back.
+/// A plugin flaw that makes target ranges refuse some slices, and source ranges fail to take some of those
+/// back.
 pub(crate) const FLAW: Flaw = Flaw::AdoptFails(11);
 
 /// The state of the scenario. Other scenarios leave it unused.
@@ -48,7 +49,7 @@ pub(crate) struct Ranges {
     resharders: BTreeMap<resharding::Leader, Resharder>,
     clients: [clients::Client; clients::CLIENTS],
     watcher: Option<watcher::Watcher>,
-    /// The previous slice that each target was sent, for [`Bug::AdoptTwice`](crate::Bug::AdoptTwice).
+    /// The previous slice sent to each target, for [`Bug::AdoptTwice`](crate::Bug::AdoptTwice).
     previous_slices: BTreeMap<GroupId, bytes::Bytes>,
 }
 
@@ -67,7 +68,8 @@ impl Ranges {
         }
     }
 
-    /// Turns the general scenario's cluster into a finalized one, and returns the faults to leave out.
+    /// Adapts the general scenario's plan so that the cluster starts finalized, and returns the fault kinds
+    /// to disable.
     pub(crate) fn adapt(&mut self, plan: &mut Plan) -> &'static [FaultKind] {
         use FaultKind::{Corrupt, Damage, Majority};
         (plan.members_by_catalog, plan.control.finalizes_upgrades) = (true, true);
@@ -75,7 +77,7 @@ impl Ranges {
             (false, false, false, None);
         // Leaves time for a few slices between two faults.
         plan.calm_us_max = self.random.between(2_000_000, 8_000_000);
-        // A recovery may lose commands, which excuses their keys from most checks.
+        // A recovery may lose commands, which exempts their keys from most checks.
         if self.random.chance(400) {
             (plan.nodes, plan.founders) = (5, 5);
             return &[Corrupt, Damage];
@@ -139,13 +141,14 @@ impl Simulation {
         }
     }
 
-    /// Notes that a range continues from a survivor's log, which may lack committed entries.
+    /// Records that a range was recovered from a survivor's log, which may lack committed entries.
     pub(crate) fn range_recovered(&mut self, group: GroupId, old_epoch: u64, has_lost: bool) {
         self.ranges.model.recovered(group, old_epoch, has_lost);
         self.ranges.watcher = None;
     }
 
-    /// The work that is left after the faults have ended. Once there is none, compares all keys with the model.
+    /// Describes the work that remains after the faults have ended. Once none remains, compares all keys with
+    /// the model.
     pub(crate) fn unsettled_ranges(&mut self) -> Option<String> {
         let sharded = self.ranges.sharded()?;
         let Ranges { model, clients, watcher, .. } = &self.ranges;

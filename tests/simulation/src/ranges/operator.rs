@@ -24,7 +24,7 @@ use std::time::Duration;
 /// The share of ticks at which the operator acts.
 const ACTS_PER_MILLE: u64 = 400;
 const RANGES_MAX: usize = 4;
-/// Short enough that retired ranges are deleted within a run.
+/// The event retention, short enough that retired ranges are deleted within a run.
 const EVENT_RETENTION_MS: u64 = 8_000;
 
 impl Simulation {
@@ -53,7 +53,8 @@ impl Simulation {
         (first..first + 3).map(|place| NodeId(1 + place % self.plan.nodes)).collect()
     }
 
-    /// Creates two ranges, or a group that is sharded later.
+    /// Returns a change that creates either a sharded group with two ranges, or a plain group that is sharded
+    /// later.
     fn creation(&mut self) -> Option<Change> {
         let (nodes, random) = (self.three_nodes(), &mut self.ranges.random);
         let group = NewGroup {
@@ -88,7 +89,7 @@ impl Simulation {
         })))
     }
 
-    /// A random request, which the catalog may well refuse.
+    /// Returns a random change of the sharded group, which the catalog may refuse.
     fn change_sharded(&mut self, sharded: &ShardedGroup) -> Option<Change> {
         let (entry, name) = (self.ranges.random.pick(&sharded.ranges)?, sharded.record.name.clone());
         let (range, may_split) = (name.range(entry.group), sharded.owners().count() < RANGES_MAX);
@@ -119,8 +120,8 @@ impl Simulation {
         Some(Change::Ranges(RangeChange::Begin { range, generation: entry.generation, goal, nodes }))
     }
 
-    /// When one range acts on a step of the other that a voter still lacks, the other loses its majority. Recoveries at
-    /// random times would hardly ever lose a release or an adoption.
+    /// Makes the partner range lose its majority when this entry depends on a resharding step that one of the
+    /// partner's replicas still lacks. Recoveries at random times would rarely lose a release or an adoption.
     pub(super) fn maybe_lose_step(&mut self, body: &EntryBody) {
         let other =
             self.partner_in(body).filter(|_| self.faults.has(FaultKind::Majority) && !self.ends_alone);
@@ -135,7 +136,7 @@ impl Simulation {
         }
     }
 
-    /// The range whose step has caused this entry.
+    /// Returns the other range of a resharding, whose step caused this entry.
     fn partner_in(&self, body: &EntryBody) -> Option<GroupId> {
         let EntryBody::Order { order: Order::Range(order), .. } = body else { return None };
         match order.as_ref() {

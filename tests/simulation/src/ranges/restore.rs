@@ -20,7 +20,7 @@ pub(super) struct Recorded {
 
 impl Simulation {
     pub(crate) fn check_range_restores(&mut self) {
-        // A recovery starts a new history in the archive.
+        // Skips runs with a recovery, because a recovery starts a new history in the archive.
         let Some(sharded) = self.ranges.sharded().filter(|_| self.coverage.majorities_lost == 0) else {
             return;
         };
@@ -41,7 +41,8 @@ impl Simulation {
         }
     }
 
-    /// A range's log up to a random time before `moment`, which counts the entries of all ranges.
+    /// Returns a range's log up to a random point before `moment`, which is a position in the entries of all
+    /// ranges.
     fn archived_timeline(&mut self, range: GroupId, moment: u64) -> Option<Timeline> {
         let end = usize::try_from(moment.saturating_sub(self.ranges.random.below(LAG_ENTRIES_MAX))).ok()?;
         let last = self.ranges.entries[..end].iter().rfind(|entry| entry.range == range);
@@ -57,7 +58,8 @@ impl Simulation {
         Some(Timeline { initial, steps, last })
     }
 
-    /// Whether each key is in one piece, and the pieces include a prefix of its history.
+    /// Returns whether each key is in exactly one restored range, and the restored entries form a prefix of
+    /// the key's history.
     fn is_consistent(&self, cut: &Cut, partitioning: Partitioning) -> bool {
         let is_omitted = |entry: &Recorded| {
             !cut.pieces.iter().any(|piece| piece.group == entry.range && entry.index <= piece.index)

@@ -1,4 +1,4 @@
-//! Replay, restore and upgrade verification run commands with their original callers.
+//! Tests that replay, restore and upgrade verification run commands with their original callers.
 
 use super::{Fixture, replay::records};
 use quorate_end_to_end::wait;

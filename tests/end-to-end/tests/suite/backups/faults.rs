@@ -1,6 +1,7 @@
-//! Kills the client, a node or the store while `create`, `run` and `restore` are all in progress.
+//! Tests that kill the client, a node or the object store while `create`, `run` and `restore` are all in
+//! progress.
 //!
-//! The seed selects the moments, the nodes and the restored indexes. Set `QUORATE_SEED` to try another one.
+//! The seed selects the moments, the nodes and the restored indexes. Set `QUORATE_SEED` to try another seed.
 
 #![expect(clippy::print_stderr, reason = "a failed test shows its rounds")]
 
@@ -17,18 +18,19 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Values that make the state span several chunks.
+/// The number of large values that make the state span several chunks.
 const BALLAST_VALUES: usize = 12;
 const BALLAST_VALUE_BYTES: usize = 256 * 1024;
 /// The rate limit stretches an export over more than a second, and the logs are compacted during the test.
 const CONFIGURATION: &str =
     "[backups]\nexport_bytes_per_second_max = 2097152\n[snapshots]\nentries = 100\nlog_margin_entries = 20\n";
-/// A round is repeated with shorter delays if an operation finished before the kill.
+/// The maximum attempts of one round. A round is repeated with shorter delays if an operation finished before
+/// the kill.
 const ATTEMPTS_MAX: u32 = 6;
 
 const CREATE: &str = "backup create ARCHIVE --tenant test --full";
 const RUN: &str = "backup run ARCHIVE --tenant test --continuous --poll-interval 1s";
-/// In another tenant, so that the copy is not backed up.
+/// The name of the restored copy. It is in another tenant, so that the copy is not backed up.
 const COPY: &str = "scratch/copy";
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -187,7 +189,8 @@ impl Scenario {
         }
     }
 
-    /// The name leads to the complete state, or it is free and repeating the command succeeds.
+    /// Checks that an interrupted restore either completed, or left the name free so that repeating the
+    /// command succeeds.
     fn check_interrupted_restore(&self, line: &str, output: &Output, index: u64) {
         if output.code != 0 {
             let repeated = self.fixture.run(line);

@@ -1,4 +1,4 @@
-//! A node does not trust the state that a client imports.
+//! Tests that a node validates the state that a client imports.
 
 use super::Fixture;
 use quorate_client::{Client, ClientError};
@@ -12,7 +12,7 @@ fn pairs(parts: &[&[u8]]) -> Vec<u8> {
     parts.iter().flat_map(|part| [&length(part)[..], part].concat()).collect()
 }
 
-/// Begins to replace a group. Returns the receiving node's address, and a valid header.
+/// Begins an import that replaces a group. Returns the receiving node's address, and a valid header.
 async fn begin<'a>(
     fixture: &'a Fixture,
     client: &Client,
@@ -50,7 +50,7 @@ async fn begin<'a>(
     Ok((address, UploadStateHeader { name, state_version, ..UploadStateHeader::default() }))
 }
 
-/// Replaces a group by a state with timers of these IDs.
+/// Replaces a group with an imported state that has timers with the IDs in `timers`.
 async fn replace(
     fixture: &Fixture,
     name: &str,
@@ -118,12 +118,12 @@ async fn an_invalid_state_is_refused_and_replaces_nothing() {
         assert!(error.reason == "IMPORT_INVALID" && error.message.contains(cause), "{cause}: {error}");
     }
     invalid_tables_are_refused(&fixture).await;
-    // Large enough to be written as table files.
+    // The state is large enough to be written as table files.
     let value = vec![7; 700_000];
     let large = pairs(&[b"x", &value, b"y", &value, b"z", &value]);
     let error = replace(&fixture, "test/pairs", large.clone(), &[], 1).await.expect_err("another version");
     assert!(error.message.contains("the plugin expects"), "{error}");
-    // The failed imports remain, and must not hold up a rolling restart.
+    // The failed imports remain, and must not block a rolling restart.
     for node in 1..=3 {
         fixture.ok(&format!("node wait {node} --timeout 1min"));
     }

@@ -1,4 +1,4 @@
-//! Backup, restore, fork and replay, through the command line.
+//! Tests of backup, restore, fork and replay through the command line.
 
 mod archive;
 mod callers;
@@ -62,7 +62,7 @@ impl Fixture {
         self
     }
 
-    /// A path in the directory in which commands run.
+    /// Returns the path of `name` in the commands' working directory.
     fn path(&self, name: &str) -> PathBuf {
         self.cluster.folder().join(name)
     }

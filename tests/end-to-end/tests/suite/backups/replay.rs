@@ -1,11 +1,11 @@
-//! `quorate replay` must report exactly what the cluster answered.
+//! Tests that `quorate replay` reports exactly what the cluster answered.
 
 use super::Fixture;
 use quorate_end_to_end::{Walk, component, wait};
 use serde_json::{Value, json};
 use std::fs;
 
-/// The index of an answer or a record.
+/// Returns the log index in a command's JSON output or in a replay record.
 fn index(answer: &Value) -> u64 {
     answer["index"].as_u64().expect("it has an index")
 }
@@ -122,7 +122,7 @@ fn bisects(fixture: &Fixture, pairs: &[Value], burst: &[Value]) {
     });
     assert_eq!(changes, [expected]);
 
-    // The flag is missing in both bases, so only --every looks between them.
+    // The flag is absent in both bases, so only `--every` checks the entries between them.
     assert!(replay(fixture, "test/pairs --bisect 'get flag'", "change").is_empty());
     let changes = replay(fixture, "test/pairs --bisect 'get flag' --every", "change");
     assert_eq!(changes.iter().map(index).collect::<Vec<_>>(), [index(&pairs[1]), index(&pairs[2])]);
@@ -142,7 +142,7 @@ fn compares_plugins(fixture: &Fixture, after_thirteen: u64) {
     let output = fixture.run("replay ARCHIVE test/count --plugin second-counter.wasm");
     assert!(output.stdout.contains("recorded   event changed: 13\n"), "{output:?}");
 
-    // Its migration traps on the value 13.
+    // This version's migration traps on the value 13.
     let line = format!("replay ARCHIVE test/count --from {after_thirteen} --plugin second-counter.wasm");
     assert!(fixture.fails(&line, "REPLAY_FAILED").contains("cannot be migrated"));
 }

@@ -1,4 +1,4 @@
-//! Restoring a cluster or a tenant into another cluster.
+//! Tests of restoring a cluster or a tenant into another cluster.
 
 use super::Fixture;
 use quorate_client::{ClientConfig, reason};

@@ -1,4 +1,4 @@
-//! `quorate backup run`
+//! Tests of the backup service, `quorate backup run`.
 
 use super::Fixture;
 use quorate_end_to_end::{Background, Settings, component, plain_http::ask, wait};
@@ -6,7 +6,7 @@ use serde_json::Value;
 use std::fs;
 
 const RUN: &str = "backup run ARCHIVE --cluster --poll-interval 100ms --metrics-listen 127.0.0.1:0";
-/// No scheduled base interferes with the log.
+/// Options that archive the log continuously, without scheduled bases that could interfere.
 pub(super) const LOG_ONLY: &str = "--continuous --every 100years";
 const SHORT_LOGS: &str = "[snapshots]\nentries = 20\nlog_margin_entries = 0\n";
 
@@ -22,7 +22,7 @@ pub(super) async fn logged(service: &Background, text: &str, times: usize) {
     .await;
 }
 
-/// Starts a service, and waits for its first complete backup.
+/// Starts a backup service, and waits for its first complete backup.
 pub(super) async fn start(fixture: &Fixture, options: &str) -> Background {
     let service = fixture.spawn(&format!("{RUN} {options}"));
     logged(&service, "completed a backup", 1).await;
@@ -103,12 +103,12 @@ async fn the_log_stays_complete_through_a_store_outage_a_kill_and_a_stop() {
         fs::rename(&file, directory.join(file.file_name().expect("a name"))).expect("a rename");
     }
     metric(&service, "quorate_backup_lag_seconds", |lag| lag < 1.0).await;
-    // The two entries of one digest comparison may each add a log object and a mark.
+    // The two entries of one digest comparison may each add a log object and a time marker.
     assert!(fixture.objects("/count/").len() <= idle.len() + 4, "polling an idle group causes no writes");
 
     service.kill();
     submit(&fixture, "pairs", "put key while-down").await;
-    // After its first poll, only the final flush archives anything.
+    // After the service's first poll, only its final flush archives anything.
     let service = fixture.spawn(&format!("backup run ARCHIVE --cluster --poll-interval 5min {LOG_ONLY}"));
     logged(&service, "completed a backup", 1).await;
     submit(&fixture, "pairs", "put key last").await;
@@ -155,7 +155,7 @@ async fn a_gap_leads_to_a_new_base_and_a_slow_base_does_not_delay_the_log() {
 async fn archiving_follows_an_upgrade_a_failover_and_a_recovery() {
     let mut fixture = fixture(3, "").await;
     fixture.cluster.hand_to("count", 3).await;
-    // Without a catalog in the archive, only the log can bring the new plugin.
+    // The archive has no catalog, so the new plugin can only be archived through the log.
     let service = fixture.spawn(&format!("backup run ARCHIVE test/count --poll-interval 100ms {LOG_ONLY}"));
     logged(&service, "completed a backup", 1).await;
     let plugin = fs::read(component("second-counter")).expect("the plugin is built");

@@ -1,4 +1,5 @@
-//! No output contains the archive's key, the store's credentials or a token, even at the most verbose log level.
+//! Tests that no output contains the archive's key, the store's credentials or a token, even at the most
+//! verbose log level.
 
 use super::{
     Fixture,

@@ -1,4 +1,4 @@
-//! Deleted groups are retained, and can be undeleted.
+//! Tests that deleted groups are retained and can be undeleted.
 
 use super::Fixture;
 use quorate_end_to_end::{ask::reason_of, wait};
