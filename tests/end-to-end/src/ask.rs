@@ -1,4 +1,5 @@
-//! What tests ask of a cluster, over gRPC and without the Rust client, so that the two check each other.
+//! Sends the requests of tests to a cluster over raw gRPC. It avoids the Rust client, so that the two
+//! implementations check each other.
 
 use crate::{Cluster, component, wait};
 use quorate_proto::{
@@ -14,31 +15,33 @@ use std::{fs, time::Duration};
 use tonic::{Code, Request, Status};
 use tonic_types::StatusExt;
 
-/// The size of a chunk of an upload.
+/// The size of each chunk of a plugin upload.
 const CHUNK_BYTES: usize = 64 * 1024;
 
-/// How long a node may take to compile a plugin, or to have a new group elect a leader, before it is asked again.
+/// How long a node may take to compile a plugin, or a new group to elect a leader, before the request is
+/// retried.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long a command is waited for that has to be applied. After that its outcome is unknown.
+/// How long to wait for a command to be applied. After that, its outcome is unknown.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long a session lasts that no command uses: longer than any command is tried.
+/// The idle timeout of a session, which is longer than any command is retried.
 const SESSION_TIMEOUT_MS: u64 = 300_000;
 
-/// Commands after which a log that is not cut yet never will be: far more than tests let one have.
+/// The number of commands after which to stop waiting for a log compaction. Tests configure compaction far
+/// sooner.
 const UNCUT_COMMANDS_MAX: u64 = 2_000;
 
-/// The reason in an error's `google.rpc.ErrorInfo`, or nothing.
+/// Returns the reason in an error's `google.rpc.ErrorInfo`, or an empty string if there is none.
 #[must_use]
 pub fn reason_of(status: &Status) -> String {
     status.get_details_error_info().map(|info| info.reason).unwrap_or_default()
 }
 
-/// A reply as text.
+/// Returns the reply in `outcome` as text.
 ///
 /// # Panics
-/// When the outcome is no reply.
+/// If the outcome is not a reply.
 #[must_use]
 pub fn reply(outcome: Option<&Outcome>) -> String {
     match outcome.and_then(|outcome| outcome.result.as_ref()) {
@@ -52,7 +55,7 @@ fn submission(group: &str, command: &str) -> SubmitRequest {
     SubmitRequest { group: format!("test/{group}"), command, ..Default::default() }
 }
 
-/// Whether a submit that failed so may be sent once more: it had no effect, and will have none.
+/// Returns whether a failed request had no effect and never will, so that it is safe to retry.
 fn had_no_effect(status: &Status) -> bool {
     [
         reason::NOT_LEADER,
@@ -70,23 +73,24 @@ fn had_no_effect(status: &Status) -> bool {
     .contains(&reason_of(status).as_str())
 }
 
-/// Whether nobody knows what became of a request that failed so: its leader was lost before it answered, or is slow.
+/// Returns whether the outcome of a failed request is unknown, because the leader was lost before it answered
+/// or was too slow.
 fn is_lost(status: &Status) -> bool {
     let is_late = [Code::Cancelled, Code::DeadlineExceeded].contains(&status.code());
     is_late || reason_of(status) == reason::OUTCOME_UNKNOWN
 }
 
-/// Whether a change of the catalog that failed so may be asked for once more, where the same twice is as good as
-/// once: nobody led the catalog, or its answer was lost, or a node has yet to hear of others.
+/// Returns whether an idempotent catalog change may be retried: the catalog had no leader, the response was
+/// lost, or the node does not know enough other nodes yet.
 fn may_be_repeated(status: &Status) -> bool {
     had_no_effect(status) || is_lost(status) || reason_of(status) == reason::NOT_ENOUGH_NODES
 }
 
 impl Cluster {
-    /// Uploads a component at a node.
+    /// Uploads a component to `node`.
     ///
     /// # Errors
-    /// The node's.
+    /// Returns the node's error status.
     pub async fn upload_bytes(&self, node: u64, reference: &str, bytes: &[u8]) -> Result<(), Box<Status>> {
         let header = UploadPluginHeader {
             reference: reference.to_owned(),
@@ -105,10 +109,10 @@ impl Cluster {
         client.upload(request).await.map(|_| ()).map_err(Box::new)
     }
 
-    /// Uploads a plugin of the repository as `test/NAME@1`.
+    /// Uploads one of the repository's plugins as `test/NAME@1`.
     ///
     /// # Panics
-    /// When it is refused.
+    /// If the upload is refused.
     pub async fn upload(&self, name: &str) {
         let bytes = fs::read(component(name)).expect("the component can be read");
         let reference = format!("test/{name}@1");
@@ -125,15 +129,15 @@ impl Cluster {
     /// Creates the group `test/GROUP`, which runs `test/PLUGIN@1`, with a replica on every node.
     ///
     /// # Panics
-    /// When it is refused.
+    /// If the request is refused.
     pub async fn create(&self, group: &str, plugin: &str) {
         self.create_with(group, plugin, GroupLimits::default()).await;
     }
 
-    /// The same with limits of its own.
+    /// Creates the group `test/GROUP`, which runs `test/PLUGIN@1`, with the given limits.
     ///
     /// # Panics
-    /// When it is refused.
+    /// If the request is refused.
     pub async fn create_with(&self, group: &str, plugin: &str, limits: GroupLimits) {
         let request = CreateGroupRequest {
             name: format!("test/{group}"),
@@ -144,10 +148,10 @@ impl Cluster {
         self.create_group(request).await;
     }
 
-    /// Creates the group `test/GROUP` with replicas on these nodes only.
+    /// Creates the group `test/GROUP` with replicas only on `nodes`.
     ///
     /// # Panics
-    /// When it is refused.
+    /// If the request is refused.
     pub async fn create_on(&self, group: &str, plugin: &str, nodes: &[u64]) {
         let request = CreateGroupRequest {
             name: format!("test/{group}"),
@@ -158,7 +162,7 @@ impl Cluster {
         self.create_group(request).await;
     }
 
-    /// Creates a group at the first node. The same request again is answered as the first time.
+    /// Creates a group through node 1, with retries. Repeating the same request is idempotent.
     async fn create_group(&self, group: CreateGroupRequest) {
         wait::until(&format!("{} is created", group.name), async || {
             let mut request = Request::new(group.clone());
@@ -172,10 +176,10 @@ impl Cluster {
         .await;
     }
 
-    /// Submits a command to one node.
+    /// Submits a command to one node, without retries.
     ///
     /// # Errors
-    /// The node's.
+    /// Returns the node's error status.
     pub async fn submit_to(
         &self,
         node: u64,
@@ -194,11 +198,12 @@ impl Cluster {
         client.submit(request).await.map(tonic::Response::into_inner).map_err(Box::new)
     }
 
-    /// Submits a command to whichever node that runs leads the group, and waits until it is applied. Where another
-    /// node may be elected before the answer, it is a command of a session, and applied once however often it is sent.
+    /// Submits a command to the group's leader, and waits until it is applied. In a cluster of several nodes,
+    /// the leader may change before it answers, so the command is sent in a session, which deduplicates
+    /// retries.
     ///
     /// # Panics
-    /// When it is refused for good.
+    /// If the command is refused with a permanent error.
     pub async fn submit(&self, group: &str, command: &str) -> SubmitResponse {
         let in_session = self.nodes().len() > 1;
         let mut ticket = if in_session { self.idle_sessions.take(group) } else { None };
@@ -218,7 +223,7 @@ impl Cluster {
                 if in_session && is_lost(&status) {
                     may_be_applied = true;
                 } else if !may_be_applied && reason_of(&status) == reason::SESSION_EXPIRED {
-                    // It was not used for long, or the group was recovered without it.
+                    // The session was idle for too long, or a recovery of the group lost it.
                     ticket = None;
                     return Err(status.to_string());
                 } else {
@@ -235,8 +240,8 @@ impl Cluster {
         submitted
     }
 
-    /// Opens a session of a group, and returns the ticket of its first command. One whose id is lost with a leader ends
-    /// by itself.
+    /// Opens a session in a group, and returns the ticket for its first command. If a leader change loses the
+    /// response, the orphaned session expires by itself.
     async fn open_session(&self, group: &str) -> Result<Ticket, String> {
         let request = OpenSessionRequest { group: format!("test/{group}"), timeout_ms: SESSION_TIMEOUT_MS };
         let mut reasons = String::new();
@@ -256,15 +261,15 @@ impl Cluster {
     /// Submits a command and returns its reply.
     ///
     /// # Panics
-    /// When it gets none.
+    /// If the outcome is not a reply.
     pub async fn reply(&self, group: &str, command: &str) -> String {
         reply(self.submit(group, command).await.outcome.as_ref())
     }
 
-    /// Queries a node.
+    /// Sends a query to one node, without retries.
     ///
     /// # Errors
-    /// The node's.
+    /// Returns the node's error status.
     pub async fn query_at(
         &self,
         node: u64,
@@ -283,7 +288,7 @@ impl Cluster {
         client.query(request).await.map(tonic::Response::into_inner).map_err(Box::new)
     }
 
-    /// A linearizable answer of any node that runs.
+    /// Runs a linearizable query on any running node, with retries, and returns the reply.
     pub async fn answer(&self, group: &str, request: &str) -> String {
         wait::until(&format!("{request:?} is answered"), || async {
             let mut reasons = String::new();
@@ -298,10 +303,10 @@ impl Cluster {
         .await
     }
 
-    /// The replica of a group on a node, as that node sees it.
+    /// Returns the status of the group's replica on `node`, as that node reports it.
     ///
     /// # Errors
-    /// When the node cannot be asked or holds none.
+    /// If the request fails, or the node has no replica of the group.
     pub async fn replica(&self, node: u64, group: &str) -> Result<ReplicaStatus, String> {
         let request = DescribeGroupRequest { name: format!("test/{group}") };
         let mut client = GroupsClient::new(self.channel(node).await);
@@ -309,7 +314,7 @@ impl Cluster {
         described.replica.ok_or_else(|| format!("node {node} holds no replica of {group}"))
     }
 
-    /// The node that leads a group.
+    /// Waits until the group has a running leader, and returns its node ID.
     pub async fn leader(&self, group: &str) -> u64 {
         wait::until(&format!("{group} has a leader that a running node knows"), || async {
             for node in self.nodes().iter().filter(|node| node.is_running()) {
@@ -325,12 +330,12 @@ impl Cluster {
         .await
     }
 
-    /// Submits commands, of which each is made from its number, until no node that runs has the entry behind `last`
-    /// any more: whoever leads by then can only send a snapshot to a replica whose log ends there. Returns how many
-    /// commands that took.
+    /// Submits `command(1)`, `command(2)` and so on, until every running node has compacted the entry after
+    /// `last`. Any leader must then send a snapshot to a replica whose log ends at `last`. Returns the number
+    /// of commands submitted.
     ///
     /// # Panics
-    /// When the logs are never cut.
+    /// If the logs are never compacted.
     pub async fn outgrow_log(&self, group: &str, last: u64, command: impl Fn(u64) -> String) -> u64 {
         for number in 1..=UNCUT_COMMANDS_MAX {
             self.submit(group, &command(number)).await;
@@ -349,17 +354,16 @@ impl Cluster {
     /// returns that index.
     ///
     /// # Panics
-    /// When the replicas differ in what they applied.
+    /// If the replicas' digests differ.
     pub async fn replicas_are_equal(&self, group: &str) -> u64 {
         let nodes: Vec<u64> = self.nodes().iter().map(crate::Node::id).collect();
         self.replicas_are_equal_on(group, &nodes).await
     }
 
-    /// Waits until the replicas of a group on these nodes have applied the same index, and returns that
-    /// index.
+    /// Waits until the group's replicas on `nodes` have applied the same index, and returns that index.
     ///
     /// # Panics
-    /// When the replicas differ in what they applied.
+    /// If the replicas' digests differ.
     pub async fn replicas_are_equal_on(&self, group: &str, nodes: &[u64]) -> u64 {
         let replicas = wait::until(&format!("every replica of {group} has caught up"), || async {
             let mut replicas = Vec::new();

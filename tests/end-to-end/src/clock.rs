@@ -1,10 +1,10 @@
-//! The clocks that a node reads.
+//! Shifts the clocks that a node reads.
 //!
-//! Tests start nodes whose wall clock is wrong, or stands where it stood when a released folder was written,
-//! and nodes that find that their machine was suspended. Linux has no clocks of that kind for one process
-//! alone, and a setting of the product that shifts time would one day be used where it does harm. So tests,
-//! and nothing else, load a library before the C library, which answers for it. The C compiler that builds
-//! Quorate builds that too, so there is nothing to install.
+//! Tests start nodes whose wall clock is wrong, or is set to the time at which a released data directory was
+//! written, and nodes that detect a suspension of their machine. Linux has no such per-process clocks, and a
+//! product setting that shifts time could be misused in production. So the tests preload a library that
+//! intercepts the C library's clock functions. It is built with the C compiler that Quorate's build already
+//! needs, so there is nothing to install.
 
 use std::{
     ffi::OsString,
@@ -15,17 +15,17 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
-/// A library that is loaded before the C library, and shifts clocks.
+/// A library for `LD_PRELOAD` that shifts the clocks of a process.
 #[derive(Debug)]
 pub struct ShiftedClock {
     library: PathBuf,
 }
 
 impl ShiftedClock {
-    /// Compiles the library into a folder.
+    /// Compiles the library into `directory`.
     ///
     /// # Panics
-    /// When the C compiler fails.
+    /// If the C compiler fails.
     #[must_use]
     pub fn compile(folder: &Path) -> Self {
         let library = folder.join("clock.so");
@@ -40,16 +40,16 @@ impl ShiftedClock {
         Self { library }
     }
 
-    /// What the environment of a process must hold for its clock to be so many seconds ahead.
+    /// Returns the environment variables that set a process's clock ahead by `seconds`.
     #[must_use]
     pub fn ahead_by(&self, seconds: i64) -> [(&'static str, OsString); 2] {
         [("LD_PRELOAD", self.library.clone().into()), ("SHIFT_SECONDS", seconds.to_string().into())]
     }
 
-    /// What the environment of a node must hold for [`suspend`](Self::suspend).
+    /// Returns the environment variables that a node needs for [`suspend`](Self::suspend) to work.
     ///
     /// # Panics
-    /// When there is no room for a file.
+    /// If the control file cannot be written.
     #[must_use]
     pub fn suspensible(&self, node: u64) -> [(&'static str, OsString); 2] {
         let suspension = self.suspension(node);
@@ -57,12 +57,12 @@ impl ShiftedClock {
         [("LD_PRELOAD", self.library.clone().into()), ("SUSPENSION", suspension.into())]
     }
 
-    /// Has a node that runs find that its machine was suspended for so many seconds until now.
+    /// Makes a running node detect that its machine has just resumed from a suspension of `seconds`.
     ///
     /// # Panics
-    /// When the node was not started for that.
+    /// If the node was not started with the environment from `suspendable_env`.
     pub fn suspend(&self, node: u64, seconds: i64) {
-        // Written in place: the process has the file in its memory.
+        // The file is overwritten in place, because the process has it memory-mapped.
         let file = File::options().write(true).open(self.suspension(node));
         let written = file.and_then(|mut file| file.write_all(&seconds.to_ne_bytes()));
         written.expect("the node was started with a file for it");
@@ -72,11 +72,11 @@ impl ShiftedClock {
         self.library.with_file_name(format!("suspension-{node}"))
     }
 
-    /// As [`ahead_by`](Self::ahead_by), for a process that begins at this time, in milliseconds since the
-    /// Unix epoch.
+    /// Like [`ahead_by`](Self::ahead_by), but makes the process's clock start at `time_ms`, in milliseconds
+    /// since the Unix epoch.
     ///
     /// # Panics
-    /// When that time, or this machine's, is beyond all calendars.
+    /// If `time_ms` or this machine's time is out of range.
     #[must_use]
     pub fn beginning_at(&self, time_ms: u64) -> [(&'static str, OsString); 2] {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("it is after 1970").as_secs();

@@ -1,14 +1,14 @@
-//! What disks do to the files of a node that is stopped.
+//! Simulates disk corruption in the files of a stopped node.
 
 use std::{
     fs::{self, OpenOptions},
     path::{Path, PathBuf},
 };
 
-/// All files below a folder whose names end like this, in order.
+/// Returns the sorted paths of all files under `directory` whose names end with `suffix`.
 ///
 /// # Panics
-/// When the folder cannot be read.
+/// If the directory cannot be read.
 #[must_use]
 pub fn files(folder: &Path, ending: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
@@ -24,15 +24,15 @@ pub fn files(folder: &Path, ending: &str) -> Vec<PathBuf> {
     found
 }
 
-/// The last place of these bytes in a file.
+/// Returns the offset of the last occurrence of `needle` in `content`.
 fn place_of(content: &[u8], needle: &[u8]) -> Option<usize> {
     content.windows(needle.len()).rposition(|window| window == needle)
 }
 
-/// The file below a folder, with such an ending, that holds these bytes.
+/// Returns the last file under `directory` whose name ends with `suffix` and that contains `needle`.
 ///
 /// # Panics
-/// When none does.
+/// If there is no such file.
 #[must_use]
 pub fn file_with(folder: &Path, ending: &str, needle: &[u8]) -> PathBuf {
     let candidates = files(folder, ending);
@@ -41,10 +41,10 @@ pub fn file_with(folder: &Path, ending: &str, needle: &[u8]) -> PathBuf {
     found.unwrap_or_else(|| panic!("none of {candidates:?} holds the bytes")).clone()
 }
 
-/// Flips the bits of a byte, the first of the last place where these bytes are.
+/// Inverts the first byte of the last occurrence of `needle` in a file.
 ///
 /// # Panics
-/// When the file does not hold them.
+/// If the file does not contain `needle`.
 pub fn flip(path: &Path, needle: &[u8]) {
     let mut content = fs::read(path).expect("a file of the node");
     let place = place_of(&content, needle).expect("the file holds the bytes");
@@ -52,10 +52,10 @@ pub fn flip(path: &Path, needle: &[u8]) {
     fs::write(path, content).expect("a file of the node");
 }
 
-/// Flips the bits of the byte in the middle.
+/// Inverts the byte in the middle of a file.
 ///
 /// # Panics
-/// When the file is empty.
+/// If the file is empty.
 pub fn flip_middle(path: &Path) {
     let mut content = fs::read(path).expect("a file of the node");
     let place = content.len() / 2;
@@ -63,10 +63,10 @@ pub fn flip_middle(path: &Path) {
     fs::write(path, content).expect("a file of the node");
 }
 
-/// Cuts the zeros at the end off, and so many bytes before them.
+/// Truncates a file by its trailing zeros and `bytes` more bytes.
 ///
 /// # Panics
-/// When the file has fewer.
+/// If the file is too short.
 pub fn cut(path: &Path, bytes: u64) {
     let file = OpenOptions::new().write(true).open(path).expect("a file of the node");
     let content = fs::read(path).expect("a file of the node");

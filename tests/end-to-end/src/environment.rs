@@ -1,4 +1,4 @@
-//! What `cargo xtask test` has built and names in the environment.
+//! Locates the binaries and plugins that `cargo xtask test` builds and passes in environment variables.
 
 use quorate_skip::say_skipped;
 use std::{env, fs, path::PathBuf, process::Command};
@@ -12,28 +12,28 @@ fn required(name: &str) -> PathBuf {
     path
 }
 
-/// The `quorate` binary under test.
+/// Returns the path of the `quorate` binary under test.
 ///
 /// # Panics
-/// When `QUORATE_BINARY` does not name it.
+/// If `QUORATE_BINARY` is unset or its path does not exist.
 #[must_use]
 pub fn binary() -> PathBuf {
     required("QUORATE_BINARY")
 }
 
-/// The folder with the plugins of the repository, built as components.
+/// Returns the directory that holds the repository's plugins, built as components.
 ///
 /// # Panics
-/// When `QUORATE_PLUGINS` does not name it.
+/// If `QUORATE_PLUGINS` is unset or its path does not exist.
 #[must_use]
 fn plugins() -> PathBuf {
     required("QUORATE_PLUGINS")
 }
 
-/// Whether this machine cannot build plugins in this language. If so, the test is reported as skipped.
+/// Returns whether this machine cannot build plugins in `language`. If so, reports the test as skipped.
 ///
 /// # Panics
-/// When `QUORATE_PLUGINS` does not name the folder that tells.
+/// If `QUORATE_PLUGINS` is unset or its path does not exist.
 #[must_use]
 pub fn skipped(language: &str) -> bool {
     let why = fs::read_to_string(plugins().join(format!("{language}.skipped")));
@@ -43,14 +43,15 @@ pub fn skipped(language: &str) -> bool {
     why.is_ok()
 }
 
-/// One of Prometheus' programs, `prometheus` or `promtool`: of the folder that `QUORATE_PROMETHEUS` names, or else
-/// of this machine. Where there is none, this is said where everybody sees it.
+/// Returns a command for `prometheus` or `promtool`, from the directory in `QUORATE_PROMETHEUS` or else from
+/// `PATH`. Reports a skipped test and returns `None` if the program does not run.
 #[must_use]
 pub fn prometheus(program: &str) -> Option<Command> {
     optional(program, "QUORATE_PROMETHEUS", "--version")
 }
 
-/// nginx, from the directory in `QUORATE_NGINX` or else from `PATH`. Reports a skipped test if it does not run.
+/// Returns a command for nginx, from the directory in `QUORATE_NGINX` or else from `PATH`. Reports a skipped
+/// test and returns `None` if it does not run.
 #[must_use]
 pub fn nginx() -> Option<Command> {
     optional("nginx", "QUORATE_NGINX", "-v")
@@ -73,10 +74,10 @@ fn optional(program: &str, variable: &str, version_flag: &str) -> Option<Command
     }
 }
 
-/// A plugin of the repository, built as a component.
+/// Returns the path of one of the repository's plugins, built as a component.
 ///
 /// # Panics
-/// When the folder that `QUORATE_PLUGINS` names does not hold it.
+/// If the directory in `QUORATE_PLUGINS` does not contain it.
 #[must_use]
 pub fn component(name: &str) -> PathBuf {
     let path = plugins().join(format!("{name}.wasm"));

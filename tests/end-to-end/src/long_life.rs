@@ -1,4 +1,5 @@
-//! Groups that live long: what comes in at one end goes at the other, again and again, and nothing stays.
+//! Runs workloads that continually create and remove data in a long-lived group, so that tests can check that
+//! nothing accumulates.
 
 use crate::{Cluster, Settings};
 use quorate_client::{Client, ClientConfig, Outcome};
@@ -6,31 +7,31 @@ use quorate_proto::v1::GroupLimits;
 use std::{fs, io, path::Path, time::Duration};
 use tokio::task::JoinSet;
 
-/// How long a client tries one command.
+/// How long a client retries one command.
 const DEADLINE: Duration = Duration::from_secs(60);
-/// Sessions that clients use at a time.
+/// The number of sessions that clients use concurrently.
 const SESSIONS_AT_A_TIME: usize = 128;
 /// Rounds that are pipelined together. Their later commands need the tokens or receipts from the earlier replies.
 const ROUNDS_PER_BATCH: usize = 500;
-/// One of so many sessions is left open.
+/// One in this many sessions is abandoned without being closed.
 const ABANDONED_ONE_IN: u64 = 10;
-/// A session that is left open ends after this; none can end sooner.
+/// The timeout of an abandoned session, which is the shortest that the server allows.
 const ABANDONED_FOR: Duration = Duration::from_secs(1);
-/// What the names of write-ahead files and segments end with.
+/// The file name suffixes of write-ahead files and log segments.
 const WRITE_AHEAD: [&str; 2] = [".log", ".segment"];
 
-/// What a group lives on.
+/// The kind of workload that the group runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Life {
     /// Messages are enqueued, delivered and acknowledged.
     Queue,
-    /// Locks are acquired and released; as many others are acquired and expire.
+    /// Locks are acquired and released, and as many others are acquired and left to expire.
     Lock,
-    /// Sessions are opened, used once, and closed or left to end by themselves.
+    /// Sessions are opened, used once, and then closed or left to expire.
     Sessions,
 }
 
-/// A node with one such group.
+/// A single node with one group that runs a `ChurnKind` workload.
 #[derive(Debug)]
 pub struct LongLife {
     life: Life,
@@ -40,10 +41,10 @@ pub struct LongLife {
 }
 
 impl LongLife {
-    /// Starts the node, with this added to its configuration, and creates the group.
+    /// Starts the node with `configuration` appended to its configuration file, and creates the group.
     ///
     /// # Panics
-    /// When that fails.
+    /// If either step fails.
     pub async fn start(life: Life, configuration: &str) -> Self {
         let configuration = configuration.to_owned();
         let settings = Settings { nodes: 1, configuration, ..Settings::default() };
@@ -54,7 +55,7 @@ impl LongLife {
             Life::Sessions => "kv",
         };
         cluster.upload(plugin).await;
-        // Those that are left open are many where sessions are fast.
+        // Abandoned sessions pile up on a machine that opens sessions quickly, so the limit is raised.
         let limits = GroupLimits { sessions_max: Some(65_536), ..GroupLimits::default() };
         cluster.create_with("long", plugin, limits).await;
         let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
@@ -62,16 +63,16 @@ impl LongLife {
         Self { life, cluster, client, rounds: 0 }
     }
 
-    /// How many rounds it has done.
+    /// Returns the number of rounds run so far.
     #[must_use]
     pub fn rounds(&self) -> u64 {
         self.rounds
     }
 
-    /// Does so many more rounds.
+    /// Runs `rounds` more rounds of the workload.
     ///
     /// # Panics
-    /// When a command is not applied.
+    /// If a command is not applied.
     pub async fn work_off(&mut self, rounds: u64) {
         let numbers: Vec<u64> = (self.rounds + 1..=self.rounds + rounds).collect();
         self.rounds += rounds;
@@ -124,7 +125,7 @@ impl LongLife {
                     let timeout = if abandoned { ABANDONED_FOR } else { DEADLINE };
                     let session = client.open_session("test/long", timeout).await.expect("room for one");
                     match session.submit("allocate used 1").await {
-                        // On a busy machine its time may be over before its first command.
+                        // On a busy machine, the session may expire before its first command.
                         Err(error) if abandoned && error.reason == "SESSION_EXPIRED" => {}
                         submitted => drop(submitted.expect("applied")),
                     }
@@ -139,18 +140,18 @@ impl LongLife {
         }
     }
 
-    /// Starts the node again: its databases write what is in their write-ahead files into tables.
+    /// Restarts the node, which makes its databases flush their write-ahead files into tables.
     pub async fn restart(&mut self) {
         self.cluster.node_mut(1).terminate();
         self.cluster.node_mut(1).start();
         self.cluster.ready().await;
     }
 
-    /// What is on the node's disk now, but for the write-ahead files and segments: of these there are some
-    /// MiB however little is stored.
+    /// Returns the size of the node's data directory without write-ahead files and segments, which take
+    /// several MiB however little is stored.
     ///
     /// # Panics
-    /// When its folder cannot be read.
+    /// If the directory cannot be read.
     #[must_use]
     pub fn stored_bytes(&self) -> u64 {
         bytes_in(&self.cluster.node(1).data(), &|name| {
@@ -159,26 +160,27 @@ impl LongLife {
         .expect("the node's folder")
     }
 
-    /// The node's process.
+    /// Returns the node's process ID.
     ///
     /// # Panics
-    /// When it has ended.
+    /// If the node has exited.
     #[must_use]
     pub fn process(&self) -> u32 {
         self.cluster.node(1).process().expect("the node runs")
     }
 
-    /// What is on the node's disk now.
+    /// Returns the total size of the node's data directory.
     ///
     /// # Panics
-    /// When its folder cannot be read.
+    /// If the directory cannot be read.
     #[must_use]
     pub fn folder_bytes(&self) -> u64 {
         bytes_in(&self.cluster.node(1).data(), &|_| true).expect("the node's folder")
     }
 }
 
-/// The size of all files below a folder with such names, some of which may go meanwhile.
+/// Returns the total size of the files under `directory` whose names `filter` accepts. Files that disappear
+/// during the scan count as empty.
 fn bytes_in(folder: &Path, counts: &dyn Fn(&str) -> bool) -> io::Result<u64> {
     let mut bytes = 0;
     for entry in fs::read_dir(folder)? {

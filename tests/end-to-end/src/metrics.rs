@@ -1,9 +1,10 @@
-//! What every page of metrics has to keep to.
+//! Checks a rule that every metrics page must follow.
 
-/// Labels that scrape set-ups add themselves: a metric that has one is renamed on arrival.
+/// Labels that scrape configurations add themselves. Prometheus renames a metric's label if it has one of
+/// these names.
 const TAKEN: [&str; 7] = ["job", "instance", "node", "namespace", "pod", "service", "container"];
 
-/// The labels of a page that scrape set-ups add themselves.
+/// Returns the labels on a metrics page that clash with those that scrape configurations add.
 #[must_use]
 pub fn taken_labels(page: &str) -> Vec<&str> {
     let labels = page.split(['{', ',']).filter_map(|part| Some(part.split_once("=\"")?.0));

@@ -1,4 +1,4 @@
-//! A client that speaks HTTP/1.1 by hand, as curl does.
+//! Implements a minimal HTTP/1.1 client on raw TCP, which sends requests as curl does.
 
 use crate::wait;
 use std::net::IpAddr;
@@ -7,19 +7,19 @@ use tokio::{
     net::{TcpSocket, TcpStream},
 };
 
-/// What a node has answered.
+/// A node's HTTP response.
 #[derive(Debug)]
 pub struct Told {
-    /// Its status.
+    /// The HTTP status code.
     pub status: u16,
-    /// The lines of the head, in small letters.
+    /// The status line and the headers, in lowercase.
     pub head: String,
-    /// All behind the head.
+    /// Everything after the headers, undecoded.
     pub body: String,
 }
 
 impl Told {
-    /// The value of a header, whose name is written in small letters.
+    /// Returns the value of a header. `name` must be in lowercase.
     #[must_use]
     pub fn header(&self, name: &str) -> Option<&str> {
         let lines = self.head.lines().filter_map(|line| line.split_once(": "));
@@ -27,20 +27,20 @@ impl Told {
     }
 }
 
-/// Makes a request on a connection of its own. `first` is its method and path, `headers` ends each with a line
-/// break.
+/// Sends a request on a new connection. `method_and_path` starts the request line, and each line of `headers`
+/// must end with CRLF.
 ///
 /// # Panics
-/// When there is no answer.
+/// If there is no response.
 pub async fn ask(address: &str, first: &str, headers: &str, body: &[u8]) -> Told {
     let stream = TcpStream::connect(address).await.expect("it listens");
     ask_over(stream, address, first, headers, body).await
 }
 
-/// The same from this address of this machine.
+/// Like `send_request`, but connects from the local address `from`.
 ///
 /// # Panics
-/// When it is none, or there is no answer.
+/// If `from` is not a local address, or there is no response.
 pub async fn ask_from(from: IpAddr, address: &str, first: &str, headers: &str, body: &[u8]) -> Told {
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.bind((from, 0).into()).expect("an address of this machine");
@@ -54,18 +54,18 @@ async fn ask_over(mut stream: TcpStream, address: &str, first: &str, headers: &s
     let length = if body.is_empty() { String::new() } else { format!("content-length: {}\r\n", body.len()) };
     let head = format!("{first} HTTP/1.1\r\n{host}connection: close\r\n{length}{headers}\r\n");
     stream.write_all(head.as_bytes()).await.expect("it reads");
-    // Who is refused for what the head says may find the connection closed.
+    // The server may close the connection early if it refuses the request because of its headers.
     let _ = stream.write_all(body).await;
     let mut answer = Vec::new();
     let _ = stream.read_to_end(&mut answer).await;
     told(&answer)
 }
 
-/// Waits until each of these nodes has its replica of the group `test/GROUP` run: some compile the plugin longer than
-/// others.
+/// Waits until the replica of the group `test/GROUP` is running on each of these nodes. Some nodes take
+/// longer than others to compile the plugin.
 ///
 /// # Panics
-/// When one never does.
+/// If a replica never runs.
 pub async fn runs_at(addresses: &[String], group: &str) {
     let first = format!("POST /v1/groups/test/{group}/queries?consistency=local");
     for address in addresses {

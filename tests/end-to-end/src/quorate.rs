@@ -1,4 +1,4 @@
-//! The command line, as a person uses it.
+//! Runs the `quorate` command line as a user would.
 
 use crate::binary;
 use std::{
@@ -8,22 +8,22 @@ use std::{
     process::{Command, Stdio},
 };
 
-/// What a command printed, and how it ended.
+/// The output and exit code of a command.
 #[derive(Debug)]
 pub struct Output {
-    /// The exit code.
+    /// The exit code, or -1 if a signal killed the process.
     pub code: i32,
-    /// Standard output.
+    /// Everything that the command wrote to standard output.
     pub stdout: String,
-    /// Standard error.
+    /// Everything that the command wrote to standard error.
     pub stderr: String,
 }
 
 impl Output {
-    /// Standard output as JSON.
+    /// Parses standard output as JSON.
     ///
     /// # Panics
-    /// When the command failed or did not print JSON.
+    /// If the command failed or did not print JSON.
     #[must_use]
     pub fn json(&self) -> serde_json::Value {
         assert_eq!(self.code, 0, "{self:?}");
@@ -31,26 +31,26 @@ impl Output {
     }
 }
 
-/// Runs `quorate` with these arguments and this standard input, against these servers (comma-separated).
+/// Runs `quorate` with `arguments` and `input` on standard input, against the comma-separated `servers`.
 ///
 /// # Panics
-/// When the binary cannot be started.
+/// If the binary cannot be started.
 pub fn quorate<A: AsRef<OsStr>>(servers: &str, arguments: &[A], input: &str) -> Output {
     quorate_in(Path::new("."), servers, arguments, input)
 }
 
-/// Runs `quorate` as [`quorate`] does, in this folder.
+/// Like [`quorate`], but runs in `directory`.
 ///
 /// # Panics
-/// When the binary cannot be started.
+/// If the binary cannot be started.
 pub fn quorate_in<A: AsRef<OsStr>>(folder: &Path, servers: &str, arguments: &[A], input: &str) -> Output {
     run_in(&binary(), folder, servers, arguments, input)
 }
 
-/// Runs another build of `quorate`, as [`quorate_in`] does.
+/// Like [`quorate_in`], but runs `program`, which is another build of `quorate`.
 ///
 /// # Panics
-/// When the binary cannot be started.
+/// If the binary cannot be started.
 pub fn run_in<A: AsRef<OsStr>>(
     program: &Path,
     folder: &Path,
@@ -71,7 +71,7 @@ pub fn run_in<A: AsRef<OsStr>>(
     let mut stdin = child.stdin.take().expect("standard input is piped");
     let input = input.to_owned();
     let writer = std::thread::spawn(move || {
-        // A command that does not read its input closes it, which is no failure of the test.
+        // A command that does not read its input closes the pipe, which is not a test failure.
         let _ = stdin.write_all(input.as_bytes());
     });
     let output = child.wait_with_output().expect("the command ends");

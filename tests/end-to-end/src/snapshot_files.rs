@@ -1,4 +1,4 @@
-//! The snapshots in a data directory.
+//! Lists the snapshots in a data directory.
 
 use std::{fs, path::Path};
 

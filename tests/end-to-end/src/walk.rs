@@ -1,4 +1,4 @@
-//! Pages of the documentation, done as they are written.
+//! Executes the instructions on documentation pages exactly as they are written.
 
 use crate::{Cluster, Output, binary, skipped, wait};
 use std::{
@@ -9,38 +9,40 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// What a page has its reader do.
+/// An instruction that a page gives its reader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Act {
     /// Run this line in a shell.
     Run(String),
-    /// Write this into the file.
+    /// Write `text` to `file`.
     Write { file: String, text: String },
 }
 
-/// A walk through a page, in an empty folder.
+/// The instructions of one or more pages, ready to run in an empty directory.
 #[derive(Debug)]
 pub struct Walk {
     acts: Vec<Act>,
-    /// Where the reader is.
+    /// The reader's current working directory.
     folder: PathBuf,
     home: PathBuf,
     servers: String,
-    /// What the reader has set in the shell.
+    /// The shell variables that the reader has set.
     variables: Vec<(String, String)>,
 }
 
-/// The sections that follow that of the language.
+/// The sections of the tutorial that follow the language-specific section.
 const SECTIONS_FOR_ALL: [&str; 2] = ["Test it", "Run it"];
 
 impl Walk {
-    /// A walk through the section of a language and those that follow it, against this cluster. None when
-    /// this machine cannot build plugins in the language, which is said where everybody sees it.
+    /// Prepares the first-plugin tutorial for `language`: its own section and the common ones, against
+    /// `cluster`. Reports a skipped test and returns `None` if this machine cannot build plugins in the
+    /// language.
     ///
-    /// Plugin and group get names of the language's own, as the page has those do who try a second one.
+    /// The plugin and group names get the language as a suffix, as the page advises readers who try a second
+    /// language.
     ///
     /// # Panics
-    /// When the page is not there, or `cargo xtask test` has not prepared the machine.
+    /// If the page is missing, or `cargo xtask test` has not prepared the machine.
     #[must_use]
     pub fn of(language: &str, heading: &str, cluster: &Cluster) -> Option<Self> {
         if skipped(language) {
@@ -57,17 +59,16 @@ impl Walk {
         let folder = cluster.folder().join(language);
         let home = folder.join("home");
         fs::create_dir_all(&home).expect("room");
-        // The pages have the clone there.
+        // The pages assume that the repository is cloned to `~/quorate`.
         std::os::unix::fs::symlink(&repository, home.join("quorate")).expect("room");
         let (servers, variables) = (cluster.addresses().join(","), Vec::new());
         Some(Self { acts: acts(&text), folder, home, servers, variables })
     }
 
-    /// A walk through the commands of whole pages, one after the other, but for those that begin with one of
-    /// these words.
+    /// Prepares the commands of whole pages, in order, except those that start with a prefix in `excluded`.
     ///
     /// # Panics
-    /// When a page is not there.
+    /// If a page is missing.
     #[must_use]
     pub fn through(pages: &[&str], but: &[&str], cluster: &Cluster) -> Self {
         let has_curl = Command::new("curl").arg("--version").output().is_ok();
@@ -75,17 +76,17 @@ impl Walk {
         lines.retain(|line| has_curl || line.starts_with("quorate "));
         let acts = lines.into_iter().map(Act::Run).collect();
         let folder = cluster.folder().to_owned();
-        // Otherwise curl takes an error of the server for an answer.
+        // Without this setting, curl exits successfully on an HTTP error.
         fs::write(folder.join(".curlrc"), "fail-with-body\nsilent\nshow-error\n").expect("room");
         let (home, servers) = (folder.clone(), cluster.addresses().join(","));
         Self { acts, home, folder, servers, variables: Vec::new() }
     }
 
-    /// Does all that the page says, and gives what each line printed. What a page says that a line prints is
-    /// compared.
+    /// Executes all instructions, and returns the output of each command. Where the page shows a command's
+    /// output, it is compared with the actual output.
     ///
     /// # Panics
-    /// When a line fails or prints something else.
+    /// If a command fails or prints something else.
     #[must_use]
     pub fn done(mut self) -> Vec<Output> {
         let mut outputs = Vec::new();
@@ -125,7 +126,8 @@ impl Walk {
         Some(output)
     }
 
-    /// Runs a line, and again where a page says that it is refused for a moment.
+    /// Runs a command, and retries `quorate group recover` while it is refused, which its page says is
+    /// temporary.
     fn shell_in_time(&self, command: &str) -> Output {
         let begun = Instant::now();
         loop {
@@ -147,14 +149,14 @@ impl Walk {
         let path = format!("{}:{path}", binary.parent().expect("it is in a folder").display());
         let mut shell = Command::new("sh");
         shell.args(["-c", command]).current_dir(&self.folder).stdin(Stdio::null());
-        // What the cargo that runs this test tells its children is nothing that a reader's shell has.
+        // A reader's shell does not have the variables that cargo sets for this test.
         for (name, _) in env::vars_os() {
             let name = name.to_string_lossy().into_owned();
             if name.starts_with("CARGO") || name.starts_with("RUSTC") || name.starts_with("RUSTFLAGS") {
                 shell.env_remove(name);
             }
         }
-        // A home of the reader's own, and the toolchains and caches of this one.
+        // The reader gets a separate home directory, but shares the real user's toolchains and caches.
         for (name, folder) in [
             ("CARGO_HOME", ".cargo"),
             ("RUSTUP_HOME", ".rustup"),
@@ -179,7 +181,8 @@ impl Walk {
     }
 }
 
-/// Whether a command printed what its page shows. `TIME` there stands for any number.
+/// Returns whether a command printed what its page shows. `TIME`, `TOKEN` and `ID` on the page match any
+/// number.
 fn is_said(said: &str, expected: &str) -> bool {
     let words = |text: &str| text.split(' ').count();
     let is_shown = |(word, shown): (&str, &str)| {
@@ -192,10 +195,11 @@ fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-/// The commands of `quorate` and `curl` that a page shows, and the variables that it sets, but for those that begin with one of these words.
+/// Returns the `quorate` commands, `curl` commands and variable assignments on a page, except those that
+/// start with a prefix in `excluded`.
 ///
 /// # Panics
-/// When the page is not there.
+/// If the page is missing.
 #[must_use]
 pub fn commands_of(page: &str, but: &[&str]) -> Vec<String> {
     let text = fs::read_to_string(repository().join(page)).expect("the page is there");
@@ -209,10 +213,10 @@ pub fn commands_of(page: &str, but: &[&str]) -> Vec<String> {
     acts.filter(|line| is_run(line) && !but.iter().any(|start| line.starts_with(start))).collect()
 }
 
-/// All pages of the repository, by their paths in it.
+/// Returns the relative paths of all Markdown pages in the repository.
 ///
 /// # Panics
-/// When the repository cannot be read.
+/// If the repository cannot be read.
 #[must_use]
 pub fn pages() -> Vec<String> {
     let root = repository();
@@ -235,7 +239,7 @@ pub fn pages() -> Vec<String> {
     pages
 }
 
-/// The variable that a line sets, if it does nothing else.
+/// Returns the name of the variable that `line` assigns, if the line does nothing else.
 fn assigned(line: &str) -> Option<&str> {
     let (name, value) = line.split_once('=')?;
     let is_all = value.starts_with("$(") || !value.contains(' ');
@@ -243,13 +247,13 @@ fn assigned(line: &str) -> Option<&str> {
     (is_name && is_all).then_some(name)
 }
 
-/// The text between a heading of the second level and the next one.
+/// Returns the text between a second-level heading and the next one.
 fn section<'a>(page: &'a str, heading: &str) -> &'a str {
     let (_, behind) = page.split_once(&format!("\n## {heading}\n")).expect("the page has the section");
     behind.split("\n## ").next().unwrap_or(behind)
 }
 
-/// What a page has its reader do: the lines of its `sh` blocks, and each block behind a paragraph that begins
+/// Parses a page's instructions: the lines of its `sh` blocks, and each block after a paragraph that begins
 /// with "Put this into `FILE`".
 fn acts(page: &str) -> Vec<Act> {
     let mut acts = Vec::new();

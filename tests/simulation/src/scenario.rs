@@ -1,4 +1,4 @@
-//! The kinds of runs.
+//! Defines the scenarios that a simulation can run.
 
 /// What a run exercises.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -13,7 +13,8 @@ pub enum Scenario {
 }
 
 impl Scenario {
-    /// The placement driver and reshardings need more virtual time than the general scenario lasts.
+    /// Returns the number of events in one step. The placement driver and reshardings need more virtual time
+    /// than the general scenario.
     pub(crate) fn events_per_step(self) -> usize {
         match self {
             Self::General => 1,
@@ -21,7 +22,7 @@ impl Scenario {
         }
     }
 
-    /// Its name on the command line.
+    /// Returns the scenario's name on the command line.
     pub(crate) fn word(self) -> &'static str {
         match self {
             Self::General => "general",
@@ -30,7 +31,8 @@ impl Scenario {
         }
     }
 
-    /// The scenario that must reach a coverage counter: the one that its prefix names, or else the general one.
+    /// Returns the scenario that must reach the coverage counter `name`: the scenario in its prefix, or else
+    /// the general scenario.
     pub(crate) fn of_counter(name: &str) -> Self {
         let named =
             name.split_once(": ").and_then(|(prefix, _)| clap::ValueEnum::from_str(prefix, false).ok());

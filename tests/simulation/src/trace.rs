@@ -1,12 +1,12 @@
-//! What happened, as a number that any difference changes, and in words when somebody reads them.
+//! Records the events of a run as a hash, which reveals any nondeterminism, and optionally as human-readable
+//! lines.
 
 use std::fmt::Arguments;
 
-/// A run's trace.
 #[derive(Debug, Default)]
 pub(crate) struct Trace {
     hash: u64,
-    /// Kept only when asked for.
+    /// The human-readable lines, or `None` if they were not requested.
     lines: Option<Vec<String>>,
 }
 
@@ -15,12 +15,12 @@ impl Trace {
         Self { hash: 0, lines: keeps_lines.then(Vec::new) }
     }
 
-    /// Adds numbers that tell what happened.
+    /// Mixes numbers that describe an event into the hash.
     pub(crate) fn add(&mut self, parts: &[u64]) {
         self.hash = parts.iter().fold(self.hash, |hash, part| hash_part(hash, *part));
     }
 
-    /// Says what happened.
+    /// Appends a human-readable line, if lines are recorded.
     pub(crate) fn say(&mut self, text: Arguments<'_>) {
         if let Some(lines) = &mut self.lines {
             lines.push(text.to_string());
@@ -40,7 +40,7 @@ fn hash_part(hash: u64, part: u64) -> u64 {
     (hash.rotate_left(5) ^ part).wrapping_mul(0x517c_c1b7_2722_0a95)
 }
 
-/// A number for these bytes.
+/// Returns a 64-bit hash of `bytes`.
 pub(crate) fn fingerprint(bytes: &[u8]) -> u64 {
     let start = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
     let (chunks, rest) = bytes.as_chunks::<8>();

@@ -5,7 +5,7 @@ use fastrand::Rng;
 use std::{ops::Range, time::Duration};
 use tokio::time::sleep;
 
-/// The time between two faults, and the length of one, in milliseconds. Some are shorter than an election timeout.
+/// The time between two faults, in milliseconds.
 const PAUSE_MS: Range<u64> = 2_000..9_000;
 const LENGTH_MS: Range<u64> = 200..3_000;
 
@@ -13,7 +13,8 @@ impl Run {
     pub(super) async fn inject_faults(&self, mut random: Rng) {
         while !self.is_ending.get() {
             sleep(Duration::from_millis(random.u64(PAUSE_MS))).await;
-            // The service exits if the cluster is unavailable at its start. A service manager starts it again.
+            // The service exits if the cluster is unavailable when it starts. Restart it, as a service
+            // manager would.
             if self.backup_service.borrow_mut().as_mut().is_some_and(|service| !service.is_running()) {
                 self.restart_backup_service();
             }

@@ -1,7 +1,7 @@
-//! The expected state of one group.
+//! Models the expected state of one group.
 //!
-//! Each key has one writer, which repeats a command with its idempotency key until it is acknowledged. So the state is
-//! known exactly: the value of a key is the number of its acknowledged writes.
+//! Each key has one writer, which retries a command with its idempotency key until it is acknowledged. So the
+//! state is known exactly: the value of a key is the number of its acknowledged writes.
 
 use quorate_client::{Event, Position};
 use std::{collections::BTreeMap, ops::RangeInclusive};
@@ -37,7 +37,8 @@ pub(super) struct Model {
     timers: BTreeMap<String, (Option<&'static str>, Option<String>)>,
     /// The ID of each write's event, by key and number.
     event_ids: BTreeMap<(usize, usize), String>,
-    /// Checked only when no write is in flight, because an event can arrive before its write's acknowledgement.
+    /// The watches' deliveries. They are checked only when no write is in flight, because an event can arrive
+    /// before its write's acknowledgment.
     pub(super) deliveries: Vec<Delivery>,
 }
 
@@ -66,7 +67,8 @@ impl Model {
         count(*period.start())..=count(period.end() + 1)
     }
 
-    /// Returns to the values of a restored state. Its timers may fire again, and so are no longer followed.
+    /// Resets the model to the values of a restored state. That state's timers may fire again, so they are no
+    /// longer tracked.
     pub(super) fn rewind(&mut self, values: &[usize]) {
         for (key, value) in self.keys.iter_mut().zip(values) {
             key.writes.truncate(*value);
@@ -76,7 +78,7 @@ impl Model {
         self.timers.clear();
     }
 
-    /// Follows a consumer that starts after the newest event.
+    /// Updates the model for a consumer that starts after the newest event.
     pub(super) fn skip_events(&mut self) {
         for key in &mut self.keys {
             key.consumed = key.writes.len()..=key.writes.len();
@@ -136,7 +138,8 @@ impl Model {
         }
     }
 
-    /// Fails with an event that the consumer has yet to receive and acknowledge.
+    /// Returns an error that describes an event that the consumer has yet to receive and acknowledge, if
+    /// there is one.
     pub(super) fn check_consumed(&self) -> Result<(), String> {
         if let Some(key) = self.keys.iter().find(|key| *key.consumed.start() < key.writes.len()) {
             return Err(format!(

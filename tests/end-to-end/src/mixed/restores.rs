@@ -1,4 +1,4 @@
-//! Forks and restores, whose states must be those of the model at their time.
+//! Forks and restores groups, and checks their states against the model at the corresponding time.
 
 use super::{
     Run,
@@ -11,14 +11,16 @@ use serde_json::Value;
 use std::{ops::RangeInclusive, time::Duration};
 use tokio::time::sleep;
 
-/// The name of forks and restored copies. Replacing it makes their commands safe to repeat.
+/// The group name of forks and restored copies. Their commands pass `--replace`, which makes them safe to
+/// retry.
 const COPY: &str = "test/copy";
 /// How far into the past a restore reaches, in milliseconds.
 const AGE_MS_MAX: u64 = 15_000;
 const ARCHIVE_POLL_PAUSE: Duration = Duration::from_secs(1);
 
 impl Run {
-    /// A fork has every write that was acknowledged before it, and at most the one in flight at its end.
+    /// Forks a group, and checks that the fork has every write acknowledged before it began, and at most the
+    /// write in flight when it ended.
     pub(super) async fn fork(&self, subject: &Subject) {
         let values = || {
             (0..subject.keys.len()).map(|key| subject.model.borrow().writes(key).len()).collect::<Vec<_>>()
@@ -33,20 +35,21 @@ impl Run {
 
     pub(super) async fn restore_copy(&self, subject: &Subject, random: &mut Rng) {
         let (period, _) = self.restore(subject, COPY, random).await;
-        // The model then has the writes that were in flight at that time.
+        // After quiescing, the model includes the writes that were in flight at that time.
         drop(self.quiesce(subject).await);
         self.check_state(subject, COPY, subject.values_in(&period)).await;
         self.delete(COPY, "--purge").await;
     }
 
-    /// Undoes the subject's most recent commands. Its clients then continue from the restored state.
+    /// Restores a group in place, which undoes its most recent commands. Its clients then continue from the
+    /// restored state.
     pub(super) async fn restore_in_place(&self, subject: &Subject, random: &mut Rng) {
         let _exclusive = self.quiesce(subject).await;
         let (period, report) = self.restore(subject, subject.name, random).await;
         subject.identity.set((report["id"].as_u64().expect("an ID"), now_ms()));
         let values = self.check_state(subject, subject.name, subject.values_in(&period)).await;
         subject.model.borrow_mut().rewind(&values);
-        // The archive can lack a range that a merge has emptied, and the restore must then say so.
+        // The archive can lack a range that a merge has emptied, and the restore must then report that.
         if report["stderr"].to_string().contains("lacks range") {
             self.note("re-create the consumer", &report["stderr"].to_string());
             for verb in ["delete", "create"] {
@@ -56,8 +59,8 @@ impl Run {
         }
     }
 
-    /// Restores a recent state of the subject's current group. Returns the period that the state is from, and the
-    /// command's report.
+    /// Restores a recent state of the tracked group as `target`. Returns the period that the state is from,
+    /// and the command's report.
     async fn restore(
         &self,
         subject: &Subject,
@@ -67,7 +70,8 @@ impl Run {
         let (id, since_ms) = subject.identity.get();
         let mut age_ms = random.u64(..AGE_MS_MAX);
         wait::until(&format!("{} is restored", subject.name), async || {
-            // A new group or range is not restorable before its first base, so a repetition selects the present.
+            // A new group or range is not restorable before its first base, so a retry selects the current
+            // time.
             let time_ms = (now_ms() - std::mem::take(&mut age_ms)).max(since_ms);
             self.await_archive(time_ms).await;
             let option = if random.bool() { "--at" } else { "--before" };
@@ -92,7 +96,7 @@ impl Run {
         .await
     }
 
-    /// Whether the log of the subject's group was compacted before it was archived.
+    /// Returns whether part of the group's log was compacted before it was archived.
     async fn has_gap(&self, subject: &Subject) -> bool {
         let listed = self.admin.ok(&format!("backup list archive {} --key backup.key", subject.name)).await;
         let mut groups = listed["groups"].as_array().expect("a list").iter();

@@ -9,7 +9,7 @@ use std::{path::PathBuf, time::Duration};
 /// Each node alternates between keeping local snapshots and keeping none, for this many cuts each.
 const CUTS_PER_PHASE: u64 = 4;
 const FILLER_BYTES: usize = 256 << 10;
-/// Many more fillers than a memtable holds.
+/// The maximum number of filler values to write, which is far more than a memtable holds.
 const FILLERS_MAX: u64 = 400;
 
 /// Whether a node runs without local snapshots after this many cuts. Neighboring nodes are in opposite phases.

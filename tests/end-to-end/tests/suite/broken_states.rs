@@ -1,4 +1,5 @@
-//! Each broken state must appear as a problem and as an alert, and the printed remedy must end it.
+//! Tests that each broken state appears as a problem and as an alert, and that the printed remedy resolves
+//! it.
 
 use crate::retained_events::{handle, json, run};
 use quorate_end_to_end::{
@@ -13,8 +14,8 @@ struct BrokenState {
     kind: &'static str,
     is_critical: bool,
     alert: &'static str,
-    /// The part of the remedy that it gives in words, and the steps that carry that part out after its commands. `NAMED`
-    /// is the group or range that the problem names.
+    /// The part of the remedy that is given in prose, and the steps that perform that part after the remedy's
+    /// commands. `NAMED` is the group or range that the problem names.
     in_words: (&'static str, &'static [&'static str]),
 }
 
@@ -133,7 +134,7 @@ const STATES: [(&str, BrokenState); 13] = [
     (
         "large",
         BrokenState {
-            // The driver of a test cluster only advises.
+            // The placement driver of a test cluster runs in advise mode.
             cause: &["group create GROUP --plugin test/kv@1 --ordered --split-size 16KiB", "!fill"],
             kind: "range_oversized",
             is_critical: false,
@@ -217,7 +218,7 @@ async fn perform(cluster: &mut Cluster, name: &str, step: &str) -> Option<Backgr
         }
         Some("fill") => {
             for key in (0..12).map(|number| format!("key-{number}")) {
-                // A full stream refuses the later ones.
+                // Errors are ignored, because a full event stream refuses the later commands.
                 let _ = handle(cluster, name)
                     .for_key(key.clone())
                     .submit(format!("put {key} {}", "x".repeat(5_000)))
@@ -246,7 +247,7 @@ async fn perform(cluster: &mut Cluster, name: &str, step: &str) -> Option<Backgr
     None
 }
 
-/// Calls a method of the service that the console uses too.
+/// Calls a method of the monitor service, which the console also uses.
 async fn monitor(cluster: &Cluster, method: &str, body: &[u8]) -> Value {
     let request = format!("POST /quorate.v1.Monitor/{method}");
     let response =
@@ -265,7 +266,8 @@ async fn problems(cluster: &Cluster, name: &str, kind: &str) -> Vec<Value> {
     response["problems"].as_array().into_iter().flatten().filter(is_selected).cloned().collect()
 }
 
-/// Whether the alert fires once the nodes' current metrics have lasted for an hour. None without Prometheus.
+/// Returns whether the alert would fire if the nodes' current metrics lasted for an hour, or `None` without
+/// Prometheus.
 async fn fires(cluster: &Cluster, alert: &str) -> Option<bool> {
     let mut series = Vec::new();
     let members = json(cluster, "node list")["nodes"].take();
@@ -300,12 +302,13 @@ async fn fires(cluster: &Cluster, alert: &str) -> Option<bool> {
     Some(output.status.success())
 }
 
-/// How a broken state that needs a special disk or process is reported. Its own test causes and repairs it.
+/// The expected report of a broken state that needs a special disk or process. A separate test causes and
+/// repairs that state.
 pub(crate) struct Report {
     /// The group in the tenant `test`, or empty for the problem of a node.
     pub(crate) group: &'static str,
     pub(crate) kind: &'static str,
-    /// A part of the problem's text or remedy.
+    /// A substring of the problem's text or remedy.
     pub(crate) words: &'static str,
     pub(crate) alert: &'static str,
 }

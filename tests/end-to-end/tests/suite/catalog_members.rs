@@ -1,5 +1,4 @@
-//! The members of the catalog's own group change: nodes join, and take the place of those that are gone for
-//! good.
+//! Tests of membership changes of the catalog group, in which joining nodes replace permanently lost nodes.
 
 use quorate_end_to_end::{Cluster, Output, Settings, wait};
 use serde_json::Value;
@@ -12,13 +11,13 @@ fn members(cluster: &Cluster, arguments: &[&str]) -> Output {
     cluster.quorate(&all)
 }
 
-/// The nodes that are a member of this role, as the leader of the catalog tells.
+/// Returns the IDs of the nodes that have `role` in a `group members` report.
 fn nodes_of(report: &Value, role: &str) -> Vec<u64> {
     let members = report["members"].as_array().expect("members").iter();
     members.filter(|one| one["role"] == role).map(|one| one["node"].as_u64().expect("a node")).collect()
 }
 
-/// Three nodes that found a cluster, and a fourth that may join.
+/// Starts three initial nodes, and prepares a fourth that can join later.
 async fn three_and_one() -> Cluster {
     let settings = Settings { nodes: 4, founders: Some(3), ..Settings::default() };
     let cluster = Cluster::start_with(settings).await;
@@ -46,11 +45,11 @@ async fn a_node_takes_the_place_of_one_that_lost_its_disk() {
     let report = members(&cluster, &["set", "test/group", "--voters", "2,3,4"]).json();
     assert_eq!(nodes_of(&report, "voter"), [2, 3, 4], "{report}");
 
-    // Another one goes, and the catalog takes changes all the same.
+    // After a second node fails, the catalog still accepts changes.
     cluster.node_mut(3).kill();
     let create = ["group", "create", "test/later", "--plugin", "test/counter@1", "--nodes", "2,4"];
     wait::until("a group is created", async || {
-        // The node may have led the catalog. Then it is not known at first whether the group was created.
+        // The killed node may have led the catalog, so the outcome of the first attempts may be unknown.
         let output = cluster.quorate(&create);
         if output.code == 0 { Ok(()) } else { Err(format!("{output:?}")) }
     })
@@ -58,7 +57,7 @@ async fn a_node_takes_the_place_of_one_that_lost_its_disk() {
     assert_eq!(cluster.reply("later", "add 7").await, "7");
     assert_eq!(cluster.reply("group", "add 1").await, "2");
 
-    // What is configured is but a hint: all come back, and find who the members are.
+    // The configured node list is only a hint: after a full restart, the nodes find the actual members.
     for node in [2, 4] {
         cluster.node_mut(node).kill();
     }
@@ -88,7 +87,7 @@ async fn a_change_that_the_catalog_would_not_survive_is_refused() {
     let report = members(&cluster, &["list", "quorate/catalog"]).json();
     let (voters, learners) = (nodes_of(&report, "voter"), nodes_of(&report, "learner"));
     assert_eq!((voters, learners), (vec![1, 2, 3], vec![4]), "{report}");
-    // It votes, and follows again.
+    // Node 4 is promoted to a voter, and then demoted to a learner again.
     let report = members(&cluster, &["add", "quorate/catalog", "--node", "4"]).json();
     assert_eq!(nodes_of(&report, "voter"), [1, 2, 3, 4], "{report}");
     let report = members(&cluster, &["remove", "quorate/catalog", "--node", "4"]).json();
@@ -100,7 +99,7 @@ async fn a_change_that_the_catalog_would_not_survive_is_refused() {
     refused(&cluster, &["set", "quorate/catalog", "--voters", "3,4"], "NOT_ENOUGH_NODES");
 }
 
-/// Waits until the others have not heard of nodes 3 and 4 for a while.
+/// Waits until the other nodes report nodes 3 and 4 as unreachable.
 async fn wait_until_gone(cluster: &Cluster) {
     wait::until("nodes 3 and 4 are gone", || async {
         let nodes = cluster.quorate(&["node", "list", "--output", "json"]).json();

@@ -1,14 +1,14 @@
-//! A node whose wall clock is wrong: the time of groups goes on as before, others lead, and every view says
-//! so.
+//! Tests of a node with a wrong wall clock: log time is unaffected, other nodes take over leadership, and
+//! every status view reports the alarm.
 
 use quorate_end_to_end::{Cluster, ShiftedClock, ask::reply, wait};
 use serde_json::Value;
 
 const HOUR_SECONDS: i64 = 3_600;
-/// Far more than a test takes, and far less than the clock is wrong.
+/// An upper bound for elapsed log time: far longer than the test takes, and far less than the clock's error.
 const ELAPSED_MS_MAX: u64 = 1_800_000;
 
-/// The nodes with an alarm, as `node list` says.
+/// Returns each node that has an alarm in `node list`, with its first alarm.
 fn alarmed(cluster: &Cluster) -> Vec<(u64, String)> {
     let listed = cluster.quorate(&["node", "list", "--output", "json"]).json();
     let nodes = listed["nodes"].as_array().expect("nodes").clone();
@@ -16,7 +16,7 @@ fn alarmed(cluster: &Cluster) -> Vec<(u64, String)> {
     nodes.iter().filter_map(alarm).collect()
 }
 
-/// Starts a node again with a clock that is so far ahead.
+/// Restarts a node with its clock set ahead by `ahead_seconds`.
 async fn restart(cluster: &mut Cluster, node: u64, clock: &ShiftedClock, ahead_seconds: i64) {
     cluster.node_mut(node).terminate();
     cluster.node_mut(node).set_environment(clock.ahead_by(ahead_seconds));
@@ -36,7 +36,7 @@ async fn a_node_whose_clock_is_wrong_changes_no_time_leads_nothing_and_is_shown(
 
     let wrong = cluster.leader("locks").await;
     restart(&mut cluster, wrong, &clock, HOUR_SECONDS).await;
-    // It is asked to lead, and stamps a command.
+    // Make the node with the wrong clock lead, so that it timestamps a command.
     let after = wait::until("it leads for a moment", async || {
         cluster.hand_to("locks", wrong).await;
         let submitted = cluster.submit_to(wrong, "locks", "acquire backup ben 1000 1000").await;
@@ -72,7 +72,7 @@ async fn a_node_whose_clock_is_wrong_changes_no_time_leads_nothing_and_is_shown(
         .await;
     }
 
-    // Nor is it handed anything to make all lead as many.
+    // Rebalancing does not transfer any leadership to that node either.
     cluster.upload("counter").await;
     for group in ["one", "two"] {
         cluster.create(group, "counter").await;

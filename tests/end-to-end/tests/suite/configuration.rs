@@ -1,11 +1,11 @@
-//! Environment variables, `"auto"` and `quorate node reload`.
+//! Tests of configuration through environment variables, `"auto"` values and `quorate node reload`.
 
 use quorate_client::{ClientConfig, reason};
 use quorate_end_to_end::{Cluster, Output, Settings, plain_http::ask, wait};
 use serde_json::json;
 use std::{fs, thread::available_parallelism};
 
-/// A node with a group `test/count`.
+/// Starts a single node with the counter group `test/count`.
 async fn counting(configuration: &str) -> Cluster {
     let settings = Settings { nodes: 1, configuration: configuration.to_owned(), ..Settings::default() };
     let cluster = Cluster::start_with(settings).await;
@@ -18,7 +18,7 @@ fn reload(cluster: &Cluster) -> Output {
     cluster.quorate(&["node", "reload", "1", "--output", "json"])
 }
 
-/// The status of an HTTP request that calls the node `balancer.example`.
+/// Returns the status of an HTTP request with the host name `balancer.example`.
 async fn status_by_name(cluster: &Cluster) -> u16 {
     ask(cluster.node(1).address(), "GET /openapi.json", "host: balancer.example\r\n", b"").await.status
 }
@@ -84,7 +84,7 @@ async fn a_reload_changes_the_limits_of_running_replicas_and_listeners() {
     let second = tokio::time::timeout(wait::PATIENCE, second).await.expect("it is refused");
     assert_eq!(second.header("quorate-reason"), Some(reason::OVERLOADED.to_lowercase().as_str()));
 
-    // With the old values, fewer than 1,000 entries cause no snapshot and cut no log.
+    // With the old values, fewer than 1,000 entries would cause no snapshot and no log compaction.
     wait::until("six snapshots are kept, and the log is cut", async || {
         cluster.submit("count", "add 1").await;
         let replica = cluster.replica(1, "count").await?;

@@ -1,4 +1,5 @@
-//! A disk that gives back other bytes than were written, or none: found, named, and never served.
+//! Tests that corrupt or missing database files are detected and reported, and that their data is never
+//! served.
 
 use crate::broken_states::Report;
 use quorate_end_to_end::{Cluster, Settings, damage, wait};
@@ -8,10 +9,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The node whose disk is bad.
+/// The node whose files are damaged.
 const VICTIM: u64 = 3;
 const PAIRS: u64 = 40;
-/// Long values, so that entries of this group fill blocks of their own.
+/// The length of a value in 64-bit words, large enough that the group's entries fill blocks of their own.
 const VALUE_WORDS: u64 = 400;
 const CORRUPT_STATE: Report =
     Report { group: "", kind: "node_alarm", words: "restart the node", alert: "QuorateStateDamaged" };
@@ -22,7 +23,7 @@ const FAILED_REPLICA: Report = Report {
     alert: "QuorateReplicasFailed",
 };
 
-/// A value that does not compress, and that no other key has.
+/// Returns an incompressible value that is unique to `key`.
 fn value(key: u64) -> String {
     let mut number = key.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
     let mut text = marker(key);
@@ -35,7 +36,7 @@ fn value(key: u64) -> String {
     text
 }
 
-/// What the value of a key begins with.
+/// Returns the unique prefix of the value of `key`.
 fn marker(key: u64) -> String {
     format!("<{:016X}>", key.wrapping_mul(0xD6E8_FEB8_6659_FD93))
 }
@@ -46,8 +47,8 @@ async fn put(cluster: &Cluster, keys: std::ops::Range<u64>) {
     }
 }
 
-/// Three nodes, which leave it to their operator what becomes of a replica that is of no use, with a group
-/// whose pairs are in the log of all of them.
+/// Starts three nodes that do not rebuild broken replicas automatically, with key-value pairs in every node's
+/// log.
 async fn with_pairs() -> Cluster {
     with_pairs_and("[replicas]\nrebuild = false\n").await
 }
@@ -65,7 +66,7 @@ async fn with_pairs_and(configuration: &str) -> Cluster {
     cluster
 }
 
-/// The same, and the victim is stopped with its states in table files.
+/// Like `cluster_with_pairs`, but stops the victim after its states have been flushed to table files.
 async fn with_tables() -> Cluster {
     let mut cluster = with_pairs().await;
     assert!(cluster.node_mut(VICTIM).terminate().success());
@@ -80,13 +81,13 @@ fn raft(cluster: &Cluster) -> PathBuf {
     cluster.node(VICTIM).data().join("raft")
 }
 
-/// The only segment of the victim's log.
+/// Returns the path of the only segment of the victim's log.
 fn segment(cluster: &Cluster) -> PathBuf {
     let [segment] = &damage::files(&raft(cluster), ".segment")[..] else { panic!("little was written") };
     segment.clone()
 }
 
-/// Damages an entry of the group with the pairs.
+/// Corrupts a log entry of the group `pairs` on the victim.
 fn flip_entry(cluster: &Cluster) {
     damage::flip(&segment(cluster), marker(PAIRS / 2).as_bytes());
 }
@@ -95,7 +96,7 @@ fn state(cluster: &Cluster) -> PathBuf {
     cluster.node(VICTIM).data().join("state")
 }
 
-/// Every pair, as a node has it itself.
+/// Asserts that a local read on `node` returns the correct value of every key.
 async fn pairs_are_right_at(cluster: &Cluster, node: u64, pairs: u64) {
     for key in 0..pairs {
         let answered = cluster.query_at(node, "pairs", &format!("get key-{key}"), Consistency::Local).await;
@@ -104,7 +105,8 @@ async fn pairs_are_right_at(cluster: &Cluster, node: u64, pairs: u64) {
     }
 }
 
-/// What a node with a damaged replica says is an error or right, never wrong.
+/// Asserts that the victim returns either an error or the correct value for every key. Returns the number of
+/// errors.
 async fn nothing_wrong_is_served(cluster: &Cluster, pairs: u64) -> u64 {
     let mut refused = 0;
     for key in 0..pairs {
@@ -118,7 +120,7 @@ async fn nothing_wrong_is_served(cluster: &Cluster, pairs: u64) -> u64 {
     refused
 }
 
-/// The others take commands, and have all.
+/// Asserts that the other two nodes still accept commands and have all the data.
 async fn the_others_go_on(cluster: &Cluster) {
     assert_eq!(cluster.reply("pairs", "put after damage").await, "ok");
     cluster.reply("count", "add 1").await;
@@ -128,7 +130,7 @@ async fn the_others_go_on(cluster: &Cluster) {
     }
 }
 
-/// Waits until the victim says that its replica has failed, and returns why.
+/// Waits until the victim reports that its replica has failed, and returns the reason.
 async fn failed_replica(cluster: &Cluster) -> String {
     wait::until("the replica has failed", || async {
         let replica = cluster.replica(VICTIM, "pairs").await?;
@@ -140,7 +142,7 @@ async fn failed_replica(cluster: &Cluster) -> String {
     .await
 }
 
-/// The commands that the error names.
+/// Replaces the victim's replica with the commands that its error suggests, and checks the data.
 async fn cured(cluster: &Cluster) {
     for change in ["remove", "add"] {
         let node = VICTIM.to_string();
@@ -155,7 +157,7 @@ async fn cured(cluster: &Cluster) {
     }
 }
 
-/// Starts the victim, which is to refuse and to name this.
+/// Starts the victim, and asserts that it exits with an error that names `file`.
 fn refused(cluster: &mut Cluster, named: &Path) {
     let node = cluster.node_mut(VICTIM);
     node.start();
@@ -166,7 +168,7 @@ fn refused(cluster: &mut Cluster, named: &Path) {
     assert!(log.contains(&name), "{name} is not named: {log}");
 }
 
-/// The victim starts with its files as they were, and catches up.
+/// Starts the victim, and asserts that it catches up and serves the correct data.
 async fn mended(cluster: &mut Cluster) {
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
@@ -247,8 +249,8 @@ async fn a_segment_whose_last_write_is_torn_is_healed_by_the_others() {
     the_others_go_on(&cluster).await;
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
-    // Who still leads since then knows that it had more: it is stopped. Any other leader sends it what it
-    // lacks.
+    // A leader from before the crash knows that the replica had acknowledged more entries, so the replica is
+    // stopped. Any other leader sends it the missing entries.
     let failed = wait::until("the replica runs or has failed", || async {
         let replica = cluster.replica(VICTIM, "pairs").await?;
         match replica.state() {

@@ -1,4 +1,4 @@
-//! Starts that are refused.
+//! Tests that a node refuses to start with a wrong data directory, address or configuration.
 
 use quorate_end_to_end::{Cluster, Node, Settings, say_skipped, wait};
 use std::fs;
@@ -7,7 +7,7 @@ fn settings() -> Settings {
     Settings { nodes: 1, ..Settings::default() }
 }
 
-/// Starts a node that is expected to end by itself with this code, and returns what it said.
+/// Starts a node, asserts that it exits with `code`, and returns its log.
 fn refused(node: &mut Node, code: i32) -> String {
     node.start();
     let (status, log) = node.ended();
@@ -48,7 +48,7 @@ async fn a_node_without_its_folder_is_shown_as_taking_no_part() {
     .await;
     assert!(told.code == 1 && told.stdout.contains("cure:"), "{told:?}");
     assert!(!told.stdout.contains("running") && !told.stdout.contains("not in the catalog"), "{told:?}");
-    // The others notice when they next try to reach it.
+    // The other nodes notice when they next try to reach the node.
     wait::until("it is listed so", async || {
         let list = cluster.quorate(&["node", "list"]);
         let said = list.stdout.contains("node 3 is unavailable (FOLDER_LOST)");

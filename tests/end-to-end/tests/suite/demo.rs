@@ -1,4 +1,4 @@
-//! `quorate demo`, which starts processes of its own.
+//! Tests of `quorate demo`, which starts its own node processes.
 
 use quorate_end_to_end::{binary, say_skipped, wait};
 use serde_json::Value;
@@ -9,13 +9,13 @@ use std::{
 };
 use tempfile::TempDir;
 
-/// Two packages, one of them with two versions.
+/// A `Cargo.lock` with two packages, one of which has two versions.
 const LOCK_FILE: &str = "version = 4\n\
     [[package]]\nname = \"one\"\nversion = \"1.0.0\"\n\
     [[package]]\nname = \"two\"\nversion = \"0.2.0\"\n\
     [[package]]\nname = \"two\"\nversion = \"0.1.0\"\n";
 
-/// A demo in an empty folder, with another one for temporary files.
+/// Runs the demo in an empty working directory, with a separate directory for its temporary files.
 struct Demo {
     folder: TempDir,
 }
@@ -29,7 +29,7 @@ impl Demo {
         Self { folder }
     }
 
-    /// Writes a file into the folder in which the demo is started.
+    /// Writes a file into the demo's working directory.
     fn write(&self, name: &str, content: &str) {
         fs::write(self.folder.path().join("here").join(name), content).expect("a file of the test's own");
     }
@@ -47,7 +47,7 @@ impl Demo {
             .expect("the binary can be started")
     }
 
-    /// The processes of nodes, whose command lines name their folder.
+    /// Returns the command lines of the demo's running nodes, which are recognized by their directory.
     fn nodes(&self) -> Vec<String> {
         let folder = self.folder.path().join("temporary").display().to_string();
         let processes = fs::read_dir("/proc").expect("processes can be listed");
@@ -58,7 +58,7 @@ impl Demo {
             .collect()
     }
 
-    /// What it left in the folder for temporary files.
+    /// Returns the names of the files that the demo left in its temporary directory.
     fn left(&self) -> Vec<String> {
         let left = fs::read_dir(self.folder.path().join("temporary")).expect("a folder of the test's own");
         left.map(|entry| entry.expect("an entry").file_name().to_string_lossy().into_owned()).collect()
@@ -138,7 +138,7 @@ fn a_failure_names_the_folder_that_it_keeps_and_leaves_no_process() {
     assert_eq!(demo.nodes(), Vec::<String>::new());
 }
 
-/// What a line of the shell prints.
+/// Runs a shell command and returns its standard output.
 fn shell(line: &str) -> String {
     let output = Command::new("sh").args(["-c", line]).output().expect("there is a shell");
     String::from_utf8_lossy(&output.stdout).into_owned()
@@ -156,7 +156,7 @@ async fn what_it_invites_to_try_works_while_it_runs() {
         said.map_while(Result::ok).filter_map(|line| Some(line.split_once(": curl ")?.1.to_owned()));
     let lines: Vec<String> = invited.take(2).map(|line| format!("curl {line}")).collect();
     let total = || shell(&lines[0]).trim().parse::<u64>().map_err(|error| format!("{}: {error}", lines[0]));
-    // As many as the nodes together have counted.
+    // Sums a metric over all nodes.
     let counted = || {
         let said = shell(&lines[1]);
         let counts = said.lines().filter_map(|line| line.rsplit_once(' ')?.1.parse::<u64>().ok());

@@ -1,4 +1,4 @@
-//! `quorate dev PLUGIN_DIR`, with plugins in C because they build fastest.
+//! Tests of `quorate dev PLUGIN_DIR`. The plugins are written in C, because those build fastest.
 
 use quorate_client::{Consistency, CreateGroupRequest, Outcome};
 use quorate_end_to_end::{DevLoop, quorate_in, skipped, wait};
@@ -47,7 +47,7 @@ QUORATE_UPGRADE(1, migrate)
 struct Project(TempDir);
 
 impl Project {
-    /// The untyped template, which counts words.
+    /// Creates a project from the untyped template, which counts words.
     fn template() -> Self {
         let root = tempfile::tempdir().expect("a directory");
         let created = quorate_in(root.path(), "127.0.0.1:1", &["plugin", "new", "tally", "--lang", "c"], "");
@@ -69,7 +69,7 @@ impl Project {
         fs::read_to_string(self.path(name)).expect("a file")
     }
 
-    /// Saves by renaming, as many editors do.
+    /// Edits the source file and saves it by renaming, as many editors do.
     fn edit(&self, from: &str, to: &str) {
         fs::write(self.path("machine.c~"), self.read("machine.c").replace(from, to)).expect("a file");
         fs::rename(self.path("machine.c~"), self.path("machine.c")).expect("a file");
@@ -206,7 +206,8 @@ async fn a_restart_resumes_and_a_reset_recreates_one_group_once() {
     dev.interrupt().await;
 }
 
-/// Passes the toolchain's probes. In a build, it runs until the file with its process ID is removed.
+/// A fake compiler that passes the toolchain's probes. In a build, it runs until the file with its process ID
+/// is removed.
 const SLOW_COMPILER: &str = r#"#!/bin/sh
 case "$*" in *plugin.wasm*) mktemp; echo $$ > ../pid; while [ -e ../pid ]; do sleep 0.05; done; exit 1;; esac
 "#;

@@ -1,4 +1,4 @@
-//! Nodes are emptied, and used again.
+//! Tests of draining nodes and returning them to service.
 
 use quorate_end_to_end::{Cluster, Output, Settings, wait};
 use serde_json::Value;
@@ -10,7 +10,7 @@ fn drain(cluster: &Cluster, arguments: &[&str]) -> Output {
     cluster.quorate(&all)
 }
 
-/// What has moved where, by group.
+/// Returns each group in a drain report, with the node that its replica moved to, if any.
 fn moves(report: &Value) -> Vec<(String, Option<u64>)> {
     let moves = report["moves"].as_array().expect("moves").iter();
     moves.map(|one| (one["group"].as_str().expect("a group").to_owned(), one["to_node"].as_u64())).collect()
@@ -22,7 +22,7 @@ fn reason(output: &Output) -> String {
     error["error"]["reason"].as_str().expect("a reason").to_owned()
 }
 
-/// How the catalog's list shows a node.
+/// Returns a node's row in `node list`.
 fn listed(cluster: &Cluster, node: u64) -> Value {
     let list = cluster.quorate(&["node", "list", "--output", "json"]).json();
     let nodes = list["nodes"].as_array().expect("nodes");
@@ -95,7 +95,7 @@ async fn what_finds_no_other_node_stays_and_keeps_nobody_from_leaving() {
     assert_eq!(cluster.reply("pair", "add 1").await, "1");
     assert_eq!(listed(&cluster, 3)["replicas"], 1);
 
-    // A group that leaves it to the cluster where it goes does without the node, until that is used again.
+    // Automatic placement avoids the draining node until the node is activated again.
     let create = |name: &str, replicas: &str| {
         let name = format!("test/{name}");
         let plugin = ["--plugin", "test/counter@1", "--replicas", replicas, "--output", "json"];
@@ -113,10 +113,10 @@ async fn what_has_yet_to_leave_is_still_there_when_a_drain_is_run_again() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create_on("pair", "counter", &[1, 3]).await;
-    // Without it the group has no majority that could let its replica go.
+    // Without node 3, the group has no majority to commit the removal of that replica.
     cluster.node_mut(3).kill();
     for _ in 0..2 {
-        // The node may have led the catalog, which has to elect another leader first.
+        // The node may have led the catalog, which must then elect another leader first.
         let arguments = ["node", "drain", "3", "--wait", "1s", "--timeout", "60s", "--output", "json"];
         let output = cluster.quorate(&arguments);
         let report: Value = serde_json::from_str(&output.stdout).expect("JSON");

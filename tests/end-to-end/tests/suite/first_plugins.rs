@@ -1,4 +1,4 @@
-//! The page on a first plugin, done as it is written in each language: from an empty folder to a reply.
+//! Tests the first-plugin tutorial exactly as written, in each language, from an empty directory to a reply.
 
 use quorate_end_to_end::{Cluster, Output, Settings, Walk, wait};
 
@@ -12,7 +12,7 @@ async fn walk(nodes: u64, languages: &[(&'static str, &'static str)]) {
             outputs.iter().filter(|output| output.stdout.trim() == "tea: 2").collect();
         assert_eq!(answers.len(), 1, "{language}: {outputs:?}");
         let name = format!("me/drinks-{language}");
-        // A node that compiles may be too slow to answer.
+        // Retry, because a node that is compiling may respond too slowly.
         wait::until("all nodes show their replicas", async || {
             let group = cluster.quorate(&["group", "describe", &name, "--output", "json"]).json();
             let replicas = group["replicas"].as_array().map(Vec::len).unwrap_or_default();
@@ -27,7 +27,8 @@ async fn a_first_plugin_in_a_language_that_is_compiled() {
     walk(3, &[("rust", "Rust"), ("c", "C"), ("go", "Go")]).await;
 }
 
-/// Each node takes most of a minute to compile one of these, in the build of a test.
+/// Uses a single node, because a test build takes almost a minute to compile each of these plugins on each
+/// node.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_first_plugin_in_a_language_that_is_interpreted() {
     walk(1, &[("python", "Python"), ("js", "JavaScript")]).await;

@@ -1,17 +1,17 @@
-//! Nodes that come to belong to a cluster: they found one together, join one, or keep away from one that is
-//! not theirs.
+//! Tests of nodes that bootstrap a cluster together, join a cluster, or refuse a foreign cluster.
 
 use quorate_end_to_end::{Cluster, Settings, plain_http, quorate, wait};
 use serde_json::Value;
 use std::{fs, io::Write};
 
-/// What the node says of itself and others, as `node list` shows it.
+/// Returns the JSON output of `node list`, as served by `node`.
 fn listed(cluster: &Cluster, node: u64) -> Result<Value, String> {
     let output = quorate(cluster.node(node).address(), &["node", "list", "--output", "json"], "");
     if output.code == 0 { Ok(output.json()) } else { Err(format!("{output:?}")) }
 }
 
-/// Waits until this node says that it belongs to no cluster, and that it waits for that one.
+/// Waits until `node` reports that the cluster has not bootstrapped because it is waiting for the node
+/// `missing`.
 async fn waits_for(cluster: &Cluster, node: u64, missing: u64) {
     wait::until(&format!("node {node} waits for node {missing}"), || async {
         let list = listed(cluster, node)?;
@@ -81,7 +81,7 @@ async fn a_cluster_of_one_grows_to_three_that_all_vote() {
     })
     .await;
     assert_eq!(cluster.reply("alone", "add 1").await, "2");
-    // Two of three are enough now.
+    // Two of the three nodes are now a quorum.
     cluster.node_mut(2).kill();
     cluster.create_on("later", "counter", &[1, 3]).await;
 }

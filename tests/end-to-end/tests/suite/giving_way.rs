@@ -1,4 +1,4 @@
-//! A busy tenant beside one that wants little.
+//! Tests that a busy tenant is throttled while a lightly loaded tenant is active.
 
 use crate::load::patient;
 use futures::future::join_all;
@@ -17,19 +17,20 @@ use std::{
 };
 
 const GROUPS: [&str; 3] = ["busy/a", "busy/b", "busy/c"];
-/// What each of its commands burns: some milliseconds.
+/// The fuel that each of the busy tenant's commands burns, which takes a few milliseconds.
 const FUEL: u64 = 10_000_000;
-/// More than a tenant has before their connections give way, too.
+/// The number of watches, which exceeds the threshold above which a throttled tenant's connections are
+/// throttled too.
 const WATCHES: usize = 70;
 
-/// Burns until it is told to end. Each command is answered.
+/// Submits commands that exhaust their fuel until `stop` is set. No command may be refused.
 async fn burn(client: Client, group: &str, ends: Arc<AtomicBool>) {
     while !ends.load(Ordering::Relaxed) {
         client.submit(group, "spin").await.expect("it traps, and is not refused");
     }
 }
 
-/// The tenants that give way on the first node.
+/// Returns the throttling metric of each tenant that is throttled on the first node.
 async fn giving_way(cluster: &Cluster) -> Vec<String> {
     let page = ask(&cluster.addresses()[0], "GET /metrics", "", b"").await.body;
     page.lines().filter_map(|line| line.strip_prefix("quorate_tenant_gives_way")).map(str::to_owned).collect()

@@ -1,4 +1,4 @@
-//! Protocol details that proxies and unusual clients depend on.
+//! Tests of HTTP protocol details that proxies and unusual clients depend on.
 
 use quorate_end_to_end::{Cluster, Settings, plain_http::ask, say_skipped, wait};
 use std::{fs, future::poll_fn, process::Command};
@@ -27,7 +27,7 @@ async fn counter() -> Cluster {
     cluster
 }
 
-/// Sends a whole keep-alive request before it reads anything.
+/// Sends a whole keep-alive request without reading the response, and returns the connection.
 async fn send(cluster: &Cluster, first: &str, body: &[u8]) -> TcpStream {
     let mut stream = TcpStream::connect(cluster.node(1).address()).await.expect("the node listens");
     let head = format!("{first} HTTP/1.1\r\nhost: localhost\r\n{JSON}content-length: {}\r\n\r\n", body.len());
@@ -66,7 +66,7 @@ async fn an_idle_connection_closes_after_the_configured_time() {
 #[tokio::test]
 async fn a_client_can_finish_sending_a_refused_body() {
     let cluster = node("").await;
-    // Larger than the socket buffers.
+    // The body is larger than the socket buffers.
     let stream = send(&cluster, "POST /quorate.v1.Groups/List", &vec![b' '; 16 << 20]).await;
     let response = read_until_closed(stream).await;
     assert!(response.starts_with("HTTP/1.1 413 "), "{response}");

@@ -1,4 +1,4 @@
-//! Signals during `plugin build`.
+//! Tests of signals that interrupt `quorate plugin build`.
 
 use quorate_end_to_end::{binary, wait};
 use std::{

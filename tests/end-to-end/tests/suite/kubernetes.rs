@@ -1,6 +1,7 @@
-//! The Kubernetes manifest, with its command, environment and probes run as local processes.
+//! Tests the Kubernetes manifest by running its command, environment and probes as local processes.
 //!
-//! Only what the cluster would provide is substituted: DNS names become loopback ports, and volumes directories.
+//! Only the resources that Kubernetes would provide are substituted: DNS names become loopback ports, and
+//! volumes become directories.
 
 use quorate_cluster::Ports;
 use quorate_end_to_end::{DISK_CAPACITY, Output, binary, component, plain_http, quorate, wait};
@@ -18,7 +19,7 @@ use yaml_rust2::{Yaml, YamlLoader};
 
 const MANIFEST: &str = include_str!("../../../../packaging/kubernetes/quorate.yaml");
 const NAMESPACE: &str = "prod";
-/// Only the first pod has a zone.
+/// The zone label of the first pod. The other pods have none.
 const ZONE: &str = "europe-west1-b";
 
 fn resources(kind: &str) -> Vec<Yaml> {
@@ -38,9 +39,9 @@ fn list(value: &Yaml) -> &[Yaml] {
 struct Pods {
     set: Yaml,
     running: BTreeMap<u64, Child>,
-    /// What an operator adds to the environment of the pods.
+    /// Extra environment variables that an operator sets on the pods.
     added: Vec<(&'static str, PathBuf)>,
-    /// What an operator adds to each command.
+    /// Extra options that an operator passes to each `quorate` command.
     client_options: Vec<String>,
     ports: Ports,
     folder: TempDir,
@@ -111,14 +112,14 @@ impl Pods {
     }
 
     fn start(&mut self, ordinal: u64) {
-        // A new volume, as `fsGroup` leaves it.
+        // Create the volume in the state in which `fsGroup` leaves a new one.
         fs::create_dir_all(self.volume(ordinal).join("lost+found")).expect("a volume");
         fs::set_permissions(self.volume(ordinal), Permissions::from_mode(0o2775)).expect("its mode");
         assert_eq!(list(&self.container()["command"]).iter().map(text).collect::<Vec<_>>(), ["quorate"]);
         let log = File::options().create(true).append(true).open(self.log(ordinal)).expect("a log");
         let process = Command::new(binary())
             .args(list(&self.container()["args"]).iter().map(text))
-            // So that no pod outlives the test.
+            // This flag ensures that no pod outlives the test.
             .arg("--stop-with-input")
             .envs(self.environment(ordinal))
             .envs([DISK_CAPACITY])
@@ -131,7 +132,7 @@ impl Pods {
 
     fn kill(&mut self, ordinal: u64) {
         let mut process = self.running.remove(&ordinal).expect("the pod runs");
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = process.kill();
         process.wait().expect("a child");
     }
@@ -141,7 +142,7 @@ impl Pods {
         fs::remove_dir_all(self.volume(ordinal)).expect("the volume exists");
     }
 
-    /// The HTTP status of a probe, if the pod listens.
+    /// Returns the HTTP status of a probe, or `None` if the pod is not listening.
     async fn probe(&self, ordinal: u64, probe: &str) -> Option<u16> {
         let get = &self.container()[probe]["httpGet"];
         assert_eq!(get["port"], self.container()["ports"][0]["name"]);
@@ -187,7 +188,7 @@ impl Pods {
         quorate(&self.address(ordinal), &arguments, "")
     }
 
-    /// Repeats a command until it succeeds, and returns its output.
+    /// Retries a command until it succeeds, and returns its output.
     async fn run(&self, line: &str) -> Output {
         let ordinal = *self.running.keys().next().expect("a pod runs");
         wait::until(line, async || {
@@ -205,7 +206,7 @@ impl Pods {
         }
     }
 
-    /// Replaces a pod's volume, and removes its old ID as the manual says.
+    /// Replaces a pod's volume, and removes its old node ID as the manual describes.
     async fn replace(&mut self, ordinal: u64, old: u64) {
         self.lose_volume(ordinal);
         self.start(ordinal);
@@ -273,7 +274,7 @@ async fn pods_that_lose_their_volumes_rejoin_the_same_cluster() {
     assert!(pods.run("node list").await.stdout.contains(&format!("zone={ZONE}")));
 
     pods.replace(1, 2).await;
-    // From here on no ID of QUORATE_CONFIG_NODES answers.
+    // From here on, none of the node IDs in `QUORATE_CONFIG_NODES` exists any more.
     pods.replace(2, 3).await;
 
     // Pod 0 loses its volume a second time, and starts alone: it must wait, not bootstrap.
@@ -283,7 +284,7 @@ async fn pods_that_lose_their_volumes_rejoin_the_same_cluster() {
     pods.passes(0, "livenessProbe").await;
     assert_eq!(pods.probe(0, "readinessProbe").await, Some(503));
     [1, 2].into_iter().for_each(|ordinal| pods.start(ordinal));
-    // Scaling up adds a pod that is not listed.
+    // Scaling up adds a pod that is not in the configured node list.
     pods.start(3);
     for (ordinal, id) in [(1, 1_002), (2, 1_003), (0, 2_001), (3, 4)] {
         pods.runs_as(ordinal, id).await;

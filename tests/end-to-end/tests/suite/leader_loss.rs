@@ -1,4 +1,4 @@
-//! The leader dies under load.
+//! Tests of a leader that is killed under load, paused or suspended.
 
 use quorate_end_to_end::{Cluster, Node, Settings, ShiftedClock, ask::reason_of, quorate, wait};
 use quorate_proto::{
@@ -14,17 +14,18 @@ use std::{
 };
 use tonic::transport::Channel;
 
-/// No lease lasts so long.
+/// The election timeout, which is longer than any leader lease.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What clients were told.
+/// The outcomes that the clients have received.
 #[derive(Default)]
 struct Told {
     applied: AtomicU64,
     unknown: AtomicU64,
 }
 
-/// Adds one until told to stop, from node to node, and counts honestly.
+/// Increments the counter until `stop` is set, moves to the next node after each error, and counts the
+/// outcomes.
 async fn increment(addresses: Vec<String>, told: Arc<Told>, stop: Arc<AtomicBool>) {
     let mut nodes = addresses.iter().cycle();
     while !stop.load(Ordering::Relaxed) {
@@ -47,8 +48,8 @@ async fn increment(addresses: Vec<String>, told: Arc<Told>, stop: Arc<AtomicBool
                     }
                 }
                 Err(status) => {
-                    // Only an error with one of our reasons says that the command had no effect; a connection
-                    // that breaks says nothing.
+                    // Only an error with a Quorate reason shows that the command had no effect. After a
+                    // broken connection, the outcome is unknown.
                     let reason = reason_of(&status);
                     if reason.is_empty() || reason == reason::OUTCOME_UNKNOWN {
                         told.unknown.fetch_add(1, Ordering::Relaxed);
@@ -125,14 +126,14 @@ async fn a_leader_that_stood_still_does_not_answer_from_the_past() {
     let output = quorate(cluster.node(other).address(), &["submit", "test/count", "add 1"], "");
     assert_eq!((output.code, output.stdout.trim()), (0, "2"), "{output:?}");
 
-    // It takes itself for the leader until it hears of the other one, but its lease has ended.
+    // The old leader considers itself the leader until it learns of the new one, but its lease has expired.
     cluster.node(paused).resume();
     let query = ["query", "test/count", "get", "--consistency", "lease", "--timeout", "60s"];
     let output = quorate(cluster.node(paused).address(), &query, "");
     assert_eq!((output.code, output.stdout.trim()), (0, "2"), "{output:?}");
     cluster.replicas_are_equal("count").await;
 
-    // For a suspended machine no time passes, but by the one clock that leases must be kept by.
+    // During a suspension, only `CLOCK_BOOTTIME` advances, so leases must be measured with that clock.
     let suspended = cluster.leader("count").await;
     let others: Vec<&Node> = cluster.nodes().iter().filter(|node| node.id() != suspended).collect();
     for other in &others {

@@ -1,4 +1,4 @@
-//! Clients that are at work while something is done to their cluster.
+//! Generates client load while a test operates on the cluster.
 
 use quorate_client::{Client, ClientConfig, Outcome, Session};
 use quorate_end_to_end::wait;
@@ -12,14 +12,15 @@ use std::{
 };
 use tokio::task::JoinHandle;
 
-/// Clients that submit at the same time.
+/// The number of clients that submit concurrently.
 const CLIENTS: usize = 3;
-/// Commands that are applied between one step and the next.
+/// The number of commands that must be applied between two steps of a test.
 const PHASE: u64 = 30;
-/// Between the commands of a client, so that the load leaves CPU time for concurrent tests.
+/// The delay between a client's commands, so that the load leaves CPU time for concurrent tests.
 const PAUSE: Duration = Duration::from_millis(25);
 
-/// Clients that add one until they are told to stop, in sessions: each command is applied once, or the test fails.
+/// Clients that increment a counter in sessions until they are stopped. Each command must be applied exactly
+/// once.
 pub(crate) struct Load {
     pub(crate) client: Client,
     group: &'static str,
@@ -28,13 +29,13 @@ pub(crate) struct Load {
     clients: Vec<JoinHandle<()>>,
 }
 
-/// A client that waits for as long as a test does.
+/// Returns a client whose deadline is as long as a test's wait timeout.
 pub(crate) fn patient(addresses: impl IntoIterator<Item = impl AsRef<str>>) -> Client {
     let config = ClientConfig { deadline: wait::PATIENCE, ..ClientConfig::default() };
     Client::lazy(addresses, config).expect("addresses")
 }
 
-/// Waits until the only node that this client asks takes part, and reaches all others.
+/// Waits until the client's only node knows the catalog's leader and reaches all other nodes.
 pub(crate) async fn takes_part(client: &Client) {
     wait::until(&format!("{:?} takes part", client.addresses()), || async {
         let status = client.node_status().await.map_err(|error| error.to_string())?;
@@ -66,7 +67,8 @@ impl Load {
         .await;
     }
 
-    /// Ends it, and holds the group to what it has answered, which is returned.
+    /// Stops the clients, asserts that the counter equals the number of acknowledged commands, and returns
+    /// that number.
     pub(crate) async fn end(self) -> String {
         self.stop.store(true, Ordering::Relaxed);
         for client in self.clients {

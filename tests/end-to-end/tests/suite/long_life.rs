@@ -1,15 +1,16 @@
-//! What comes and goes leaves nothing behind.
+//! Tests that data that is continually created and removed does not accumulate on disk.
 
 use quorate_end_to_end::{
     long_life::{Life, LongLife},
     wait,
 };
 
-/// Rounds until the disk is looked at; in the end there were so many times as many. A million rounds are
-/// `cargo xtask endurance life`.
+/// The number of rounds before the first disk measurement. The test runs `ROUNDS_FACTOR` times as many in
+/// total, and `cargo xtask endurance life` runs a million.
 const ROUNDS: u64 = 1_000;
 const TIMES: u64 = 6;
-/// Logs are cut early enough to be as long in the end as at first, also where an entry has many commands.
+/// Compacts logs early enough that they have the same length at both measurements, even if an entry has many
+/// commands.
 const CONFIGURATION: &str = "[snapshots]\nentries = 10\nlog_margin_entries = 1\n";
 
 async fn lives(life: Life) {
@@ -19,7 +20,7 @@ async fn lives(life: Life) {
     let early = group.stored_bytes();
     group.work_off(ROUNDS * (TIMES - 1)).await;
     group.restart().await;
-    // Files that a database needs no more go a little later. Messages that stay are more than twice as much.
+    // A database deletes obsolete files with a delay. Leaked messages would more than double the size.
     wait::until(&format!("{life:?} takes little more than {early} bytes"), || async {
         let late = group.stored_bytes();
         if late <= early / 2 * 3 { Ok(()) } else { Err(format!("{late} after {TIMES} times the rounds")) }

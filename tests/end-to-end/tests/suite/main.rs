@@ -1,6 +1,6 @@
-//! What users do and what befalls clusters, on real processes.
+//! End-to-end tests of user workflows and failure scenarios, on real processes.
 //!
-//! One test binary, so that the harness is linked once. Run by `cargo xtask test`.
+//! They form one test binary, so that the harness is linked only once. Run them with `cargo xtask test`.
 
 mod background_checkpoints;
 mod backups;

@@ -1,4 +1,4 @@
-//! Members are exchanged and leaders die while clients submit.
+//! Tests of membership changes and node kills while clients submit commands.
 
 use quorate_client::{Client, ClientConfig};
 use quorate_end_to_end::{Cluster, Settings, wait};
@@ -11,10 +11,10 @@ use std::{
 };
 
 const CLIENTS: usize = 3;
-/// Commands that are acknowledged between one change and the next.
+/// The number of commands that must be acknowledged between two membership changes.
 const PHASE: u64 = 50;
-/// The members that the group has one after the other: two are exchanged at a time, and one node holds it
-/// alone.
+/// The successive voter sets of the group. They include changes of several voters at a time, and a single
+/// voter.
 const ROUNDS: [&str; 6] = ["2,3,4", "1,4", "1,2,3,4", "2", "1,3,4", "1,2,3"];
 
 #[derive(Default)]
@@ -23,7 +23,7 @@ struct Told {
     unknown: AtomicU64,
 }
 
-/// Adds one until told to stop, and counts honestly.
+/// Increments the counter until `stop` is set, and counts the outcomes.
 async fn increment(client: Client, told: Arc<Told>, stop: Arc<AtomicBool>) {
     while !stop.load(Ordering::Relaxed) {
         match client.submit("test/count", "add 1").await {
@@ -65,7 +65,7 @@ async fn no_acknowledged_command_is_lost_while_members_change_and_leaders_die() 
             if early { Err(taken.stderr) } else { Ok(()) }
         })
         .await;
-        // Somewhere on the way.
+        // Kill the leader at an arbitrary point of the change.
         let leader = cluster.leader("count").await;
         cluster.node_mut(leader).kill();
         cluster.node_mut(leader).start();
@@ -110,7 +110,7 @@ async fn a_node_dies_again_and_again_while_it_joins(plugin: &str) {
         let add = ["group", "members", "add", "test/group", "--node", "4", "--no-wait"];
         let taken = cluster.quorate(&add);
         assert_eq!(taken.code, 0, "{taken:?}");
-        // Each time at another place: what happens between is different, and takes its time.
+        // Each kill hits a different stage of the join, because the commands in between take a varying time.
         for _ in 0..3 {
             cluster.node_mut(4).kill();
             cluster.node_mut(4).start();

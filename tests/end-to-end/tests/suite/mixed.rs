@@ -1,4 +1,4 @@
-//! One minute of the whole product at once. Longer runs are `cargo xtask endurance mixed`.
+//! Tests all features together for one minute. `cargo xtask endurance mixed` runs longer.
 
 use quorate_end_to_end::mixed;
 use std::time::Duration;

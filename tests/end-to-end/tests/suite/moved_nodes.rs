@@ -1,10 +1,10 @@
-//! Nodes whose addresses change. A node is its number with its data folder: wherever that is, the others find
-//! it.
+//! Tests of nodes whose addresses change. A node is identified by its ID and data directory, so the others
+//! find it at any address.
 
 use quorate_end_to_end::{Cluster, wait};
 use serde_json::Value;
 
-/// Three nodes with a group that has counted to 1.
+/// Starts three nodes with a counter group whose value is 1.
 async fn counting() -> Cluster {
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
@@ -13,7 +13,8 @@ async fn counting() -> Cluster {
     cluster
 }
 
-/// Waits until every running node lists all nodes at their addresses of now, and the group counts on.
+/// Waits until every running node lists all nodes at their current addresses, and asserts that the next
+/// increment returns `expected`.
 async fn goes_on(cluster: &Cluster, expected: &str) {
     cluster.ready().await;
     wait::until("every node knows where all are", || async {
@@ -60,7 +61,7 @@ async fn a_node_that_was_away_finds_those_that_have_moved_meanwhile() {
         cluster.node_mut(node).kill();
         cluster.move_node(node, place);
     }
-    // Node 3 knows their old addresses alone, and they find it where it was.
+    // Node 3 knows only the others' old addresses, but they find it at its unchanged address.
     for node in [3, 1, 2] {
         cluster.node_mut(node).start();
     }

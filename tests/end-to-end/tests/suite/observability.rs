@@ -1,4 +1,5 @@
-//! The alert rules and the dashboard, held to what a node really shows, and to the manual.
+//! Tests the alert rules and the dashboard against the metrics that a node really exports, and against the
+//! manual.
 
 use quorate_end_to_end::{Cluster, Settings, metrics::taken_labels, plain_http::ask, prometheus};
 use serde_json::Value;
@@ -21,7 +22,7 @@ fn read(path: &str) -> String {
     fs::read_to_string(repository().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// The metrics of ours that a text names, without what histograms add to their names.
+/// Returns the names of Quorate's metrics in `text`, without the `_bucket` suffix of histograms.
 fn named(text: &str) -> BTreeSet<String> {
     let is_of_word = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
     let words = text.split(|letter| !is_of_word(letter));
@@ -29,7 +30,7 @@ fn named(text: &str) -> BTreeSet<String> {
     ours.map(|word| word.strip_suffix("_bucket").unwrap_or(word).to_owned()).collect()
 }
 
-/// All texts below a key, wherever it stands.
+/// Appends to `found` every string stored under `key`, at any depth of `value`.
 fn texts(value: &Value, key: &str, found: &mut Vec<String>) {
     match value {
         Value::Object(fields) => {
@@ -41,12 +42,12 @@ fn texts(value: &Value, key: &str, found: &mut Vec<String>) {
     }
 }
 
-/// What follows a key in each line that has it.
+/// Returns the text after `key` in each line that contains it.
 fn behind(text: &str, key: &str) -> Vec<String> {
     text.lines().filter_map(|line| Some(line.split_once(key)?.1.trim().to_owned())).collect()
 }
 
-/// Has promtool find nothing wrong, where there is one.
+/// Runs promtool, if it is installed, and asserts that it succeeds. `configure` adds its input.
 fn promtool(arguments: [&str; 2], give: impl FnOnce(&mut Command) -> &mut Command) {
     let Some(mut command) = prometheus("promtool") else { return };
     let output = give(command.args(arguments)).output().expect("it has run before");
@@ -78,7 +79,7 @@ async fn metrics_are_there_from_the_first_scrape_on_and_keep_to_the_conventions(
     let missing: Vec<_> =
         named.difference(&shown).filter(|name| !name.starts_with("quorate_backup_")).collect();
     assert!(missing.is_empty(), "{missing:?}");
-    // The source is chosen by whoever looks, so that the file works in any installation.
+    // The viewer selects the data source, so that the dashboard works in any installation.
     let mut sources = Vec::new();
     texts(&dashboard, "uid", &mut sources);
     assert!(sources.iter().all(|source| ["${source}", "quorate"].contains(&source.as_str())), "{sources:?}");
@@ -120,7 +121,7 @@ fn every_alert_fires_when_its_own_test_says_so() {
     promtool(["test", "rules"], |command| command.arg(folder.join("alerts.test.yml")));
 }
 
-/// What the rules for failing requests and plugins look at.
+/// Returns the metric lines that the alert rules for failing requests and plugins use.
 async fn failures(cluster: &Cluster) -> Vec<String> {
     let page = scrape(cluster).await;
     let watched = ["quorate_refusals_total{", "quorate_plugin_traps_total{", "quorate_group_traps_total{"];

@@ -1,9 +1,9 @@
-//! The commands that pages show, run in the order in which they stand there.
+//! Tests the commands on the documentation pages by running them in the order in which they appear.
 
 use quorate_end_to_end::{Cluster, Output, Settings, Walk, commands_of, component, pages, wait};
 use std::{fs, os::unix::fs::symlink, path::Path};
 
-/// Pages on what runs: four nodes, of which one has joined.
+/// Pages about a running cluster. They run on four nodes, one of which joined after bootstrap.
 const RUNNING: [&str; 9] = [
     "README.md",
     "docs/http.md",
@@ -15,11 +15,11 @@ const RUNNING: [&str; 9] = [
     "docs/operate/nodes.md",
     "docs/operate/placement.md",
 ];
-/// What helps when two of three nodes are lost.
+/// Pages about quorum loss. They run after two of three nodes are killed.
 const MAJORITY_LOST: [&str; 1] = ["docs/operate/trouble.md"];
-/// What a tenant has, on one node.
+/// Pages about tenants. They run on one node.
 const TENANTS: [&str; 1] = ["docs/operate/tenants.md"];
-/// Pages on plugins, on one node.
+/// Pages about plugins. They run on one node.
 const PLUGINS: [&str; 10] = [
     "docs/sofajraft.md",
     "plugins/counter/README.md",
@@ -32,7 +32,7 @@ const PLUGINS: [&str; 10] = [
     "examples/plugins/README.md",
     "examples/plugins/greeter/README.md",
 ];
-/// Commands that are not run here, by how they begin, and why.
+/// The prefixes of commands that are not run here, each with the reason.
 const NOT_RUN: [(&str, &str); 8] = [
     ("quorate cluster secure", "later commands show no token; `tenants` does it"),
     ("quorate dev", "it runs until it is stopped; `plugin_logs` starts it"),
@@ -43,7 +43,7 @@ const NOT_RUN: [(&str, &str); 8] = [
     ("quorate token revoke", "the same"),
     ("quorate plugin build", "`cargo xtask test` has built the same; `first_plugins` builds others"),
 ];
-/// Pages of which nothing is run here, and why.
+/// Pages whose commands are not run here, each with the reason.
 const ELSEWHERE: [(&str, &str); 14] = [
     ("docs/sharding.md", "`ranges` follows it"),
     ("docs/plugins/calling.md", "`typed_commands` follows it"),
@@ -85,7 +85,7 @@ async fn every_command_of_the_pages_does_what_they_say() {
     let mut cluster = Cluster::start_with(settings).await;
     cluster.node_mut(4).start();
     cluster.ready().await;
-    // What the pages take as given: a group of each name, and the next version of its plugin.
+    // Create what the pages assume: a group of each name, and a file with the next version of the plugin.
     orders(&cluster);
     let create = ["group", "create", "me/visits", "--plugin", "acme/orders@1"];
     assert_eq!(cluster.quorate(&create).code, 0);
@@ -132,7 +132,7 @@ async fn a_tenant_is_tended_as_the_page_says() {
     assert!(!left.contains("acme/orders"), "it goes with its tenant: {left}");
 }
 
-/// A group `acme/orders`, and the version that it runs.
+/// Uploads the plugin `acme/orders@1`, and creates the group `acme/orders` that runs it.
 fn orders(cluster: &Cluster) {
     let counter = component("counter").display().to_string();
     for arguments in [

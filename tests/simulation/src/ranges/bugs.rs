@@ -1,5 +1,5 @@
-//! Planted bugs of a range. They change a call before it reaches the log, so all replicas agree on the wrong result,
-//! and only the checks across ranges can notice.
+//! Plants bugs in ranges. These bugs change a call before it reaches the log, so all replicas agree on the
+//! wrong result, and only the checks across ranges can detect them.
 
 use super::{
     FLAW,
@@ -61,7 +61,7 @@ impl Simulation {
         None
     }
 
-    /// The slice that a release would cut if it were the next entry.
+    /// Returns the slice that `release` would cut from the range if it were the next entry.
     fn speculate(&self, range: GroupId, release: RangeOrder) -> Option<SlicePart> {
         let (group, disk) = (self.ranges.catalog.group(range)?, MemoryDisk::default());
         let plugin = CounterPlugin { state_version: 1, flaw: Some(FLAW), ..CounterPlugin::new(group.kind) };

@@ -1,4 +1,5 @@
-//! Clients that follow the protocol of the libraries: a ticket stays with its range until that gives a final answer.
+//! Simulates clients that follow the protocol of the client libraries: a ticket is retried at the same range
+//! until that range gives a final answer.
 
 use super::{
     KEYS,
@@ -18,24 +19,25 @@ use std::collections::BTreeMap;
 pub(super) const CLIENTS: usize = 4;
 const SESSION_TIMEOUT_MS: u64 = 5_000;
 const DEADLINE_MS_MAX: u64 = 2_000;
-/// The share of operations that start at any range, as with a very old or a premature map.
+/// The share of operations that are first sent to a random range, as if the client's range map were stale or
+/// premature.
 const MISROUTED_PER_MILLE: u64 = 200;
 
 #[derive(Debug, Default)]
 pub(super) struct Client {
     operation: Option<Operation>,
     is_waiting: bool,
-    /// The session at each range, and its last sequence number.
+    /// The session ID and last sequence number at each range.
     sessions: BTreeMap<GroupId, (SessionId, u64)>,
 }
 
 #[derive(Debug)]
 struct Operation {
     key: String,
-    /// Unique for each operation.
+    /// The command text, which is unique to this operation.
     command: String,
     kind: Kind,
-    /// The range for the next attempt; none to consult the map.
+    /// The range for the next attempt, or `None` to look it up in the range map.
     range: Option<GroupId>,
     /// The highest count of the key that any client had seen when the operation began.
     floor: i64,
@@ -53,7 +55,7 @@ impl Client {
         self.operation.as_ref().map(|operation| format!("a client still waits for {operation:?}"))
     }
 
-    /// The next attempt of the operation, or the opening of the session that it needs.
+    /// Returns the operation's next attempt, or a command that opens the session that it needs.
     fn attempt(&mut self, sharded: &ShardedGroup) -> Option<(GroupId, Payload)> {
         let Operation { key, command, kind, range, .. } = self.operation.as_mut()?;
         let route = route(key);
@@ -66,7 +68,8 @@ impl Client {
             (Kind::InSession(ticket), Some((session, last))) => {
                 let ticket = ticket.get_or_insert_with(|| {
                     *last += 1;
-                    // Like a pipeline, it acknowledges late, so that delayed copies still find their tickets.
+                    // Like a pipeline, the client acknowledges replies late, so that delayed duplicates are
+                    // still recognized by their tickets.
                     Ticket { session: *session, sequence: *last, answered_below: last.saturating_sub(8) }
                 });
                 Command::ticketed(command.clone(), Some(*ticket))
@@ -153,7 +156,7 @@ impl Simulation {
         }
     }
 
-    /// Describes a key whose range does not have the model's count.
+    /// Describes a key whose count in its range differs from the model's, if there is one.
     pub(super) fn compare_counters(&mut self, sharded: &ShardedGroup) -> Option<String> {
         (0..KEYS).map(key).find_map(|key| {
             let range = sharded.range_of(&sharded.partitioning.locate(&route(&key))).group;

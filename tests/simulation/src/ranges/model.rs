@@ -1,4 +1,5 @@
-//! The unsharded model. It follows the entries of all ranges in the order in which they are first applied.
+//! Models the sharded group as one unsharded state. The model follows the entries of all ranges in the order
+//! in which they are first applied.
 
 use super::{KEYS, key};
 use crate::{
@@ -30,7 +31,7 @@ struct Counter {
     deadline_ms: Option<u64>,
     /// The ranges that have ever owned the key.
     owners: BTreeSet<GroupId>,
-    /// Whether one of them has lost committed entries.
+    /// Whether an owner has lost committed entries, which exempts the key from checks.
     is_excused: bool,
 }
 
@@ -38,9 +39,9 @@ struct RangeRecord {
     point: AppliedPoint,
     /// The index at which the bounds last changed.
     changed_at: u64,
-    /// The latest epoch from which it was recovered.
+    /// The latest epoch that a recovery of the range has ended.
     ended_epoch: Option<u64>,
-    /// Whether it has been without sessions since it last owned a key.
+    /// Whether the range has had no sessions at some point since it last owned a key.
     is_drained: bool,
 }
 
@@ -50,7 +51,7 @@ impl RangeRecord {
         self.ended_epoch >= Some(self.point.configuration.epoch)
     }
 
-    /// A group that is not sharded yet owns everything.
+    /// Returns the range's state. A group that is not sharded yet owns all keys.
     fn state(&self) -> Arc<RangeState> {
         self.point.range.clone().unwrap_or_default()
     }
@@ -73,7 +74,7 @@ pub(super) struct Model {
 }
 
 impl Model {
-    /// The newest state of a range.
+    /// Returns a range's latest applied point, or `None` if the range is unknown or recovering.
     pub(super) fn point(&self, range: GroupId) -> Option<&AppliedPoint> {
         self.ranges.get(&range).filter(|record| !record.is_recovering()).map(|record| &record.point)
     }
@@ -82,7 +83,7 @@ impl Model {
         self.ranges.get(&range).map(|record| record.changed_at)
     }
 
-    /// None if a recovery may have lost increments of the key.
+    /// Returns the key's count, or `None` if the key is unknown or a recovery may have lost its increments.
     pub(super) fn count(&self, key: &str) -> Option<i64> {
         self.counters.get(key).filter(|counter| !counter.is_excused).map(|counter| counter.count)
     }
@@ -95,7 +96,8 @@ impl Model {
         self.applied.contains_key(command)
     }
 
-    /// Whether a client's reply is linearizable. The counts are the order of a key's history, so no search is needed.
+    /// Records a client's reply, and returns whether it is linearizable. The counts order a key's history, so
+    /// no search is needed.
     pub(super) fn explains(&mut self, key: &str, command: Option<&str>, floor: i64, count: i64) -> bool {
         let counter = self.counters.entry(key.to_owned()).or_default();
         counter.seen = counter.seen.max(count);
@@ -177,7 +179,7 @@ impl Model {
         }
     }
 
-    /// Checks an increment by a command, or else by a deadline.
+    /// Checks an increment made by `command`, or by a deadline if `command` is `None`.
     fn increment(&mut self, range: GroupId, time_ms: u64, command: Option<&Bytes>, event: &Event) -> Checked {
         let (key, count) = (&*event.topic, number(&event.payload).expect("a count"));
         let counter = self.counters.entry(key.to_owned()).or_default();
@@ -207,7 +209,8 @@ impl Model {
         Ok(())
     }
 
-    /// No two ranges serve one position, and a key that has had an owner is in a range or in a slice.
+    /// Checks that no two ranges overlap, and that every key that has had an owner is in a range or in a
+    /// slice.
     fn check_owners(&mut self) -> Checked {
         let served: Vec<_> = self.ranges.values().map(RangeRecord::served).collect();
         if (0..served.len()).any(|place| served[..place].iter().any(|other| other.overlaps(&served[place]))) {
@@ -254,7 +257,7 @@ impl Model {
     }
 }
 
-/// The delay of the deadline that a command sets.
+/// Returns the delay of the deadline that `command` sets, if any.
 fn armed_ms(command: &[u8]) -> Option<u64> {
     str::from_utf8(command).ok()?.strip_prefix("arm ")?.split(' ').next()?.parse().ok()
 }

@@ -9,12 +9,12 @@ use quorate_replica::RangeOrder;
 use quorate_types::{GroupId, NodeId};
 use std::time::Duration;
 
-/// A slice has about one to four keys.
+/// The slice size limits. At these sizes, a slice holds about one to four keys.
 const SLICE_BYTES: [u32; 3] = [1, 60, 130];
 /// The share of parts that are halved, so that small slices also arrive in several entries.
 const HALVED_PER_MILLE: u64 = 200;
 
-/// A replica that believes that it leads, in one life of its node.
+/// A replica that considers itself the leader, in one incarnation of its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Leader {
     pub(super) node: NodeId,
@@ -23,7 +23,8 @@ pub(crate) struct Leader {
 }
 
 impl Simulation {
-    /// None if the replica no longer leads.
+    /// Calls `decide` with the resharder's view of the replica. Returns `None` if the replica no longer
+    /// leads.
     fn with_facts<T>(
         &mut self,
         leader: Leader,
@@ -76,7 +77,7 @@ impl Simulation {
                     Payload::Barrier,
                 );
             }
-            // The invariants depend on neither setting.
+            // The step is skipped, because no invariant depends on the inherited settings.
             Step::Inherit(_) => {
                 self.ranges.resharders.entry(leader).or_default().answered(now, StepOutcome::Done);
                 return self.push_range_event(Duration::from_millis(1), RangeEvent::Step(leader));

@@ -1,4 +1,5 @@
-//! A watch of the sharded group. It runs the server's merge on feeds that answer in any order, and reconnects by cursor.
+//! Watches the sharded group. The watcher runs the server's event merge on feeds that respond in any order,
+//! and reconnects by cursor.
 
 use super::{KEYS, key, model::Model};
 use crate::{
@@ -28,7 +29,8 @@ pub(super) struct Watcher {
     cursor: Option<String>,
     /// The last count of each key since the last reported gap.
     counts: BTreeMap<String, i64>,
-    /// The counts when the watch was first confirmed. Its feeds open at different times, so only later events are promised.
+    /// The counts when the watch was first confirmed. Its feeds open at different times, so only later events
+    /// are guaranteed.
     confirmed: Option<BTreeMap<String, i64>>,
 }
 
@@ -84,7 +86,7 @@ impl Watcher {
         Ok(messages)
     }
 
-    /// False if the range cannot answer yet.
+    /// Completes a range's pending work. Returns `false` if the range cannot respond yet.
     fn complete(
         &mut self,
         model: &Model,

@@ -1,4 +1,4 @@
-//! Keys, listing and verification, and the refusal of damaged archives.
+//! Tests of archive keys, listing and verification, and of the refusal of damaged archives.
 
 use super::Fixture;
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};

@@ -1,4 +1,4 @@
-//! `quorate backup create`
+//! Tests of `quorate backup create`.
 
 use super::Fixture;
 use quorate_end_to_end::wait;

@@ -1,4 +1,4 @@
-//! `quorate group fork`
+//! Tests of `quorate group fork`.
 
 use super::Fixture;
 use quorate_client::reason;

@@ -22,7 +22,7 @@ impl Page {
         self.0.iter_mut().for_each(|line| *line = line.replace(variable, value));
     }
 
-    /// Runs the commands before the next one that contains `text`, and returns that one.
+    /// Runs the commands that precede the next command containing `text`, and returns that command.
     #[track_caller]
     fn run_before(&mut self, fixture: &Fixture, text: &str) -> String {
         while let Some(line) = self.0.pop_front() {
@@ -34,7 +34,7 @@ impl Page {
         panic!("the page has no further command with {text:?}");
     }
 
-    /// Also runs that command, and returns its output.
+    /// Runs the commands up to and including the next command containing `text`, and returns its output.
     #[track_caller]
     fn run_through(&mut self, fixture: &Fixture, text: &str) -> String {
         fixture.ok(&self.run_before(fixture, text))

@@ -1,4 +1,5 @@
-//! A restore returns what was stored, with the settings of that time, also from a damaged, emptied or full archive.
+//! Tests that a restore returns the stored data with the settings of that time, even from a damaged, emptied
+//! or full archive.
 
 use super::{
     Fixture,

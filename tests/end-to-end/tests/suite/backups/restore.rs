@@ -1,4 +1,4 @@
-//! Restoring one group.
+//! Tests of restoring a single group.
 
 use super::Fixture;
 use quorate_client::{ClientConfig, reason};

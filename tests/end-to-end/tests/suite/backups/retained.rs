@@ -1,4 +1,4 @@
-//! Retained events, consumers and idempotency keys in restores, forks and replays.
+//! Tests of retained events, consumers and idempotency keys in restores, forks and replays.
 
 use super::Fixture;
 use quorate_client::{
@@ -156,7 +156,7 @@ impl<'a> History<'a> {
         let (report, group) = (self.restore(self.index(2), "--replace"), handle(fixture, name));
         assert_eq!(counts(&report), [3, 1, 3]);
         self.assert_repeats(name, 2);
-        // The undone command runs again, and its event takes the number of the lost one.
+        // The undone command runs again, and its event reuses the sequence number of the lost event.
         assert!(self.submit(name, 3)["index"].as_u64() > report["start_index"].as_u64());
         let resumed = read(&group, after(&events[0]), 3).await.expect("events");
         assert_eq!(resumed[..2], events[1..3]);

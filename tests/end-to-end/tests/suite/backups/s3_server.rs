@@ -1,4 +1,4 @@
-//! A real S3 server on loopback: SeaweedFS, with static credentials and without telemetry.
+//! Runs a real S3 server on loopback: SeaweedFS, with static credentials and without telemetry.
 
 use quorate_cluster::Ports;
 use quorate_end_to_end::{Background, plain_http, say_skipped, wait};
@@ -22,7 +22,7 @@ const FLAGS: [&str; 15] = [
     "-ip.bind=127.0.0.1",
     "-master.telemetry=false",
     "-master.telemetry.url=",
-    // Skips the election.
+    // This flag makes the master skip its leader election.
     "-master.peers=none",
     "-master.volumeSizeLimitMB=256",
     "-volume.max=32",
@@ -80,7 +80,7 @@ impl S3Server {
     pub(super) fn kill(&mut self) {
         self.process = None;
         for (service, slot) in SERVICES {
-            // No flag moves these sockets.
+            // SeaweedFS has no flag to put these sockets elsewhere, so they must be removed here.
             let _ = fs::remove_file(format!("/tmp/seaweedfs-{service}-grpc-{}.sock", self.port(slot + 1)));
         }
     }

@@ -1,4 +1,4 @@
-//! Backups, restores, forks and replays of a sharded group that splits and merges under load.
+//! Tests of backups, restores, forks and replays of a sharded group that splits and merges under load.
 
 use super::{
     Fixture,
@@ -20,15 +20,15 @@ use std::{
 };
 
 const INITIAL_KEYS: usize = 80;
-/// Fits one page of a scan.
+/// The maximum number of keys, small enough to fit in one page of a scan.
 const KEYS_MAX: usize = 400;
 
-/// Consecutive numbers are scattered over the key space.
+/// Returns the key for `number`. Consecutive numbers are scattered over the key space.
 fn key(number: usize) -> String {
     format!("k{:03}", number * 387 % 1000)
 }
 
-/// Returns whether the command was recognized as a retry.
+/// Writes a key with an idempotency key, and returns whether the command was recognized as a retry.
 async fn put(group: &GroupHandle, number: usize) -> bool {
     let key = key(number);
     let command = format!("put {key} {}", "x".repeat(100));
@@ -206,7 +206,8 @@ fn a_local_backup_is_not_taken_for_current(fixture: &Fixture) {
     fixture.ok("backup restore ARCHIVE test/count --as test/local");
     assert_eq!(fixture.ok("query test/local --key ada get"), value);
 
-    // Only one range has an entry at the time of the backup's last mark. The other might have been stale.
+    // Only one range has an entry at the time of the backup's last time marker. The other range's replica
+    // might have been stale.
     let marks = added.iter().filter_map(|file| file.to_str()?.split_once("/marks/"));
     let times = marks.filter_map(|(_, name)| name.split('-').nth(1)?.parse::<u64>().ok());
     let time = time_text(times.max().expect("a mark"));
@@ -215,7 +216,7 @@ fn a_local_backup_is_not_taken_for_current(fixture: &Fixture) {
         "BACKUP_POINT_NOT_COVERED",
     );
 
-    // Without one range, the local backup has no cut, but the earlier backup still does.
+    // Without one range, the local backup has no consistent cut, but the earlier backup still does.
     for file in added {
         std::fs::remove_file(file).expect("removable");
     }

@@ -1,4 +1,4 @@
-//! Continuous commands to the fixture's groups, with a model of each group's state at every index.
+//! Submits commands continuously to the fixture's groups, and models each group's state at every index.
 
 use super::Fixture;
 use quorate_client::{ClientConfig, Outcome, Session};
@@ -85,7 +85,7 @@ impl Workload {
         }
     }
 
-    /// Returns when no command is in flight, so that the models are complete.
+    /// Stops the writers, and returns when no command is in flight, so that the models are complete.
     pub(super) async fn stop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
         while let Some(result) = self.writers.join_next().await {
