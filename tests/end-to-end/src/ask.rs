@@ -325,7 +325,7 @@ impl Cluster {
                     return Ok(replica.leader_node);
                 }
             }
-            Err("none is known".to_owned())
+            Err("no leader is known".to_owned())
         })
         .await
     }
@@ -347,7 +347,7 @@ impl Cluster {
                 return number;
             }
         }
-        panic!("the logs of {group} are never cut")
+        panic!("the logs of {group} are never compacted")
     }
 
     /// Waits until a group with a replica on every node has applied the same index on all of them, and

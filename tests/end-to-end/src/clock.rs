@@ -35,7 +35,7 @@ impl ShiftedClock {
             .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("src/clock.c"))
             .arg("-ldl")
             .output()
-            .expect("there is a C compiler, which building Quorate needs too");
+            .expect("a C compiler is installed, as building Quorate requires");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         Self { library }
     }
@@ -53,7 +53,7 @@ impl ShiftedClock {
     #[must_use]
     pub fn suspensible(&self, node: u64) -> [(&'static str, OsString); 2] {
         let suspension = self.suspension(node);
-        fs::write(&suspension, 0_i64.to_ne_bytes()).expect("room for a few bytes");
+        fs::write(&suspension, 0_i64.to_ne_bytes()).expect("the directory is writable");
         [("LD_PRELOAD", self.library.clone().into()), ("SUSPENSION", suspension.into())]
     }
 
@@ -65,7 +65,7 @@ impl ShiftedClock {
         // The file is overwritten in place, because the process has it memory-mapped.
         let file = File::options().write(true).open(self.suspension(node));
         let written = file.and_then(|mut file| file.write_all(&seconds.to_ne_bytes()));
-        written.expect("the node was started with a file for it");
+        written.expect("the node was started with a suspension file");
     }
 
     fn suspension(&self, node: u64) -> PathBuf {
@@ -79,8 +79,8 @@ impl ShiftedClock {
     /// If `time_ms` or this machine's time is out of range.
     #[must_use]
     pub fn beginning_at(&self, time_ms: u64) -> [(&'static str, OsString); 2] {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("it is after 1970").as_secs();
-        let seconds = |time: u64| i64::try_from(time).expect("a time of this era");
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock is after 1970").as_secs();
+        let seconds = |time: u64| i64::try_from(time).expect("the time fits in an i64");
         self.ahead_by(seconds(time_ms / 1000) - seconds(now))
     }
 }

@@ -12,8 +12,8 @@ use std::{
 #[must_use]
 pub fn files(folder: &Path, ending: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder).expect("a folder of the node") {
-        let path = entry.expect("an entry of the folder").path();
+    for entry in fs::read_dir(folder).expect("the directory is readable") {
+        let path = entry.expect("the directory is readable").path();
         if path.is_dir() {
             found.extend(files(&path, ending));
         } else if path.to_string_lossy().ends_with(ending) {
@@ -36,9 +36,9 @@ fn place_of(content: &[u8], needle: &[u8]) -> Option<usize> {
 #[must_use]
 pub fn file_with(folder: &Path, ending: &str, needle: &[u8]) -> PathBuf {
     let candidates = files(folder, ending);
-    let holds = |path: &&PathBuf| place_of(&fs::read(path).expect("a file of the node"), needle).is_some();
+    let holds = |path: &&PathBuf| place_of(&fs::read(path).expect("the file is readable"), needle).is_some();
     let found = candidates.iter().rev().find(holds);
-    found.unwrap_or_else(|| panic!("none of {candidates:?} holds the bytes")).clone()
+    found.unwrap_or_else(|| panic!("none of {candidates:?} contains the bytes")).clone()
 }
 
 /// Inverts the first byte of the last occurrence of `needle` in a file.
@@ -46,10 +46,10 @@ pub fn file_with(folder: &Path, ending: &str, needle: &[u8]) -> PathBuf {
 /// # Panics
 /// If the file does not contain `needle`.
 pub fn flip(path: &Path, needle: &[u8]) {
-    let mut content = fs::read(path).expect("a file of the node");
-    let place = place_of(&content, needle).expect("the file holds the bytes");
+    let mut content = fs::read(path).expect("the file is readable");
+    let place = place_of(&content, needle).expect("the file contains the bytes");
     content[place] ^= 0xFF;
-    fs::write(path, content).expect("a file of the node");
+    fs::write(path, content).expect("the file is writable");
 }
 
 /// Inverts the byte in the middle of a file.
@@ -57,10 +57,10 @@ pub fn flip(path: &Path, needle: &[u8]) {
 /// # Panics
 /// If the file is empty.
 pub fn flip_middle(path: &Path) {
-    let mut content = fs::read(path).expect("a file of the node");
+    let mut content = fs::read(path).expect("the file is readable");
     let place = content.len() / 2;
     content[place] ^= 0xFF;
-    fs::write(path, content).expect("a file of the node");
+    fs::write(path, content).expect("the file is writable");
 }
 
 /// Truncates a file by its trailing zeros and `bytes` more bytes.
@@ -68,8 +68,8 @@ pub fn flip_middle(path: &Path) {
 /// # Panics
 /// If the file is too short.
 pub fn cut(path: &Path, bytes: u64) {
-    let file = OpenOptions::new().write(true).open(path).expect("a file of the node");
-    let content = fs::read(path).expect("a file of the node");
+    let file = OpenOptions::new().write(true).open(path).expect("the file is writable");
+    let content = fs::read(path).expect("the file is readable");
     let length = content.iter().rposition(|byte| *byte != 0).map_or(0, |last| last as u64 + 1);
-    file.set_len(length.checked_sub(bytes).expect("the file is longer")).expect("a file of the node");
+    file.set_len(length.checked_sub(bytes).expect("the file is long enough")).expect("the file is writable");
 }

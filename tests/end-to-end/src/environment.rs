@@ -8,7 +8,7 @@ fn required(name: &str) -> PathBuf {
         panic!("{name} is not set: these tests are run by `cargo xtask test`, which builds what they need")
     });
     let path = PathBuf::from(value);
-    assert!(path.exists(), "{name} names {}, which is not there: run `cargo xtask test`", path.display());
+    assert!(path.exists(), "{name} points to {}, which does not exist: run `cargo xtask test`", path.display());
     path
 }
 
@@ -81,6 +81,6 @@ fn optional(program: &str, variable: &str, version_flag: &str) -> Option<Command
 #[must_use]
 pub fn component(name: &str) -> PathBuf {
     let path = plugins().join(format!("{name}.wasm"));
-    assert!(path.exists(), "{} is not there: run `cargo xtask test`", path.display());
+    assert!(path.exists(), "{} does not exist: run `cargo xtask test`", path.display());
     path
 }

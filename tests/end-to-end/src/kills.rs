@@ -195,8 +195,9 @@ async fn check(cluster: &Cluster, client: &Client, told: &Told) {
     let value: u64 = cluster.answer("count", "get").await.parse().expect("a number");
     let added = told.added.load(Ordering::Relaxed);
     let unknown = told.added_unknown.load(Ordering::Relaxed);
-    assert!(value >= added, "{added} were acknowledged and {value} are there");
-    assert!(value <= added + unknown, "{value} are there, {added} acknowledged and {unknown} unknown");
+    assert!(value >= added, "{added} increments were acknowledged, but the counter is {value}");
+    assert!(value <= added + unknown, "the counter is {value}, but only {added} increments were acknowledged and {unknown} are \
+         unknown");
     let put: Vec<String> = told.put.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect();
     for keys in put.chunks(KEYS_ASKED) {
         let request = format!("multi-get {}", keys.join(" "));
@@ -204,6 +205,6 @@ async fn check(cluster: &Cluster, client: &Client, told: &Told) {
         let Outcome::Reply(answer) = queried.outcome else { panic!("{queried:?}") };
         let expected: Vec<String> = keys.iter().map(|key| format!("{key} {key}")).collect();
         let answer = String::from_utf8_lossy(&answer);
-        assert_eq!(answer.lines().collect::<Vec<_>>(), expected, "an acknowledged pair is not there");
+        assert_eq!(answer.lines().collect::<Vec<_>>(), expected, "an acknowledged pair is missing");
     }
 }

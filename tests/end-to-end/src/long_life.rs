@@ -103,7 +103,7 @@ impl LongLife {
         let mut pipeline = self.client.pipeline("test/long");
         let mut answers = Vec::new();
         for command in commands {
-            answers.push(pipeline.submit(command).await.expect("it goes on"));
+            answers.push(pipeline.submit(command).await.expect("the pipeline is open"));
         }
         pipeline.finish().await;
         let mut replies = Vec::new();
@@ -123,7 +123,7 @@ impl LongLife {
                 for round in (number..rounds).step_by(SESSIONS_AT_A_TIME) {
                     let abandoned = round.is_multiple_of(ABANDONED_ONE_IN);
                     let timeout = if abandoned { ABANDONED_FOR } else { DEADLINE };
-                    let session = client.open_session("test/long", timeout).await.expect("room for one");
+                    let session = client.open_session("test/long", timeout).await.expect("the session opens");
                     match session.submit("allocate used 1").await {
                         // On a busy machine, the session may expire before its first command.
                         Err(error) if abandoned && error.reason == "SESSION_EXPIRED" => {}
@@ -157,7 +157,7 @@ impl LongLife {
         bytes_in(&self.cluster.node(1).data(), &|name| {
             !WRITE_AHEAD.iter().any(|ending| name.ends_with(ending))
         })
-        .expect("the node's folder")
+        .expect("the data directory is readable")
     }
 
     /// Returns the node's process ID.
@@ -166,7 +166,7 @@ impl LongLife {
     /// If the node has exited.
     #[must_use]
     pub fn process(&self) -> u32 {
-        self.cluster.node(1).process().expect("the node runs")
+        self.cluster.node(1).process().expect("the node is running")
     }
 
     /// Returns the total size of the node's data directory.
@@ -175,7 +175,7 @@ impl LongLife {
     /// If the directory cannot be read.
     #[must_use]
     pub fn folder_bytes(&self) -> u64 {
-        bytes_in(&self.cluster.node(1).data(), &|_| true).expect("the node's folder")
+        bytes_in(&self.cluster.node(1).data(), &|_| true).expect("the data directory is readable")
     }
 }
 

@@ -33,7 +33,7 @@ impl Told {
 /// # Panics
 /// If there is no response.
 pub async fn ask(address: &str, first: &str, headers: &str, body: &[u8]) -> Told {
-    let stream = TcpStream::connect(address).await.expect("it listens");
+    let stream = TcpStream::connect(address).await.expect("the server is listening");
     ask_over(stream, address, first, headers, body).await
 }
 
@@ -44,7 +44,7 @@ pub async fn ask(address: &str, first: &str, headers: &str, body: &[u8]) -> Told
 pub async fn ask_from(from: IpAddr, address: &str, first: &str, headers: &str, body: &[u8]) -> Told {
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.bind((from, 0).into()).expect("an address of this machine");
-    let stream = socket.connect(address.parse().expect("an address")).await.expect("it listens");
+    let stream = socket.connect(address.parse().expect("an address")).await.expect("the server is listening");
     ask_over(stream, address, first, headers, body).await
 }
 
@@ -53,7 +53,7 @@ async fn ask_over(mut stream: TcpStream, address: &str, first: &str, headers: &s
         if headers.to_lowercase().contains("host:") { String::new() } else { format!("host: {address}\r\n") };
     let length = if body.is_empty() { String::new() } else { format!("content-length: {}\r\n", body.len()) };
     let head = format!("{first} HTTP/1.1\r\n{host}connection: close\r\n{length}{headers}\r\n");
-    stream.write_all(head.as_bytes()).await.expect("it reads");
+    stream.write_all(head.as_bytes()).await.expect("the server reads the request");
     // The server may close the connection early if it refuses the request because of its headers.
     let _ = stream.write_all(body).await;
     let mut answer = Vec::new();
@@ -79,7 +79,7 @@ pub async fn runs_at(addresses: &[String], group: &str) {
 
 fn told(answer: &[u8]) -> Told {
     let answer = String::from_utf8_lossy(answer);
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_else(|| panic!("no answer: {answer:?}"));
+    let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_else(|| panic!("no HTTP response: {answer:?}"));
     let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("a status");
     Told { status, head: head.to_lowercase(), body: body.to_owned() }
 }

@@ -48,8 +48,8 @@ impl Walk {
         if skipped(language) {
             return None;
         }
-        let repository = repository().canonicalize().expect("it is here");
-        let page = fs::read_to_string(repository.join("docs/plugins/first.md")).expect("the page is there");
+        let repository = repository().canonicalize().expect("the repository exists");
+        let page = fs::read_to_string(repository.join("docs/plugins/first.md")).expect("the page exists");
         let text: String = iter::once(heading)
             .chain(SECTIONS_FOR_ALL)
             .map(|heading| section(&page, heading))
@@ -58,9 +58,9 @@ impl Walk {
             .replace("me/drinks", &format!("me/drinks-{language}"));
         let folder = cluster.folder().join(language);
         let home = folder.join("home");
-        fs::create_dir_all(&home).expect("room");
+        fs::create_dir_all(&home).expect("the directory is writable");
         // The pages assume that the repository is cloned to `~/quorate`.
-        std::os::unix::fs::symlink(&repository, home.join("quorate")).expect("room");
+        std::os::unix::fs::symlink(&repository, home.join("quorate")).expect("the directory is writable");
         let (servers, variables) = (cluster.addresses().join(","), Vec::new());
         Some(Self { acts: acts(&text), folder, home, servers, variables })
     }
@@ -77,7 +77,7 @@ impl Walk {
         let acts = lines.into_iter().map(Act::Run).collect();
         let folder = cluster.folder().to_owned();
         // Without this setting, curl exits successfully on an HTTP error.
-        fs::write(folder.join(".curlrc"), "fail-with-body\nsilent\nshow-error\n").expect("room");
+        fs::write(folder.join(".curlrc"), "fail-with-body\nsilent\nshow-error\n").expect("the directory is writable");
         let (home, servers) = (folder.clone(), cluster.addresses().join(","));
         Self { acts, home, folder, servers, variables: Vec::new() }
     }
@@ -93,7 +93,7 @@ impl Walk {
         for act in std::mem::take(&mut self.acts) {
             match act {
                 Act::Write { file, text } => {
-                    fs::write(self.folder.join(file), text).expect("room");
+                    fs::write(self.folder.join(file), text).expect("the directory is writable");
                 }
                 Act::Run(line) => outputs.extend(self.run(&line)),
             }
@@ -144,9 +144,9 @@ impl Walk {
 
     fn shell(&self, command: &str) -> Output {
         let binary = binary();
-        let own_home = PathBuf::from(env::var_os("HOME").expect("somebody runs this"));
+        let own_home = PathBuf::from(env::var_os("HOME").expect("HOME is set"));
         let path = env::var("PATH").unwrap_or_default();
-        let path = format!("{}:{path}", binary.parent().expect("it is in a folder").display());
+        let path = format!("{}:{path}", binary.parent().expect("the binary has a parent directory").display());
         let mut shell = Command::new("sh");
         shell.args(["-c", command]).current_dir(&self.folder).stdin(Stdio::null());
         // A reader's shell does not have the variables that cargo sets for this test.
@@ -172,7 +172,7 @@ impl Walk {
             .env("QUORATE_SERVER", &self.servers)
             .envs(self.variables.iter().map(|(name, value)| (name, value)))
             .output()
-            .expect("there is a shell");
+            .expect("a shell is available");
         Output {
             code: output.status.code().unwrap_or(-1),
             stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
@@ -202,7 +202,7 @@ fn repository() -> PathBuf {
 /// If the page is missing.
 #[must_use]
 pub fn commands_of(page: &str, but: &[&str]) -> Vec<String> {
-    let text = fs::read_to_string(repository().join(page)).expect("the page is there");
+    let text = fs::read_to_string(repository().join(page)).expect("the page exists");
     let acts = acts(&text).into_iter().filter_map(|act| match act {
         Act::Run(line) => Some(line),
         Act::Write { .. } => None,
@@ -232,7 +232,7 @@ pub fn pages() -> Vec<String> {
             {
                 folders.push(path);
             } else if name.ends_with(".md") {
-                pages.push(path.strip_prefix(&root).expect("it is in there").display().to_string());
+                pages.push(path.strip_prefix(&root).expect("the page is in the repository").display().to_string());
             }
         }
     }

@@ -106,7 +106,7 @@ coverage! {
     /// Node removals, counted once at each node that learned of the removal.
     nodes_removed = "nodes removed";
     /// Times that a node had no capacity for more plugin instances.
-    filled = "nodes without room";
+    filled = "nodes at instance capacity";
     /// Graceful shutdowns of nodes.
     stops = "planned stops";
     /// Nodes that learned that their own clock is wrong.
@@ -124,15 +124,15 @@ coverage! {
     /// Sessions that expired while their clients were using them.
     sessions_expired = "sessions expired";
     /// Session commands whose clients received an answer.
-    commands_once = "commands of sessions done";
+    commands_once = "session commands done";
     /// Session commands that were retried.
-    commands_repeated = "commands of sessions repeated";
+    commands_repeated = "session commands retried";
     /// Requests that were refused or lost.
     refused = "requests refused";
     /// Linearizable reads that were answered.
     reads_done = "reads done";
     /// Reads that were retried.
-    reads_again = "reads asked again";
+    reads_again = "reads retried";
     /// Bounded-staleness reads that were served without confirmation, because the local state was known to be
     /// recent enough.
     reads_unconfirmed = "reads within their staleness";
@@ -223,25 +223,25 @@ coverage! {
     /// Snapshots that were installed in place of a replica's state.
     snapshots_installed = "snapshots installed";
     /// Log compactions.
-    logs_cut = "logs cut";
+    logs_cut = "logs compacted";
     /// Disk reads of log entries that were no longer in memory.
     fetches = "fetches";
     /// Membership configurations that were applied.
     configurations = "configurations";
     /// Hibernating replicas, counted at every tick of their Raft workers.
-    asleep = "ticks asleep";
+    asleep = "ticks hibernating";
     /// Leadership transfers that were requested.
-    transfers = "transfers asked for";
+    transfers = "transfers requested";
     /// Leadership transfers that completed.
     transferred = "transfers done";
     /// Membership changes that were requested.
-    member_changes = "member changes asked for";
+    member_changes = "member changes requested";
     /// Proposed membership steps toward the members that the catalog specifies.
     member_steps = "steps of member changes";
     /// Membership changes that completed.
     changes_completed = "member changes completed";
     /// Requested changes of the catalog's own voters.
-    own_changes = "catalog voter changes asked for";
+    own_changes = "catalog voter changes requested";
     /// Times that a group permanently lost a majority of its voters.
     majorities_lost = "majorities lost";
     /// Recoveries that an operator requested after a quorum loss.
@@ -284,7 +284,7 @@ coverage! {
     /// Groups that were created.
     groups_created = "groups created";
     /// Requests to change a group's plugin version.
-    versions_wanted = "versions asked for";
+    versions_wanted = "versions requested";
     /// Reconfigurations that were applied, on any replica.
     reconfigurations = "reconfigurations";
     /// Reconfigurations that failed, so that the group kept its settings.
@@ -352,7 +352,7 @@ coverage! {
     /// Witness replicas that were opened.
     witnesses_opened = "witnesses opened";
     /// Changes of leader priorities that were requested.
-    priorities = "priorities asked for";
+    priorities = "priority changes requested";
     /// Replicas that were opened.
     replicas_opened = "replicas opened";
     /// Replicas that were removed.

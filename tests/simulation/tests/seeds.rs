@@ -32,7 +32,7 @@ fn the_same_seed_runs_the_same_way() {
     for seed in 1..=2 {
         let hash = |seed| run(&Settings::new(seed, STEPS)).trace_hash;
         let first = hash(seed);
-        assert_eq!(first, hash(seed), "seed {seed} decides not all that happens");
+        assert_eq!(first, hash(seed), "the run of seed {seed} is not deterministic");
         assert_ne!(first, hash(seed + 100));
     }
 }
@@ -47,8 +47,8 @@ fn a_trace_in_words_changes_nothing() {
 
 #[test]
 fn a_failing_run_shrinks_to_a_smaller_one_that_fails_the_same_way() {
-    let (_, settings, outcome) = catch(Bug::OwnClock, 1, SEEDS_PER_BUG, STEPS).by.expect("it is caught");
-    let violation = outcome.violation.expect("it is caught by something");
+    let (_, settings, outcome) = catch(Bug::OwnClock, 1, SEEDS_PER_BUG, STEPS).by.expect("the bug is caught");
+    let violation = outcome.violation.expect("the failing run has a violation");
     let (smaller, smaller_violation) = shrink(&settings, &violation);
     assert_eq!(smaller_violation.invariant, violation.invariant);
     assert!(smaller.steps <= settings.steps && smaller.without.len() > 3, "{}", smaller.command());

@@ -146,7 +146,7 @@ impl PoweredCluster {
             let session = client.open_session(&format!("test/{group}"), SESSION_TIMEOUT).await;
             let (acknowledged, refused) = (AtomicU64::new(0), OnceLock::new());
             let writer = Arc::new(Writer { group, number, acknowledged, refused });
-            writing.spawn(writer.clone().write(session.expect("room for one")));
+            writing.spawn(writer.clone().write(session.expect("the session opens")));
             writers.push(writer);
         }
         let started = Self { cluster, disk, writers, writing, cuts: 0 };
@@ -188,7 +188,7 @@ impl PoweredCluster {
         self.disk.cut_power();
         let nodes = self.cluster.nodes().len() as u64;
         (1..=nodes).for_each(|node| self.cluster.node_mut(node).kill());
-        let lost = self.disk.restore_power(loss).expect("it was mounted before");
+        let lost = self.disk.restore_power(loss).expect("the disk can be remounted");
         self.cuts += 1;
         for id in 1..=nodes {
             let node = self.cluster.node_mut(id);

@@ -24,7 +24,7 @@ struct Told {
 /// Increments a counter until `stop` is set, optionally in a session, and counts the outcomes.
 async fn increment(client: Client, group: String, in_session: bool, told: Arc<Told>, stop: Arc<AtomicBool>) {
     let session = match in_session {
-        true => Some(client.open_session(&group, Duration::from_secs(300)).await.expect("room for one")),
+        true => Some(client.open_session(&group, Duration::from_secs(300)).await.expect("the session opens")),
         false => None,
     };
     while !stop.load(Ordering::Relaxed) {
@@ -119,7 +119,7 @@ async fn callers_of_many_groups_share_a_client_while_leaders_change_and_die() {
         let value: u64 = cluster.answer(&name, "get").await.parse().expect("a number");
         let (applied, unknown) = (told.applied.load(Ordering::Relaxed), told.unknown.load(Ordering::Relaxed));
         assert!(value >= applied && value <= applied + unknown, "{name}: {value}, {applied}, {unknown}");
-        assert!(group != 0 || unknown == 0, "sessions leave nothing unknown");
+        assert!(group != 0 || unknown == 0, "no command in a session has an unknown outcome");
     }
 }
 
@@ -145,6 +145,6 @@ async fn a_group_that_cannot_answer_holds_up_no_other() {
     };
     let (stuck, ()) = tokio::join!(stuck, well);
     for answer in stuck {
-        answer.expect_err("no majority is there");
+        answer.expect_err("the group has no quorum");
     }
 }

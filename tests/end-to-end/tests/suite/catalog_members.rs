@@ -31,7 +31,7 @@ async fn a_node_takes_the_place_of_one_that_lost_its_disk() {
     cluster.create_on("group", "counter", &[1, 2, 3]).await;
     assert_eq!(cluster.reply("group", "add 1").await, "1");
     cluster.node_mut(1).kill();
-    fs::remove_dir_all(cluster.node(1).data()).expect("its folder is gone for good");
+    fs::remove_dir_all(cluster.node(1).data()).expect("the data directory is removed");
 
     cluster.node_mut(4).start();
     cluster.ready().await;
@@ -101,7 +101,7 @@ async fn a_change_that_the_catalog_would_not_survive_is_refused() {
 
 /// Waits until the other nodes report nodes 3 and 4 as unreachable.
 async fn wait_until_gone(cluster: &Cluster) {
-    wait::until("nodes 3 and 4 are gone", || async {
+    wait::until("nodes 3 and 4 are unreachable", || async {
         let nodes = cluster.quorate(&["node", "list", "--output", "json"]).json();
         let gone = nodes["nodes"].as_array().expect("nodes").iter().filter(|node| node["reachable"] == false);
         if gone.count() == 2 { Ok(()) } else { Err(nodes.to_string()) }

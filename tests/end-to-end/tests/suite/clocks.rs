@@ -37,7 +37,7 @@ async fn a_node_whose_clock_is_wrong_changes_no_time_leads_nothing_and_is_shown(
     let wrong = cluster.leader("locks").await;
     restart(&mut cluster, wrong, &clock, HOUR_SECONDS).await;
     // Make the node with the wrong clock lead, so that it timestamps a command.
-    let after = wait::until("it leads for a moment", async || {
+    let after = wait::until("the node leads briefly", async || {
         cluster.hand_to("locks", wrong).await;
         let submitted = cluster.submit_to(wrong, "locks", "acquire backup ben 1000 1000").await;
         submitted.map_err(|status| status.to_string())
@@ -45,9 +45,9 @@ async fn a_node_whose_clock_is_wrong_changes_no_time_leads_nothing_and_is_shown(
     .await;
     let after_ms = after.position.expect("a position").time_ms;
     assert!((before_ms..before_ms + ELAPSED_MS_MAX).contains(&after_ms), "{before_ms}, then {after_ms}");
-    assert!(cluster.answer("locks", "list").await.starts_with("backup ada "), "the lock is held still");
+    assert!(cluster.answer("locks", "list").await.starts_with("backup ada "), "the lock is still held");
 
-    wait::until("the node with the wrong clock is shown, and leads no more", async || {
+    wait::until("the node with the wrong clock is reported and no longer leads", async || {
         let alarmed = alarmed(&cluster);
         let is_shown =
             matches!(&alarmed[..], [(node, what)] if *node == wrong && what.contains(" ahead of "));
@@ -65,7 +65,7 @@ async fn a_node_whose_clock_is_wrong_changes_no_time_leads_nothing_and_is_shown(
         (&["group", "list"], format!("node {wrong}")),
     ];
     for (arguments, shown) in views {
-        wait::until(&format!("{arguments:?} shows it"), async || {
+        wait::until(&format!("{arguments:?} shows the alarm"), async || {
             let output = cluster.quorate(arguments);
             if output.stdout.contains(&shown) { Ok(()) } else { Err(format!("{output:?}")) }
         })
@@ -79,7 +79,7 @@ async fn a_node_whose_clock_is_wrong_changes_no_time_leads_nothing_and_is_shown(
         assert_eq!(cluster.reply(group, "add 1").await, "1");
     }
     let planned = cluster.quorate(&["group", "rebalance", "--dry-run", "--output", "json"]).json();
-    let hand_overs = planned["hand_overs"].as_array().expect("hand-overs");
+    let hand_overs = planned["hand_overs"].as_array().expect("a list of transfers");
     assert!(hand_overs.iter().all(|one| one["to_node"] != wrong), "{planned}");
 
     restart(&mut cluster, wrong, &clock, 0).await;

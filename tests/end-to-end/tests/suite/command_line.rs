@@ -28,7 +28,7 @@ async fn a_session_from_upload_to_delete() {
     let found = cluster.quorate(&["query", "test/pairs", "get greeting"]);
     assert_eq!((found.code, found.stdout.trim()), (0, "good morning"), "{found:?}");
     let rejected = cluster.quorate(&["submit", "test/pairs", "create greeting again"]);
-    assert_eq!(rejected.code, 3, "a rejection has an exit code of its own: {rejected:?}");
+    assert_eq!(rejected.code, 3, "a rejection has its own exit code: {rejected:?}");
     let raw = cluster.quorate(&["query", "test/pairs", "get greeting", "--raw"]);
     assert_eq!((raw.code, raw.stdout.as_str()), (0, "good morning"), "no newline");
     let rejected = cluster.quorate(&["submit", "test/pairs", "create greeting again", "--raw"]);
@@ -62,11 +62,11 @@ async fn lines_are_submitted_in_order_and_counted() {
     assert_eq!(piped.code, 3, "one line is rejected: {piped:?}");
     let said = format!("{}{}", piped.stdout, piped.stderr);
     assert!(said.contains("1000") || said.contains("1,000"), "{said}");
-    assert!(!said.contains('\r'), "no progress bar where no person watches: {said:?}");
+    assert!(!said.contains('\r'), "no progress bar is printed without a terminal: {said:?}");
     assert_eq!(cluster.answer("pairs", "get last").await, (LINES - 1).to_string());
 
     let file = cluster.folder().join("lines");
-    fs::write(&file, "put a 1\nput b 2\n").expect("a file of the test's own");
+    fs::write(&file, "put a 1\nput b 2\n").expect("the file is written");
     let arguments = ["submit", "test/pairs", "--lines", file.to_str().expect("UTF-8"), "--output", "json"];
     let counted = cluster.quorate(&arguments).json();
     assert_eq!(counted["replies"], 2, "{counted}");
@@ -77,7 +77,7 @@ fn a_component_is_checked_without_a_cluster() {
     let check = ["plugin", "check", &path("counter"), "--commands", "-"];
     let good = quorate_end_to_end::quorate("", &check, "add 1\ntrap\n");
     assert_eq!(good.code, 0, "{good:?}");
-    assert!(good.stdout.contains("the command `trap` always ends so"), "the plugin's own words: {good:?}");
+    assert!(good.stdout.contains("the command `trap` always ends so"), "the plugin's own message is shown: {good:?}");
     let bad = quorate_end_to_end::quorate("", &["plugin", "check", env!("CARGO_MANIFEST_DIR")], "");
     assert_eq!(bad.code, 1, "{bad:?}");
     assert!(bad.stderr.contains("FILE_FAILED"), "{bad:?}");
@@ -85,16 +85,16 @@ fn a_component_is_checked_without_a_cluster() {
 
 #[test]
 fn what_a_plugin_logs_is_shown_where_it_is_tried_though_all_goes_well() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let script =
         "[[case]]\nname = \"talks\"\nsteps = [{ apply = \"set a\" }, { apply = \"log 2\", reply = \"2\" }]\n";
     let file = folder.path().join("tests.toml").to_str().expect("UTF-8").to_owned();
-    fs::write(&file, script).expect("room");
+    fs::write(&file, script).expect("the file is written");
     let (faulty, lines) = (path("faulty"), "    info line 0\n    info line 1\n");
     let run = |arguments: &[&str], input| {
         let output = quorate_end_to_end::quorate("", arguments, input);
         assert_eq!(output.code, 0, "{output:?}");
-        assert!(!output.stdout.contains("    info line"), "scripts read it: {output:?}");
+        assert!(!output.stdout.contains("    info line"), "logs stay out of standard output, which scripts parse: {output:?}");
         output
     };
     let tested = run(&["plugin", "test", &faulty, &file], "");
@@ -108,7 +108,7 @@ fn what_a_plugin_logs_is_shown_where_it_is_tried_though_all_goes_well() {
 
     let checked = run(&["plugin", "check", &faulty, "--commands", "-"], "log 2\n");
     assert!(checked.stderr.contains(&format!("the plugin logged:\n{lines}")), "{checked:?}");
-    assert_eq!(checked.stderr.matches("info line 0").count(), 1, "of one replica: {checked:?}");
+    assert_eq!(checked.stderr.matches("info line 0").count(), 1, "only one replica's log is shown: {checked:?}");
 }
 
 #[tokio::test]
@@ -125,7 +125,7 @@ async fn a_watch_ends_with_who_reads_it() {
         .expect("the binary can be started");
     let mut said = String::new();
     let mut stderr = BufReader::new(watch.stderr.take().expect("it is piped"));
-    stderr.read_line(&mut said).expect("it says that it watches");
+    stderr.read_line(&mut said).expect("the watch prints that it has started");
     // Close the pipe, as `head` does once it has read enough. No further event is written that would reveal
     // the closed pipe.
     drop(watch.stdout.take());
@@ -146,7 +146,7 @@ async fn a_watch_ends_when_its_time_is_over() {
 
 #[test]
 fn a_plugin_that_is_tried_again_is_not_compiled_again() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let check = |cache: &Path| {
         let mut quorate = Command::new(binary());
         quorate.args(["plugin", "check", &path("kv")]).env("XDG_CACHE_HOME", cache);
@@ -154,7 +154,7 @@ fn a_plugin_that_is_tried_again_is_not_compiled_again() {
         assert!(output.status.success(), "{output:?}");
     };
     let compiled = || -> Vec<_> {
-        let files = fs::read_dir(folder.path().join("quorate/compiled")).expect("it is there");
+        let files = fs::read_dir(folder.path().join("quorate/compiled")).expect("the cache directory exists");
         let files = files.map(|file| file.expect("readable"));
         files.map(|file| (file.file_name(), file.metadata().and_then(|data| data.modified()).ok())).collect()
     };
@@ -164,6 +164,6 @@ fn a_plugin_that_is_tried_again_is_not_compiled_again() {
     check(folder.path());
     assert_eq!(compiled(), once);
     let no_folder = folder.path().join("file");
-    fs::write(&no_folder, "").expect("room");
+    fs::write(&no_folder, "").expect("the file is written");
     check(&no_folder);
 }

@@ -85,7 +85,7 @@ async fn a_reload_changes_the_limits_of_running_replicas_and_listeners() {
     assert_eq!(second.header("quorate-reason"), Some(reason::OVERLOADED.to_lowercase().as_str()));
 
     // With the old values, fewer than 1,000 entries would cause no snapshot and no log compaction.
-    wait::until("six snapshots are kept, and the log is cut", async || {
+    wait::until("six snapshots are retained, and the log is compacted", async || {
         cluster.submit("count", "add 1").await;
         let replica = cluster.replica(1, "count").await?;
         let kept =
@@ -172,7 +172,7 @@ async fn the_local_socket_reloads_a_secured_node_and_is_audited() {
 #[tokio::test]
 async fn consensus_threads_may_differ_between_nodes_and_restarts() {
     let shards = async |cluster: &Cluster, node, expected: usize| {
-        wait::until("each shard reports its busy time", async || {
+        wait::until("each Raft worker reports its busy time", async || {
             let page = ask(cluster.node(node).address(), "GET /metrics", "", b"").await.body;
             let series = page.lines().filter(|line| line.starts_with("quorate_shard_busy_seconds_total{"));
             let seconds = series.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok());

@@ -15,13 +15,13 @@ async fn a_copy_of_a_data_folder_is_refused_while_the_node_goes_on_and_all_other
     cluster.ready().await;
 
     copy.start();
-    wait::until("the copy takes no part, and says why", || async {
+    wait::until("the copy is unavailable, and reports why", || async {
         let listed = quorate(copy.address(), &["node", "list"], "");
         if listed.stdout.contains("FOLDER_RUNS_TWICE") { Ok(()) } else { Err(format!("{listed:?}")) }
     })
     .await;
     for node in [1, 2] {
-        wait::until("the others show that there is one", || async {
+        wait::until("the other nodes report the copy", || async {
             let listed = quorate(cluster.node(node).address(), &["node", "list"], "");
             let is_shown =
                 listed.stdout.contains("node 3: a second process runs on a copy of its data directory");
@@ -35,7 +35,7 @@ async fn a_copy_of_a_data_folder_is_refused_while_the_node_goes_on_and_all_other
     // The first node to refuse the copy has notified both the copy and the other node, so only one log need
     // contain its address.
     let is_logged = [1, 2].iter().any(|node| cluster.node(*node).log().contains(copy.address()));
-    assert!(is_logged, "a log says where the copy is");
+    assert!(is_logged, "a log contains the copy's address");
 
     // The original node is now needed for a quorum, and is accepted even by a restarted node that has not yet
     // seen either process.

@@ -83,7 +83,7 @@ fn raft(cluster: &Cluster) -> PathBuf {
 
 /// Returns the path of the only segment of the victim's log.
 fn segment(cluster: &Cluster) -> PathBuf {
-    let [segment] = &damage::files(&raft(cluster), ".segment")[..] else { panic!("little was written") };
+    let [segment] = &damage::files(&raft(cluster), ".segment")[..] else { panic!("the log has exactly one segment") };
     segment.clone()
 }
 
@@ -229,13 +229,13 @@ async fn zeros_amid_the_writes_of_a_segment_stop_the_node() {
     let mut cluster = with_pairs().await;
     cluster.node_mut(VICTIM).kill();
     let file = segment(&cluster);
-    let whole = fs::read(&file).expect("a file of the node");
+    let whole = fs::read(&file).expect("the file is readable");
     let mut damaged = whole.clone();
     damaged[..512].fill(0);
-    fs::write(&file, damaged).expect("a file of the node");
+    fs::write(&file, damaged).expect("the file is writable");
     refused(&mut cluster, &file);
     the_others_go_on(&cluster).await;
-    fs::write(&file, whole).expect("a file of the node");
+    fs::write(&file, whole).expect("the file is writable");
     mended(&mut cluster).await;
 }
 
@@ -273,11 +273,11 @@ async fn a_segment_whose_last_write_is_torn_is_healed_by_the_others() {
 async fn a_missing_segment_or_table_file_of_the_log_stops_the_node() {
     let mut cluster = with_tables().await;
     for file in [segment(&cluster), damage::files(&raft(&cluster), ".sst").remove(0)] {
-        let whole = fs::read(&file).expect("a file of the node");
-        fs::remove_file(&file).expect("a file of the node");
+        let whole = fs::read(&file).expect("the file is readable");
+        fs::remove_file(&file).expect("the file is removed");
         refused(&mut cluster, &file);
         the_others_go_on(&cluster).await;
-        fs::write(&file, whole).expect("a file of the node");
+        fs::write(&file, whole).expect("the file is writable");
     }
     mended(&mut cluster).await;
 }
@@ -289,15 +289,15 @@ async fn a_flipped_byte_of_a_value_in_a_state_is_never_served_and_healed_by_a_re
     damage::flip(&damage::file_with(&state(&cluster), ".sst", needle.as_bytes()), needle.as_bytes());
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
-    wait::until("the damage is met", || async {
+    wait::until("a read hits the damaged value", || async {
         let damaged = format!("get key-{}", PAIRS / 2);
         match cluster.query_at(VICTIM, "pairs", &damaged, Consistency::Local).await {
             Err(status) if status.message().contains("to rebuild it from snapshots and logs") => Ok(()),
             Err(status) => Err(format!("it is not read yet: {status:?}")),
             Ok(answered) => {
                 let reply = quorate_end_to_end::ask::reply(answered.outcome.as_ref());
-                assert_eq!(reply, value(PAIRS / 2), "what is damaged was served");
-                Err("it came from somewhere else".to_owned())
+                assert_eq!(reply, value(PAIRS / 2), "the damaged value was served");
+                Err("the value was not read from the damaged file".to_owned())
             }
         }
     })
@@ -317,7 +317,7 @@ async fn states_with_a_missing_table_file_are_made_anew() {
     let mut cluster = with_tables().await;
     let needle = marker(PAIRS / 2);
     fs::remove_file(damage::file_with(&state(&cluster), ".sst", needle.as_bytes()))
-        .expect("a file of the node");
+        .expect("the file is removed");
     the_others_go_on(&cluster).await;
     mended(&mut cluster).await;
     cluster.has_logged(VICTIM, "rebuilding it from snapshots and logs").await;
@@ -328,10 +328,10 @@ async fn a_missing_identity_stops_the_node() {
     let mut cluster = with_pairs().await;
     assert!(cluster.node_mut(VICTIM).terminate().success());
     let file = cluster.node(VICTIM).data().join("identity");
-    let whole = fs::read(&file).expect("a file of the node");
-    fs::remove_file(&file).expect("a file of the node");
+    let whole = fs::read(&file).expect("the file is readable");
+    fs::remove_file(&file).expect("the file is removed");
     refused(&mut cluster, &file);
     the_others_go_on(&cluster).await;
-    fs::write(&file, whole).expect("a file of the node");
+    fs::write(&file, whole).expect("the file is writable");
     mended(&mut cluster).await;
 }

@@ -16,7 +16,7 @@ async fn with_snapshots() -> Cluster {
     for _ in 0..COMMANDS {
         cluster.reply("count", "add 1").await;
     }
-    wait::until("every log is cut", || async {
+    wait::until("every log is compacted", || async {
         for node in [1, 2, 3] {
             let replica = cluster.replica(node, "count").await?;
             if replica.log_first <= 1 || replica.snapshot_index == 0 {
@@ -46,7 +46,7 @@ async fn comes_back(cluster: &mut Cluster) {
     cluster.ready().await;
     cluster.reply("count", "add 1").await;
     let right = (COMMANDS + 1).to_string();
-    wait::until("the replica serves what is right", || async {
+    wait::until("the replica serves the correct value", || async {
         let answered = cluster.query_at(VICTIM, "count", "get", Consistency::Linearizable).await;
         let answered = answered.map_err(|status| format!("{status:?}"))?;
         assert_eq!(quorate_end_to_end::ask::reply(answered.outcome.as_ref()), right);
@@ -76,7 +76,7 @@ async fn a_replica_whose_snapshots_have_a_flipped_byte_of_a_manifest_comes_back(
 async fn a_replica_whose_snapshots_are_gone_comes_back() {
     let mut cluster = with_snapshots().await;
     for file in snapshots(&cluster, "manifest") {
-        fs::remove_dir_all(file.parent().expect("its folder")).expect("a folder of the node");
+        fs::remove_dir_all(file.parent().expect("the snapshot's directory")).expect("the directory is removed");
     }
     comes_back(&mut cluster).await;
 }

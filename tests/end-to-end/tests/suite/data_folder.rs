@@ -39,9 +39,9 @@ async fn a_node_without_its_folder_is_shown_as_taking_no_part() {
     let mut cluster = Cluster::start().await;
     let node = cluster.node_mut(3);
     assert!(node.terminate().success());
-    fs::remove_dir_all(node.data()).expect("its data are gone");
+    fs::remove_dir_all(node.data()).expect("the data directory is removed");
     node.start();
-    let told = wait::until("it is shown", async || {
+    let told = wait::until("the node's status shows the lost directory", async || {
         let status = cluster.quorate(&["node", "status", "3"]);
         if status.stdout.contains("FOLDER_LOST") { Ok(status) } else { Err(format!("{status:?}")) }
     })
@@ -49,7 +49,7 @@ async fn a_node_without_its_folder_is_shown_as_taking_no_part() {
     assert!(told.code == 1 && told.stdout.contains("cure:"), "{told:?}");
     assert!(!told.stdout.contains("running") && !told.stdout.contains("not in the catalog"), "{told:?}");
     // The other nodes notice when they next try to reach the node.
-    wait::until("it is listed so", async || {
+    wait::until("the node is listed as unavailable", async || {
         let list = cluster.quorate(&["node", "list"]);
         let said = list.stdout.contains("node 3 is unavailable (FOLDER_LOST)");
         if said { Ok(()) } else { Err(format!("{list:?}")) }
@@ -65,17 +65,17 @@ async fn an_address_or_a_folder_in_use_is_refused() {
     let elsewhere = configuration.replace(&format!("{:?}", cluster.node(1).data()), &format!("{other:?}"));
     assert_ne!(configuration, elsewhere);
     let file = cluster.folder().join("other.toml");
-    fs::write(&file, elsewhere).expect("a file of the test's own");
+    fs::write(&file, elsewhere).expect("the file is written");
     let serve = ["serve", "--config", file.to_str().expect("UTF-8")];
     let refused = cluster.quorate(&serve);
     assert_eq!(refused.code, 1, "{refused:?}");
     assert!(refused.stderr.contains("ADDRESS_IN_USE"), "{refused:?}");
 
-    fs::write(&file, format!("listen = \"127.0.0.1:0\"\n{configuration}")).expect("a file of the test's own");
+    fs::write(&file, format!("listen = \"127.0.0.1:0\"\n{configuration}")).expect("the file is written");
     let refused = cluster.quorate(&serve);
     assert_eq!(refused.code, 1, "{refused:?}");
     assert!(refused.stderr.contains("FOLDER_IN_USE"), "{refused:?}");
-    assert!(cluster.node_mut(1).terminate().success(), "the node went on");
+    assert!(cluster.node_mut(1).terminate().success(), "the original node kept running");
 }
 
 #[tokio::test]
@@ -109,7 +109,7 @@ async fn a_folder_of_another_format_version_is_refused() {
     let node = cluster.node_mut(1);
     assert!(node.terminate().success());
     let identity = node.data().join("identity");
-    let before = fs::read_to_string(&identity).expect("a file that says whose the folder is");
+    let before = fs::read_to_string(&identity).expect("the identity file is readable");
     let format = before.lines().find(|line| line.starts_with("format = ")).expect("a format line");
     let after = before.replace(format, "format = 99");
     assert_ne!(before, after, "nothing was replaced");

@@ -66,8 +66,8 @@ async fn is_gone_from(cluster: &Cluster, node: u64, group: u64) {
 /// for it.
 async fn nobody_knows(cluster: &Cluster, group: &str) {
     for node in cluster.nodes().iter().filter(|node| node.is_running()) {
-        wait::until(&format!("node {} knows no {group}", node.id()), async || {
-            let refused = cluster.submit_to(node.id(), group, "add 1").await.expect_err("it is deleted");
+        wait::until(&format!("node {} no longer knows {group}", node.id()), async || {
+            let refused = cluster.submit_to(node.id(), group, "add 1").await.expect_err("the group is deleted");
             if reason_of(&refused) == reason::GROUP_NOT_FOUND { Ok(()) } else { Err(refused.to_string()) }
         })
         .await;
@@ -112,7 +112,7 @@ async fn all_nodes_die_right_after_a_deletion_and_it_stays() {
         is_gone_from(&cluster, node, id).await;
     }
     nobody_knows(&cluster, "count").await;
-    assert_eq!(cluster.answer("pairs", "get before").await, "deletion", "the other group is whole");
+    assert_eq!(cluster.answer("pairs", "get before").await, "deletion", "the other group is intact");
 }
 
 #[tokio::test]

@@ -22,16 +22,16 @@ struct Demo {
 
 impl Demo {
     fn new() -> Self {
-        let folder = TempDir::with_prefix("quorate-end-to-end-").expect("a temporary folder");
+        let folder = TempDir::with_prefix("quorate-end-to-end-").expect("a temporary directory");
         for made in ["here", "temporary"] {
-            fs::create_dir(folder.path().join(made)).expect("a folder of the test's own");
+            fs::create_dir(folder.path().join(made)).expect("the directory is created");
         }
         Self { folder }
     }
 
     /// Writes a file into the demo's working directory.
     fn write(&self, name: &str, content: &str) {
-        fs::write(self.folder.path().join("here").join(name), content).expect("a file of the test's own");
+        fs::write(self.folder.path().join("here").join(name), content).expect("the file is written");
     }
 
     fn start(&self, arguments: &[&str]) -> Child {
@@ -60,7 +60,7 @@ impl Demo {
 
     /// Returns the names of the files that the demo left in its temporary directory.
     fn left(&self) -> Vec<String> {
-        let left = fs::read_dir(self.folder.path().join("temporary")).expect("a folder of the test's own");
+        let left = fs::read_dir(self.folder.path().join("temporary")).expect("the directory is readable");
         left.map(|entry| entry.expect("an entry").file_name().to_string_lossy().into_owned()).collect()
     }
 
@@ -74,7 +74,7 @@ impl Demo {
 }
 
 fn ended(child: Child) -> (i32, String, String) {
-    let Output { status, stdout, stderr } = child.wait_with_output().expect("it ends");
+    let Output { status, stdout, stderr } = child.wait_with_output().expect("the demo exits");
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
     (status.code().unwrap_or(-1), text(stdout), text(stderr))
 }
@@ -134,24 +134,24 @@ fn a_failure_names_the_folder_that_it_keeps_and_leaves_no_process() {
     let left = demo.left();
     assert!(left.len() == 1 && stderr.contains(&left[0]), "{left:?}: {stderr}");
     let log = demo.folder.path().join("temporary").join(&left[0]).join("node-1/start-1.log");
-    assert!(fs::read_to_string(log).is_ok_and(|log| !log.is_empty()), "its log is kept");
+    assert!(fs::read_to_string(log).is_ok_and(|log| !log.is_empty()), "the node's log is kept");
     assert_eq!(demo.nodes(), Vec::<String>::new());
 }
 
 /// Runs a shell command and returns its standard output.
 fn shell(line: &str) -> String {
-    let output = Command::new("sh").args(["-c", line]).output().expect("there is a shell");
+    let output = Command::new("sh").args(["-c", line]).output().expect("a shell is available");
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
 #[tokio::test]
 async fn what_it_invites_to_try_works_while_it_runs() {
     if shell("curl --version").is_empty() {
-        return say_skipped("what the demo invites to try", "there is no curl here");
+        return say_skipped("the commands that the demo suggests", "curl is not installed");
     }
     let demo = Demo::new();
     let mut child = demo.start(&["--increments", "1000000"]);
-    let said = BufReader::new(child.stderr.take().expect("it is a pipe")).lines();
+    let said = BufReader::new(child.stderr.take().expect("standard error is piped")).lines();
     let invited =
         said.map_while(Result::ok).filter_map(|line| Some(line.split_once(": curl ")?.1.to_owned()));
     let lines: Vec<String> = invited.take(2).map(|line| format!("curl {line}")).collect();
@@ -164,7 +164,7 @@ async fn what_it_invites_to_try_works_while_it_runs() {
     };
     let mut before = (0, 0);
     for _ in 0..2 {
-        before = wait::until("both have grown", async || {
+        before = wait::until("the counter and the metric have grown", async || {
             let now = (total()?, counted()?);
             if now.0 > before.0 && now.1 > before.1 { Ok(now) } else { Err(format!("{now:?}")) }
         })
@@ -193,7 +193,7 @@ async fn the_nodes_of_a_demo_that_was_killed_end_by_themselves() {
     demo.runs().await;
     signal(&child, "-KILL");
     ended(child);
-    wait::until("its nodes are gone", || async {
+    wait::until("the demo's nodes have exited", || async {
         let nodes = demo.nodes();
         if nodes.is_empty() { Ok(()) } else { Err(format!("{nodes:?}")) }
     })

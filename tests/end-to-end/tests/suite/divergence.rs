@@ -23,7 +23,7 @@ async fn cluster_with(plugin: &str) -> Cluster {
 /// Opens the victim's data directory. The victim must be stopped.
 fn folder(cluster: &Cluster) -> DataFolder {
     let identity = NodeIdentity { cluster: "end-to-end".to_owned(), node: NodeId(VICTIM) };
-    DataFolder::open(cluster.node(VICTIM).data(), identity).expect("the folder of the victim")
+    DataFolder::open(cluster.node(VICTIM).data(), identity).expect("the victim's data directory opens")
 }
 
 async fn stop(cluster: &mut Cluster) -> ReplicaStatus {
@@ -38,15 +38,15 @@ async fn stop(cluster: &mut Cluster) -> ReplicaStatus {
 async fn spoil_store(cluster: &mut Cluster) -> ReplicaStatus {
     let replica = stop(cluster).await;
     let folder = folder(cluster);
-    let state = folder.state(GroupId(replica.group), ReplicaId(replica.replica)).expect("its state");
-    let applied = state.applied().expect("it reads").expect("it is loaded");
-    let pairs = state.view().and_then(|view| view.scan(&ScanRange::everything())).expect("it reads");
-    let (key, value) = pairs.iter().find(|(_, value)| value.ends_with(b"right")).expect("what was put");
+    let state = folder.state(GroupId(replica.group), ReplicaId(replica.replica)).expect("the state opens");
+    let applied = state.applied().expect("the state is readable").expect("the state is loaded");
+    let pairs = state.view().and_then(|view| view.scan(&ScanRange::everything())).expect("the state is readable");
+    let (key, value) = pairs.iter().find(|(_, value)| value.ends_with(b"right")).expect("the stored value exists");
     let wrong = [&value[..value.len() - 5], b"wrong"].concat();
     let changes =
         StoreChanges { keys: [(key.clone(), Some(wrong.into()))].into(), ..StoreChanges::default() };
-    state.commit(changes, &applied).expect("it is written");
-    state.flush().expect("it is durable");
+    state.commit(changes, &applied).expect("the change is written");
+    state.flush().expect("the change is flushed");
     replica
 }
 
@@ -68,7 +68,7 @@ async fn is_replaced(cluster: &Cluster, before: &ReplicaStatus, command: &str) {
     })
     .await;
     cluster.replicas_are_equal("group").await;
-    wait::until("what became of it is shown", async || {
+    wait::until("the description shows the divergence and the replacement", async || {
         // Retry, because `group describe` skips a node that is slow to respond.
         let described = cluster.quorate(&["group", "describe", "test/group"]);
         let parts = ["the replica has diverged", "(replaced ", "has kept the files of a broken replica"];
@@ -80,7 +80,7 @@ async fn is_replaced(cluster: &Cluster, before: &ReplicaStatus, command: &str) {
     let kept = std::path::Path::new(replica.evidence.first().expect("evidence"));
     let why = std::fs::read_to_string(kept.join("why.txt")).expect("the reason");
     assert!(why.contains("the replica has diverged"), "{why}");
-    assert!(std::fs::read_dir(kept).expect("a folder").count() > 1, "its state is kept as well");
+    assert!(std::fs::read_dir(kept).expect("the evidence directory is readable").count() > 1, "the replica's state is retained as well");
     for node in [1, 2] {
         let healthy = cluster.replica(node, "group").await.expect("a replica");
         assert_eq!(healthy.state(), ReplicaState::Running, "{healthy:?}");
@@ -134,16 +134,16 @@ async fn a_memory_machine_that_loads_a_wrong_state_is_stopped_and_replaced() {
     let before = stop(&mut cluster).await;
     {
         let folder = folder(&cluster);
-        let snapshots = folder.snapshots(GroupId(before.group)).expect("its snapshots");
-        let newest = snapshots.latest().expect("one was taken").header;
+        let snapshots = folder.snapshots(GroupId(before.group)).expect("the snapshots open");
+        let newest = snapshots.latest().expect("a snapshot was taken").header;
         let mut content = Vec::new();
-        let mut reader = snapshots.read(newest.point.index).expect("it is there");
-        reader.read_to_end(&mut content).expect("it reads");
+        let mut reader = snapshots.read(newest.point.index).expect("the snapshot exists");
+        reader.read_to_end(&mut content).expect("the snapshot is readable");
         let value = content.iter().position(|byte| *byte == 200).expect("the value");
         content[value] = 201;
-        let mut writer = snapshots.begin(&newest).expect("it can be written");
-        writer.write_all(&content).expect("it can be written");
-        writer.finish().expect("it replaces the other");
+        let mut writer = snapshots.begin(&newest).expect("the snapshot is writable");
+        writer.write_all(&content).expect("the snapshot is writable");
+        writer.finish().expect("the new snapshot replaces the original");
     }
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
@@ -159,7 +159,7 @@ async fn replicas_that_agree_go_on_and_an_idle_group_is_left_alone() {
     let term = cluster.replica(1, "group").await.expect("a replica").term;
     let index = cluster.replicas_are_equal("group").await;
     // Once all new entries have been compared, the group appends no more entries and hibernates.
-    let settled = wait::until("all is compared", || async {
+    let settled = wait::until("the group hibernates", || async {
         let leader = cluster.leader("group").await;
         let replica = cluster.replica(leader, "group").await?;
         if replica.asleep { Ok(replica) } else { Err(format!("{replica:?}")) }

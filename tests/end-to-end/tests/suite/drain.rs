@@ -44,13 +44,13 @@ async fn a_node_that_is_drained_can_be_stopped_for_good() {
     }
 
     let planned = drain(&cluster, &["3", "--dry-run"]).json();
-    assert_eq!(listed(&cluster, 3)["draining"], false, "nothing was done");
+    assert_eq!(listed(&cluster, 3)["draining"], false, "a dry run changes nothing");
     let report = drain(&cluster, &["3"]).json();
     let groups: Vec<String> = moves(&report).into_iter().map(|(group, _)| group).collect();
     assert_eq!(groups, ["test/one", "test/two", "quorate/catalog"], "{report}");
-    assert_eq!(moves(&report)[0].1, Some(4), "no other is free: {report}");
-    assert_eq!(moves(&report)[2].1, Some(4), "it votes in the catalog instead: {report}");
-    assert_eq!(moves(&planned), moves(&report), "it did what it had said");
+    assert_eq!(moves(&report)[0].1, Some(4), "node 4 is the only free node: {report}");
+    assert_eq!(moves(&report)[2].1, Some(4), "node 4 takes over the catalog vote: {report}");
+    assert_eq!(moves(&planned), moves(&report), "the drain matches its dry run");
 
     let row = listed(&cluster, 3);
     assert_eq!((&row["draining"], row["replicas"].as_u64()), (&Value::Bool(true), Some(0)), "{row}");
@@ -66,7 +66,7 @@ async fn a_node_that_is_drained_can_be_stopped_for_good() {
         "json",
     ]);
     assert_eq!(reason(&refused), "NODE_DRAINING");
-    wait::until("its data is destroyed", || async {
+    wait::until("the drained node's data is removed", || async {
         let replicas = cluster.status(3).await?.replicas;
         if replicas.len() == 1 { Ok(()) } else { Err(format!("{replicas:?}")) }
     })
@@ -91,7 +91,7 @@ async fn what_finds_no_other_node_stays_and_keeps_nobody_from_leaving() {
     let expected = [("test/everywhere", None), ("test/pair", Some(2)), ("quorate/catalog", None)];
     let moved = moves(&report);
     assert_eq!(moved.iter().map(|(group, to)| (group.as_str(), *to)).collect::<Vec<_>>(), expected);
-    assert_eq!(cluster.reply("everywhere", "add 1").await, "1", "it has three as before");
+    assert_eq!(cluster.reply("everywhere", "add 1").await, "1", "the group still has three replicas");
     assert_eq!(cluster.reply("pair", "add 1").await, "1");
     assert_eq!(listed(&cluster, 3)["replicas"], 1);
 
@@ -121,7 +121,7 @@ async fn what_has_yet_to_leave_is_still_there_when_a_drain_is_run_again() {
         let output = cluster.quorate(&arguments);
         let report: Value = serde_json::from_str(&output.stdout).expect("JSON");
         let mut moves = report["moves"].as_array().expect("moves").iter();
-        let pair = moves.find(|one| one["group"] == "test/pair").expect("its replica is there");
+        let pair = moves.find(|one| one["group"] == "test/pair").expect("the report lists the replica");
         assert_eq!(pair["error"]["reason"], "MEMBERS_CHANGING", "{report}");
         assert_eq!(output.code, 1, "{output:?}");
     }

@@ -42,7 +42,7 @@ impl Certificates {
     }
 
     fn authorities(&self) -> String {
-        fs::read_to_string(self.file("authorities.pem")).expect("it was made")
+        fs::read_to_string(self.file("authorities.pem")).expect("the CA file exists")
     }
 
     /// Configures the cluster's nodes to use these certificates from their next start. `plain` is the value
@@ -51,14 +51,14 @@ impl Certificates {
         for node in cluster.nodes() {
             let (path, file) =
                 (node.configuration(), |kind: &str| self.file(&format!("node-{}.{kind}", node.id())));
-            let before = fs::read_to_string(&path).expect("it was written");
+            let before = fs::read_to_string(&path).expect("the configuration is readable");
             let section = format!(
                 "\n[tls]\ncertificate = {:?}\nkey = {:?}\nauthorities = {:?}\nplain = \"{plain}\"\n",
                 file("pem"),
                 file("key"),
                 self.file("authorities.pem")
             );
-            fs::write(path, before + &section).expect("room");
+            fs::write(path, before + &section).expect("the file is writable");
         }
     }
 }
@@ -71,7 +71,7 @@ async fn restart(cluster: &mut Cluster, id: u64, authorities: Option<&str>) {
     let config = ClientConfig { deadline: Duration::from_secs(2), ..ClientConfig::default() };
     let client = Client::lazy([node.address()], config).expect("an address");
     if let Some(authorities) = authorities {
-        client.replace_authorities(authorities.as_bytes()).expect("authorities");
+        client.replace_authorities(authorities.as_bytes()).expect("valid CA certificates");
     }
     takes_part(&client).await;
 }
@@ -83,7 +83,7 @@ fn curl(authorities: &Path, arguments: &[&str], address: &str) -> Option<Result<
     command.args(["--silent", "--show-error", "--max-time", "60", "--cacert"]).arg(authorities);
     let output = command.args(arguments).arg(address).output();
     if let Err(why) = &output {
-        quorate_end_to_end::say_skipped("what curl asks", &why.to_string());
+        quorate_end_to_end::say_skipped("requests with curl", &why.to_string());
     }
     let output = output.ok()?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
@@ -106,7 +106,7 @@ async fn a_running_cluster_comes_to_speak_tls_alone() {
     }
     // The manual tells operators to wait for this metric to reach zero.
     for node in cluster.nodes() {
-        wait::until("no node is spoken to in plain", || async {
+        wait::until("no node has plaintext connections from peers", || async {
             let metrics = plain_http::ask(node.address(), "GET /metrics", "", b"").await.body;
             let plain =
                 metrics.lines().find(|line| line.starts_with("quorate_plain_connections{by=\"nodes\"}"));
@@ -114,7 +114,7 @@ async fn a_running_cluster_comes_to_speak_tls_alone() {
         })
         .await;
     }
-    load.client.replace_authorities(authorities.as_bytes()).expect("authorities");
+    load.client.replace_authorities(authorities.as_bytes()).expect("valid CA certificates");
     for (before, after) in [("everybody", "clients"), ("clients", "nobody")] {
         for id in 1..=3 {
             let plain = |who: &str| format!("plain = \"{who}\"");
@@ -126,14 +126,14 @@ async fn a_running_cluster_comes_to_speak_tls_alone() {
     load.goes_on().await;
     load.end().await;
 
-    let refused = cluster.submit_to(1, "group", "add 1").await.expect_err("others could read along");
+    let refused = cluster.submit_to(1, "group", "add 1").await.expect_err("plaintext requests are refused");
     assert_eq!(reason_of(&refused), reason::TLS_REQUIRED);
     let address = cluster.node(1).address();
     assert_eq!(plain_http::ask(address, "GET /readyz", "", b"").await.status, 200);
     assert_eq!(plain_http::ask(address, "GET /metrics", "", b"").await.status, 409);
     let file = made.file("authorities.pem").display().to_string();
     // Retry, because `node status` skips a node that is slow to respond or has had no recent contact.
-    wait::until("all show until when they are certified", async || {
+    wait::until("all nodes show their certificate's expiry", async || {
         let status = cluster.quorate(&["node", "status", "--authorities", &file]);
         let certified = status.stdout.matches("certificate valid until").count();
         if certified == 3 { Ok(()) } else { Err(format!("{status:?}")) }
@@ -146,9 +146,9 @@ async fn a_running_cluster_comes_to_speak_tls_alone() {
 
 /// Runs the commands of the encryption page, in a directory that holds a node's configuration.
 async fn follow_the_page(cluster: &Cluster) {
-    fs::copy(cluster.node(1).configuration(), cluster.folder().join("node.toml")).expect("room");
+    fs::copy(cluster.node(1).configuration(), cluster.folder().join("node.toml")).expect("the file is copied");
     let walk = Walk::through(&["docs/operate/encryption.md"], &[], cluster);
-    let outputs = tokio::task::spawn_blocking(move || walk.done()).await.expect("the walk does not panic");
+    let outputs = tokio::task::spawn_blocking(move || walk.done()).await.expect("the walkthrough does not panic");
     assert!(outputs.len() > 1, "{outputs:?}");
 }
 
@@ -191,7 +191,7 @@ async fn a_gateway_serves(cluster: &Cluster, authorities: &str) {
         .stdin(Stdio::piped())
         .stderr(Stdio::null())
         .spawn()
-        .expect("the gateway is built beside the node");
+        .expect("the gateway binary is next to the node binary");
     wait::until("the gateway is ready", || async {
         // The gateway accepts connections before it can respond, so the request needs a timeout.
         let mut ready = Command::new("curl");
@@ -204,7 +204,7 @@ async fn a_gateway_serves(cluster: &Cluster, authorities: &str) {
     })
     .await;
     drop(gateway.stdin.take());
-    assert!(gateway.wait().expect("it ends").success());
+    assert!(gateway.wait().expect("the gateway exits").success());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -213,19 +213,19 @@ async fn the_authority_of_a_running_cluster_is_exchanged() {
     let proxies = behind_proxies(&cluster).await;
     let (made, other) = (Certificates::of(&cluster, "first"), Certificates::of(&cluster, "second"));
     made.configure(&cluster, "clients");
-    cluster.start_founders().expect("they start");
+    cluster.start_founders().expect("the nodes start");
     cluster.ready().await;
     cluster.upload("counter").await;
     cluster.create("group", "counter").await;
     let load = Load::start(patient(proxies.iter().map(Proxy::address)), "test/group").await;
     let (old, new) = (made.authorities(), other.authorities());
     let both = format!("{old}{new}");
-    load.client.replace_authorities(both.as_bytes()).expect("authorities");
+    load.client.replace_authorities(both.as_bytes()).expect("valid CA certificates");
     let mut changes = 0;
     let mut taken_over = async |cut: &[Proxy]| {
         changes += 1;
         for node in cluster.nodes() {
-            wait::until("it has taken over other certificates", || async {
+            wait::until("the node has reloaded its certificates", || async {
                 let count = node.log().matches("reloaded the TLS certificates").count();
                 if count >= changes { Ok(()) } else { Err(format!("{count} of {changes}")) }
             })
@@ -234,29 +234,29 @@ async fn the_authority_of_a_running_cluster_is_exchanged() {
         cut.iter().for_each(Proxy::cut);
         load.goes_on().await;
     };
-    fs::write(made.file("authorities.pem"), &both).expect("room");
+    fs::write(made.file("authorities.pem"), &both).expect("the file is writable");
     taken_over(&proxies).await;
     for id in 1..=3 {
         // A node that reloads between the two copies finds a mismatched pair, and ignores it.
         for kind in ["key", "pem"] {
             let name = format!("node-{id}.{kind}");
-            fs::copy(other.file(&name), made.file(&name)).expect("room");
+            fs::copy(other.file(&name), made.file(&name)).expect("the file is copied");
         }
     }
     // Only connections to node 1 are cut. The others keep using the old certificates until their CA is
     // removed.
     taken_over(&proxies[..1]).await;
-    fs::write(made.file("authorities.pem"), &new).expect("room");
+    fs::write(made.file("authorities.pem"), &new).expect("the file is writable");
     taken_over(&[]).await;
     // Removing the old CA closes the connections between nodes that relied on it, and the nodes reconnect.
-    wait::until("the old connections end", || async {
+    wait::until("the old connections are closed", || async {
         let has_ended = |log: String| log.contains("its CA is no longer trusted");
         let ended = cluster.nodes().iter().any(|node| has_ended(node.log()));
-        if ended { Ok(()) } else { Err("they go on".to_owned()) }
+        if ended { Ok(()) } else { Err("they are still open".to_owned()) }
     })
     .await;
     proxies.iter().for_each(Proxy::cut);
-    load.client.replace_authorities(new.as_bytes()).expect("authorities");
+    load.client.replace_authorities(new.as_bytes()).expect("valid CA certificates");
     load.goes_on().await;
     let sum = load.end().await;
     cluster.ready().await;
@@ -266,21 +266,21 @@ async fn the_authority_of_a_running_cluster_is_exchanged() {
     for id in 1..=3 {
         cluster.node_mut(id).terminate();
     }
-    fs::copy(other.file("authority.key"), made.file("authority.key")).expect("room");
+    fs::copy(other.file("authority.key"), made.file("authority.key")).expect("the file is copied");
     assert_eq!(made.create(&cluster, &["--renew", "--valid", "1s"]).code, 0);
     tokio::time::sleep(Duration::from_secs(3)).await;
     let config = cluster.node(1).configuration().display().to_string();
     let refused = quorate("", &["serve", "--config", &config, "--stop-with-input"], "");
     assert!(refused.code != 0 && refused.stderr.contains("expired"), "{refused:?}");
     // The CA's own certificate is renewed too, with the same key.
-    fs::remove_file(made.file("authorities.pem")).expect("it is there");
+    fs::remove_file(made.file("authorities.pem")).expect("the CA file exists");
     assert_eq!(made.create(&cluster, &["--renew"]).code, 0);
     for id in 1..=3 {
         cluster.node_mut(id).start();
     }
     cluster.ready().await;
     let client = patient(cluster.addresses());
-    client.replace_authorities(made.authorities().as_bytes()).expect("authorities");
+    client.replace_authorities(made.authorities().as_bytes()).expect("valid CA certificates");
     let queried = client.query("test/group", "get", Consistency::Linearizable).await.expect("an answer");
     assert_eq!(queried.outcome, Outcome::Reply(sum.into()));
 }
@@ -293,12 +293,12 @@ async fn behind_proxies(cluster: &Cluster) -> Vec<Proxy> {
         proxies.push(Proxy::to(node.address()).await);
     }
     for node in cluster.nodes() {
-        let mut text = fs::read_to_string(node.configuration()).expect("it was written");
+        let mut text = fs::read_to_string(node.configuration()).expect("the configuration is readable");
         for (other, proxy) in cluster.nodes().iter().zip(&proxies) {
             text = text.replace(other.address(), proxy.address());
         }
         let listen = format!("listen = {:?}\n", node.address());
-        fs::write(node.configuration(), listen + &text).expect("room");
+        fs::write(node.configuration(), listen + &text).expect("the file is writable");
     }
     proxies
 }
@@ -308,22 +308,22 @@ async fn nobody_passes_for_a_node() {
     let mut cluster = Cluster::prepare(&Settings { nodes: 1, ..Settings::default() });
     let made = Certificates::of(&cluster, "certificates");
     made.configure(&cluster, "clients");
-    cluster.start_founders().expect("it starts");
+    cluster.start_founders().expect("the node starts");
     cluster.ready().await;
     let token = cluster.quorate(&["token", "create", "ada", "--role", "admin", "--output", "json"]).json();
-    let token = format!("authorization: Bearer {}", token["text"].as_str().expect("its text"));
+    let token = format!("authorization: Bearer {}", token["text"].as_str().expect("the token's text"));
 
     // The handshake with which a node opens a connection to a peer.
     let hello =
         Hello { cluster: "end-to-end".to_owned(), from: 2, to: 1, protocol_version: 1, ..Hello::default() };
     let message = MeetRequest { hello: Some(hello) }.encode_to_vec();
-    let length = u32::try_from(message.len()).expect("it is small").to_be_bytes();
+    let length = u32::try_from(message.len()).expect("the message is small").to_be_bytes();
     let body = made.file("hello");
-    fs::write(&body, [&[0], length.as_slice(), &message].concat()).expect("room");
+    fs::write(&body, [&[0], length.as_slice(), &message].concat()).expect("the file is writable");
     let data = format!("@{}", body.display());
 
-    let key = fs::read_to_string(made.file("authority.key")).expect("it was made");
-    let (authority, _) = Authority::with_key("end-to-end", &key).expect("the same");
+    let key = fs::read_to_string(made.file("authority.key")).expect("the CA key exists");
+    let (authority, _) = Authority::with_key("end-to-end", &key).expect("the CA key is valid");
     let address = cluster.node(1).address().to_owned();
     let (_, port) = address.rsplit_once(':').expect("a port");
     let (own_name, resolved) =
@@ -343,8 +343,8 @@ async fn nobody_passes_for_a_node() {
             (made.file("shown.pem").display().to_string(), made.file("shown.key").display().to_string());
         if !names.is_empty() {
             let shown = authority.certify(names, Duration::from_secs(3600)).expect("a certificate");
-            fs::write(&certificate, &shown.certificate).expect("room");
-            fs::write(&key, &shown.key).expect("room");
+            fs::write(&certificate, &shown.certificate).expect("the file is writable");
+            fs::write(&key, &shown.key).expect("the file is writable");
             arguments.extend(["--cert", &certificate, "--key", &key]);
         }
         curl(
@@ -357,14 +357,14 @@ async fn nobody_passes_for_a_node() {
     let met = met.expect("an answer");
     assert!(!met.contains("KIND_UNPROVEN"), "{met}");
     for names in [["ada"], ["node-3.end-to-end.quorate"], ["node-2.other.quorate"], ["node-2"]] {
-        let refused = greet(own_name, &names).expect("curl is there").expect("an answer");
+        let refused = greet(own_name, &names).expect("curl is installed").expect("an answer");
         assert!(refused.contains("KIND_UNPROVEN"), "{names:?}: {refused}");
     }
     // The server name for peers requires a client certificate. Under any other name, no client is treated as
     // a node.
-    greet(own_name, &[]).expect("curl is there").expect_err("no certificate is shown");
+    greet(own_name, &[]).expect("curl is installed").expect_err("no client certificate is presented");
     for names in [[].as_slice(), &["node-2.end-to-end.quorate"]] {
-        let refused = greet("127.0.0.1", names).expect("curl is there").expect("an answer");
+        let refused = greet("127.0.0.1", names).expect("curl is installed").expect("an answer");
         assert!(refused.contains("KIND_UNPROVEN"), "{names:?}: {refused}");
     }
 }

@@ -7,7 +7,7 @@ async fn walk(nodes: u64, languages: &[(&'static str, &'static str)]) {
     for &(language, heading) in languages {
         let Some(walk) = Walk::of(language, heading, &cluster) else { continue };
         let outputs =
-            tokio::task::spawn_blocking(move || walk.done()).await.expect("the walk does not panic");
+            tokio::task::spawn_blocking(move || walk.done()).await.expect("the walkthrough does not panic");
         let answers: Vec<&Output> =
             outputs.iter().filter(|output| output.stdout.trim() == "tea: 2").collect();
         assert_eq!(answers.len(), 1, "{language}: {outputs:?}");

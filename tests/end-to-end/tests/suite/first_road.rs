@@ -90,7 +90,7 @@ async fn commands_of_one_stream_enter_the_log_in_their_order() {
     cluster.upload("kv").await;
     cluster.create("pairs", "kv").await;
     // Retry, because the leader may change while the stream is open.
-    wait::until("one leader answers all", async || {
+    wait::until("one leader answers all commands", async || {
         let leader = cluster.leader("pairs").await;
         let commands = (0..COMMANDS).map(|sequence| SubmitStreamRequest {
             group: "test/pairs".to_owned(),
@@ -103,7 +103,7 @@ async fn commands_of_one_stream_enter_the_log_in_their_order() {
             client.submit_stream(tokio_stream::iter(commands)).await.expect("a stream").into_inner();
         let mut before = None;
         for sequence in 0..COMMANDS {
-            let answer = answers.message().await.expect("no failure").expect("an answer to each");
+            let answer = answers.message().await.expect("no failure").expect("a response to each command");
             assert_eq!(answer.sequence, sequence);
             let Some(StreamResult::Applied(applied)) = answer.result else {
                 return Err(format!("{answer:?}"));
@@ -113,7 +113,7 @@ async fn commands_of_one_stream_enter_the_log_in_their_order() {
             assert!(before < Some(place), "{before:?} came before {place:?}");
             before = Some(place);
         }
-        assert!(answers.message().await.expect("a good end").is_none());
+        assert!(answers.message().await.expect("the stream ends cleanly").is_none());
         Ok(())
     })
     .await;
@@ -127,7 +127,7 @@ async fn a_group_is_described_with_every_replica() {
     cluster.create("count", "counter").await;
     cluster.reply("count", "add 1").await;
     cluster.replicas_are_equal("count").await;
-    let replicas = wait::until("all follow one leader", async || {
+    let replicas = wait::until("all replicas follow one leader", async || {
         let mut replicas = Vec::new();
         for node in [1, 2, 3] {
             replicas.push(cluster.replica(node, "count").await?);
@@ -148,7 +148,7 @@ async fn a_group_is_described_with_every_replica() {
         numbers.push(replica.replica);
     }
     numbers.dedup();
-    assert_eq!(numbers.len(), 3, "each replica has a number of its own");
+    assert_eq!(numbers.len(), 3, "each replica has its own ID");
 }
 
 #[tokio::test]
@@ -180,7 +180,7 @@ async fn a_deleted_group_is_gone_and_its_name_is_free() {
         .await;
     }
     cluster.create("count", "counter").await;
-    assert_eq!(cluster.answer("count", "get").await, "0", "the new group has nothing of the old one");
+    assert_eq!(cluster.answer("count", "get").await, "0", "the new group does not inherit the old state");
     let groups = client.list(ListGroupsRequest::default()).await.expect("listed").into_inner().groups;
     assert!(groups.iter().all(|group| group.id != number), "{groups:?}");
 }

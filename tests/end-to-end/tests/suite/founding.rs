@@ -40,7 +40,7 @@ async fn no_cluster_is_founded_before_all_are_there_and_each_node_says_for_whom_
     for node in [1, 3] {
         waits_for(&cluster, node, 2).await;
     }
-    wait::until("whoever asks for groups is told", async || {
+    wait::until("listing groups reports that the cluster has not bootstrapped", async || {
         let refused = quorate(cluster.node(1).address(), &["group", "list", "--timeout", "1s"], "");
         assert_eq!(refused.code, 1, "{refused:?}");
         if refused.stderr.contains("NOT_FOUNDED") { Ok(()) } else { Err(format!("{refused:?}")) }
@@ -66,14 +66,14 @@ async fn a_cluster_of_one_grows_to_three_that_all_vote() {
     assert!(cluster.node_mut(1).terminate().success());
     let addresses = cluster.addresses();
     for node in cluster.nodes() {
-        let mut file = fs::File::options().append(true).open(node.configuration()).expect("its file");
+        let mut file = fs::File::options().append(true).open(node.configuration()).expect("the configuration opens");
         for (id, address) in (1..).zip(&addresses).skip(1) {
-            write!(file, "\n[[nodes]]\nid = {id}\naddress = {address:?}\n").expect("it can be written");
+            write!(file, "\n[[nodes]]\nid = {id}\naddress = {address:?}\n").expect("the configuration is writable");
         }
     }
     (1..=3).for_each(|node| cluster.node_mut(node).start());
     cluster.ready().await;
-    wait::until("all vote in the catalog", || async {
+    wait::until("all nodes vote in the catalog", || async {
         let output = cluster.quorate(&["group", "members", "list", "quorate/catalog", "--output", "json"]);
         let members = output.json()["members"].as_array().cloned().unwrap_or_default();
         let voters = members.iter().filter(|member| member["role"] == "voter").count();

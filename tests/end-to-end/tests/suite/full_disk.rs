@@ -23,7 +23,7 @@ struct SmallDisk(PathBuf);
 impl SmallDisk {
     /// Mounts the disk at `path`. Returns `None` if mounting is not permitted.
     fn mount(path: &Path) -> Option<Self> {
-        fs::create_dir_all(path).expect("a folder of the test's own");
+        fs::create_dir_all(path).expect("the directory is created");
         let mut mount = Command::new("mount");
         mount.args(["-t", "tmpfs", "-o", DISK, "tmpfs"]).arg(path);
         let mounted = mount.output().is_ok_and(|output| output.status.success());
@@ -40,7 +40,7 @@ impl Drop for SmallDisk {
 
 /// Fills all free space with a file at `path`.
 fn fill(path: &Path) {
-    let mut file = File::create(path).expect("a file of the test's own");
+    let mut file = File::create(path).expect("the file is created");
     for block in [1 << 16, 1 << 10, 1] {
         let bytes = vec![7; block];
         while file.write_all(&bytes).is_ok() {}
@@ -52,7 +52,7 @@ fn fill(path: &Path) {
 async fn is_told(cluster: &Cluster, expected: ServingStatus) {
     wait::until(&format!("its health is {expected:?}"), async || {
         let mut client = HealthClient::new(cluster.channel(VICTIM).await);
-        let answer = client.check(HealthCheckRequest::default()).await.expect("it answers");
+        let answer = client.check(HealthCheckRequest::default()).await.expect("the node responds");
         let status = answer.into_inner().status();
         if status == expected { Ok(()) } else { Err(format!("{status:?}")) }
     })
@@ -77,7 +77,7 @@ async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
     let mut cluster = Cluster::prepare(&Settings::default());
     let data = cluster.node(VICTIM).data();
     let Some(_disk) = SmallDisk::mount(&data) else {
-        return say_skipped("a disk without room", "no file system can be mounted here");
+        return say_skipped("a full disk", "no file system can be mounted here");
     };
     let installed = cluster.folder().join("quorate-installed");
     // Copied by another process: a file that this one has open for writing during a fork cannot be executed.
@@ -124,7 +124,7 @@ async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
             "{probe}"
         );
     }
-    wait::until("its replica is shown as failed", async || {
+    wait::until("the victim's replica is shown as failed", async || {
         let described = cluster.quorate(&["group", "describe", "test/pairs", "--output", "json"]).json();
         let mut replicas = described["replicas"].as_array().expect("replicas").iter();
         let its_own = replicas.find(|replica| replica["node"] == VICTIM);
@@ -132,11 +132,11 @@ async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
         if has_failed { Ok(()) } else { Err(described.to_string()) }
     })
     .await;
-    wait::until("another node tells of it", || async {
+    wait::until("another node reports the victim's failure", || async {
         let listed = cluster.client_each()[0].1.list_nodes().await.map_err(|error| error.message)?;
         let victim = listed.nodes.into_iter().find(|node| node.id == VICTIM);
         let reason = victim.and_then(|node| node.failure).map(|failure| failure.reason).unwrap_or_default();
-        if reason == reason::STORAGE_FULL { Ok(()) } else { Err(format!("it says {reason:?}")) }
+        if reason == reason::STORAGE_FULL { Ok(()) } else { Err(format!("the reported reason is {reason:?}")) }
     })
     .await;
     Report::node_failed("space").wait(&cluster, true).await;
@@ -152,7 +152,7 @@ async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
     fs::write(&installed, "another release").expect("a file");
 
     // Once space is freed, the node recovers without an external restart.
-    fs::remove_file(&ballast).expect("a file of the test's own");
+    fs::remove_file(&ballast).expect("the file is removed");
     wait::until("the node takes part again", || async {
         let status = cluster.status(VICTIM).await?;
         if status.failure.is_none() && status.registered {
@@ -168,7 +168,7 @@ async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
     cluster.replicas_are_equal("pairs").await;
     for key in 0..acknowledged {
         let request = format!("get key-{key}");
-        let answered = wait::until("its own answer", || async {
+        let answered = wait::until("the victim answers a local read", || async {
             let answered = cluster.query_at(VICTIM, "pairs", &request, Consistency::Local).await;
             answered.map_err(|status| status.message().to_owned())
         })

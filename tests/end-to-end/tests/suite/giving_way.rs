@@ -26,7 +26,7 @@ const WATCHES: usize = 70;
 /// Submits commands that exhaust their fuel until `stop` is set. No command may be refused.
 async fn burn(client: Client, group: &str, ends: Arc<AtomicBool>) {
     while !ends.load(Ordering::Relaxed) {
-        client.submit(group, "spin").await.expect("it traps, and is not refused");
+        client.submit(group, "spin").await.expect("the command traps, and is not refused");
     }
 }
 
@@ -49,31 +49,31 @@ async fn a_busy_tenant_gives_way_while_another_is_asked_and_loses_nothing_by_it(
             limits: Some(GroupLimits { fuel_per_command: Some(FUEL), ..GroupLimits::default() }),
             ..CreateGroupRequest::default()
         };
-        client.create_group(request).await.expect("there is room");
+        client.create_group(request).await.expect("the group is created");
     }
     let mut watches = Vec::new();
     for _ in 0..WATCHES {
-        watches.push(watcher.watch(GROUPS[0], ["news"]).await.expect("there is room"));
+        watches.push(watcher.watch(GROUPS[0], ["news"]).await.expect("the watch opens"));
     }
     let ends = Arc::<AtomicBool>::default();
     let burning = GROUPS.map(|group| tokio::spawn(burn(client.clone(), group, ends.clone())));
 
-    wait::until("the busy one gives way", || async {
-        client.submit("test/modest", "time").await.expect("it is served");
+    wait::until("the busy tenant is throttled", || async {
+        client.submit("test/modest", "time").await.expect("the command is applied");
         let tenants = giving_way(&cluster).await;
         if tenants == ["{tenant=\"busy\"} 1"] { Ok(()) } else { Err(format!("{tenants:?}")) }
     })
     .await;
-    client.submit(GROUPS[0], "emit news first").await.expect("it is served");
-    wait::until("it gives way no longer", || async {
+    client.submit(GROUPS[0], "emit news first").await.expect("the command is applied");
+    wait::until("the busy tenant is no longer throttled", || async {
         let tenants = giving_way(&cluster).await;
         if tenants.is_empty() { Ok(()) } else { Err(format!("{tenants:?}")) }
     })
     .await;
-    client.submit(GROUPS[0], "emit news second").await.expect("it is served");
+    client.submit(GROUPS[0], "emit news second").await.expect("the command is applied");
 
     ends.store(true, Ordering::Relaxed);
-    join_all(burning).await.into_iter().for_each(|burnt| burnt.expect("all were answered"));
+    join_all(burning).await.into_iter().for_each(|burnt| burnt.expect("all commands were answered"));
     for mut watch in watches {
         for payload in ["first", "second"] {
             let told = watch.next().await;
@@ -101,10 +101,10 @@ async fn management_calls_are_paced_only_while_another_tenant_is_active() {
         let refused = errors.into_iter().filter(|error| error.message().contains("management calls"));
         refused.map(|error| reason_of(&error)).next()
     };
-    let refused = wait::until("another tenant is paced", || async {
+    let refused = wait::until("another tenant is rate-limited", || async {
         refused_of_flood("busy/absent").await.ok_or_else(|| "all calls were admitted".to_owned())
     })
     .await;
     assert_eq!(refused, reason::OVERLOADED);
-    assert_eq!(refused_of_flood("test/absent").await, None, "the only active tenant is not paced");
+    assert_eq!(refused_of_flood("test/absent").await, None, "the only active tenant is not rate-limited");
 }

@@ -54,7 +54,7 @@ async fn every_node_takes_a_command_and_sends_a_client_on_only_if_it_asks() {
     for node in cluster.nodes() {
         node.reconfigure("PORT", &port(node.address()));
     }
-    cluster.start_founders().expect("they start");
+    cluster.start_founders().expect("the nodes start");
     cluster.ready().await;
     count(&cluster).await;
     for node in 1..=3 {
@@ -65,7 +65,7 @@ async fn every_node_takes_a_command_and_sends_a_client_on_only_if_it_asks() {
         let (address, first) = (cluster.node(node).address(), format!("POST {COMMANDS}"));
         ask_from(CLIENT, address, &first, "quorate-redirect: true\r\n", b"add 0").await
     };
-    wait::until("a follower sends on to who leads", async || {
+    wait::until("a follower redirects to the leader", async || {
         let leader = cluster.leader("count").await;
         let follower = (1..=3).find(|node| *node != leader).expect("three nodes");
         let (sent_on, done) = (add_nothing(follower).await, add_nothing(leader).await);
@@ -97,7 +97,7 @@ async fn a_command_outlives_its_leader_with_a_ticket_and_is_not_repeated_without
     let lost = wait::until("a leader is lost that has got a command", async || {
         let leader = cluster.leader("count").await;
         let other = cluster.nodes().iter().find(|node| node.is_running() && node.id() != leader);
-        let follower = other.expect("two of three run").id();
+        let follower = other.expect("two of three nodes are running").id();
         // This command opens the follower's connection to the leader.
         submit(&cluster, follower, "").await;
         cluster.node(leader).pause();
@@ -122,7 +122,7 @@ async fn a_command_that_may_be_done_is_not_said_to_have_failed() {
     let (follower, told) = wait::until("a leader is lost that has got a command", async || {
         let leader = cluster.leader("count").await;
         let other = cluster.nodes().iter().find(|node| node.is_running() && node.id() != leader);
-        let follower = other.expect("two of three run").id();
+        let follower = other.expect("two of three nodes are running").id();
         // This command opens the follower's connection to the leader.
         submit(&cluster, follower, "").await;
         cluster.node(leader).pause();
@@ -144,7 +144,7 @@ async fn a_command_that_may_be_done_is_not_said_to_have_failed() {
     })
     .await;
     assert_eq!(told.status, 503, "{told:?}");
-    wait::until("the follower notices that nobody leads", async || {
+    wait::until("the follower notices that there is no leader", async || {
         let told = submit(&cluster, follower, "connect-timeout-ms: 3000\r\n").await;
         let is_noticed = (told.status, told.header("quorate-reason")) == (503, Some("no_quorum"));
         if is_noticed { Ok(()) } else { Err(format!("{told:?}")) }
@@ -166,9 +166,9 @@ async fn silent_watches_do_not_hold_up_the_end_of_a_node() {
     let mut cluster = counting().await;
     let mut watches = Vec::new();
     for _ in 0..100 {
-        let mut stream = TcpStream::connect(cluster.node(1).address()).await.expect("it listens");
+        let mut stream = TcpStream::connect(cluster.node(1).address()).await.expect("the node is listening");
         let head = b"GET /v1/groups/test/count/events HTTP/1.1\r\nhost: localhost\r\n\r\n";
-        stream.write_all(head).await.expect("it reads");
+        stream.write_all(head).await.expect("the node reads the request");
         stream.read_exact(&mut [0; 12]).await.expect("an answer");
         watches.push(stream);
     }
@@ -182,20 +182,20 @@ async fn silent_watches_do_not_hold_up_the_end_of_a_node() {
 async fn a_huge_body_is_refused_before_it_takes_memory() {
     const PIECE: usize = 1 << 20;
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
-    let process = cluster.node(1).process().expect("it runs");
+    let process = cluster.node(1).process().expect("the node is running");
     let before = memory::resident_bytes(process);
-    let mut stream = TcpStream::connect(cluster.node(1).address()).await.expect("it listens");
+    let mut stream = TcpStream::connect(cluster.node(1).address()).await.expect("the node is listening");
     let head = "POST /quorate.v1.Commands/Submit HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n\
                 transfer-encoding: chunked\r\n\r\n";
-    stream.write_all(head.as_bytes()).await.expect("it reads");
+    stream.write_all(head.as_bytes()).await.expect("the node reads the request");
     let mut sent = 0;
     let piece = [format!("{PIECE:x}\r\n").into_bytes(), vec![b' '; PIECE], b"\r\n".to_vec()].concat();
     while sent < 256 && stream.write_all(&piece).await.is_ok() {
         sent += 1;
     }
-    assert!(sent < 256, "all of it was taken");
+    assert!(sent < 256, "the node accepted the whole body");
     let grown = memory::resident_bytes(process).saturating_sub(before);
-    assert!(grown < 32 << 20, "{grown} bytes more");
+    assert!(grown < 32 << 20, "memory grew by {grown} bytes");
 }
 
 /// Calls an API method on `node` with a JSON body and extra headers. Returns the status and the JSON
@@ -259,7 +259,7 @@ async fn every_node_lets_callers_do_what_is_theirs_whatever_they_say_of_themselv
     assert!(metrics().await.contains("\nquorate_tokens_required 1"));
     for node in 1..=3 {
         // Each node learns of the new security step after a short delay.
-        wait::until("the node asks for tokens", async || {
+        wait::until("the node requires tokens", async || {
             let told = submit(&cluster, node, forged).await;
             if told.status == 401 { Ok(()) } else { Err(format!("{told:?}")) }
         })

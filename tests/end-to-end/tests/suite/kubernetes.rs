@@ -104,7 +104,7 @@ impl Pods {
         local.push((mount.to_owned(), self.volume(ordinal).display().to_string()));
         for (name, value) in &mut variables {
             *value = local.iter().fold(value.clone(), |value, (real, local)| value.replace(real, local));
-            assert!(!value.contains(&format!(":{port}")), "{name} has an address of no pod: {value}");
+            assert!(!value.contains(&format!(":{port}")), "{name} contains an address that belongs to no pod: {value}");
         }
         let folder = ("QUORATE_CONFIG_FOLDER".to_owned(), self.volume(ordinal).display().to_string());
         assert!(variables.contains(&folder), "the data directory is not the volume");

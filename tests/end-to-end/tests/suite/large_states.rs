@@ -40,12 +40,12 @@ async fn a_large_state_reaches_a_new_replica_although_its_node_is_killed_meanwhi
     let node = NEWCOMER.to_string();
     let added = cluster.quorate(&["group", "members", "add", "test/pairs", "--node", &node, "--no-wait"]);
     assert_eq!(added.code, 0, "{added:?}");
-    wait::until("the state is on its way", || async {
+    wait::until("the snapshot transfer is in progress", || async {
         let begun = files(&cluster, "0.sst");
         if begun.iter().any(|path| path.to_string_lossy().contains("incoming-")) {
             Ok(())
         } else {
-            Err("nothing has come".to_owned())
+            Err("no data has arrived".to_owned())
         }
     })
     .await;
@@ -62,17 +62,17 @@ async fn a_large_state_reaches_a_new_replica_although_its_node_is_killed_meanwhi
     .await;
     cluster.replicas_are_equal("pairs").await;
     assert_eq!(cluster.answer("pairs", "get later").await, "other");
-    assert!(files(&cluster, "data").is_empty(), "it was written once");
+    assert!(files(&cluster, "data").is_empty(), "the snapshot was written only once");
 
     // Remove the state database. The received snapshot must serve as the replica's own for the rebuild.
     assert!(cluster.node_mut(NEWCOMER).terminate().success());
-    fs::remove_dir_all(cluster.node(NEWCOMER).data().join("state")).expect("it was there");
+    fs::remove_dir_all(cluster.node(NEWCOMER).data().join("state")).expect("the state directory exists");
     cluster.submit("pairs", "put key-001 other").await;
     cluster.node_mut(NEWCOMER).start();
     cluster.ready().await;
     cluster.replicas_are_equal("pairs").await;
     cluster.has_logged(NEWCOMER, "state database is damaged; rebuilding it").await;
-    assert!(files(&cluster, "0.sst").len() == 1, "its snapshot is still there");
+    assert!(files(&cluster, "0.sst").len() == 1, "the snapshot still exists");
 }
 
 #[tokio::test]

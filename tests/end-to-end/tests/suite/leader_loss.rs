@@ -99,8 +99,9 @@ async fn no_acknowledged_command_is_lost_with_a_leader() {
     cluster.replicas_are_equal("count").await;
     let value: u64 = cluster.answer("count", "get").await.parse().expect("a number");
     let (applied, unknown) = (told.applied.load(Ordering::Relaxed), told.unknown.load(Ordering::Relaxed));
-    assert!(value >= applied, "{applied} were acknowledged and {value} are there");
-    assert!(value <= applied + unknown, "{value} are there, {applied} acknowledged and {unknown} unknown");
+    assert!(value >= applied, "{applied} increments were acknowledged, but the counter is {value}");
+    assert!(value <= applied + unknown, "the counter is {value}, but only {applied} increments were acknowledged and {unknown} are \
+         unknown");
 }
 
 #[tokio::test]
@@ -120,7 +121,7 @@ async fn a_leader_that_stood_still_does_not_answer_from_the_past() {
     let other = paused % 3 + 1;
     wait::until("another node leads", async || {
         let leader = cluster.replica(other, "count").await?.leader_node;
-        if leader != 0 && leader != paused { Ok(()) } else { Err(format!("it is {leader}")) }
+        if leader != 0 && leader != paused { Ok(()) } else { Err(format!("the leader is {leader}")) }
     })
     .await;
     let output = quorate(cluster.node(other).address(), &["submit", "test/count", "add 1"], "");
@@ -142,7 +143,7 @@ async fn a_leader_that_stood_still_does_not_answer_from_the_past() {
     clock.suspend(suspended, 10);
     let asked = cluster.query_at(suspended, "count", "get", Consistency::Lease);
     let answered = tokio::time::timeout(ELECTION_TIMEOUT, asked).await;
-    assert!(!matches!(answered, Ok(Ok(_))), "others may lead by now: {answered:?}");
+    assert!(!matches!(answered, Ok(Ok(_))), "another node may be the leader by now: {answered:?}");
     for other in &others {
         other.resume();
     }

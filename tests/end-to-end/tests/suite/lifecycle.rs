@@ -13,21 +13,21 @@ async fn a_change_of_leader_reaches_the_plugin(plugin: &str) {
     let mut cluster = Cluster::start().await;
     cluster.upload(plugin).await;
     cluster.create("group", plugin).await;
-    wait::until("the plugin is told of its first leader", || async {
+    wait::until("the plugin is notified of its first leader", || async {
         let told = terms(&cluster, "group").await;
-        if told.is_empty() { Err("of none yet".to_owned()) } else { Ok(()) }
+        if told.is_empty() { Err("no leader is recorded yet".to_owned()) } else { Ok(()) }
     })
     .await;
     let before = terms(&cluster, "group").await;
     let leader = cluster.leader("group").await;
     cluster.node_mut(leader).kill();
-    wait::until("the plugin is told of another", || async {
+    wait::until("the plugin is notified of a new leader", || async {
         let told = terms(&cluster, "group").await;
         if told.len() > before.len() { Ok(()) } else { Err(format!("{told:?}")) }
     })
     .await;
     let after = terms(&cluster, "group").await;
-    assert_eq!(after[..before.len()], before, "what was told stays");
+    assert_eq!(after[..before.len()], before, "earlier records are unchanged");
     cluster.node_mut(leader).start();
     cluster.ready().await;
     cluster.replicas_are_equal("group").await;
@@ -82,7 +82,7 @@ async fn a_plugin_is_told_everything_of_its_replicas_life() {
     let taken = cluster.quorate(&["group", "snapshot", "test/group"]);
     assert_eq!(taken.code, 0, "{taken:?}");
     cluster.replicas_are_equal_on("group", &[1, 2, 3, 4]).await;
-    cluster.query_at(leader, "group", "get", Consistency::Local).await.expect("it runs");
+    cluster.query_at(leader, "group", "get", Consistency::Local).await.expect("the replica is running");
     let mut files = damage::files(&cluster.node(leader).data().join("snapshots"), "data");
     files.retain(|path| !path.to_string_lossy().contains("snapshots/0/"));
     files.iter().for_each(|file| damage::flip_middle(file));

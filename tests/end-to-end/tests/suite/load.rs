@@ -37,7 +37,7 @@ pub(crate) fn patient(addresses: impl IntoIterator<Item = impl AsRef<str>>) -> C
 
 /// Waits until the client's only node knows the catalog's leader and reaches all other nodes.
 pub(crate) async fn takes_part(client: &Client) {
-    wait::until(&format!("{:?} takes part", client.addresses()), || async {
+    wait::until(&format!("{:?} participates in the cluster", client.addresses()), || async {
         let status = client.node_status().await.map_err(|error| error.to_string())?;
         let nodes = client.list_nodes().await.map_err(|error| error.to_string())?.nodes;
         let takes_part = status.catalog_leader_node != 0 && nodes.iter().all(|node| node.reachable);
@@ -52,7 +52,7 @@ impl Load {
         let mut load = Self { client, group, applied, stop, clients: Vec::new() };
         for _ in 0..CLIENTS {
             let session = load.client.open_session(group, Duration::from_secs(300)).await;
-            let add = add(session.expect("room for one"), load.applied.clone(), load.stop.clone());
+            let add = add(session.expect("the session opens"), load.applied.clone(), load.stop.clone());
             load.clients.push(tokio::spawn(add));
         }
         load
@@ -74,7 +74,7 @@ impl Load {
         for client in self.clients {
             client.await.expect("every command is applied");
         }
-        let submitted = self.client.submit(self.group, "add 0").await.expect("it is applied");
+        let submitted = self.client.submit(self.group, "add 0").await.expect("the command is applied");
         let sum = self.applied.load(Ordering::Relaxed).to_string();
         assert_eq!(submitted.outcome, Outcome::Reply(sum.clone().into()));
         sum

@@ -201,7 +201,7 @@ async fn a_change_goes_on_when_leaders_die_and_nodes_are_down() {
     .await;
     // The command times out instead of waiting forever.
     let impatient = ["group", "members", "add", "test/group", "--node", "4,3", "--timeout", "1s"];
-    wait::until("who has no patience is told that the change goes on", async || {
+    wait::until("a command that times out reports that the change continues", async || {
         let output = cluster.quorate(&impatient);
         assert_ne!(output.code, 0, "{output:?}");
         // Retry, because a busy machine may not even record the change within the timeout.
@@ -217,7 +217,7 @@ async fn a_change_goes_on_when_leaders_die_and_nodes_are_down() {
     cluster.reply("group", "add 1").await;
     cluster.node_mut(4).start();
     cluster.ready().await;
-    wait::until("the change is brought about", || async {
+    wait::until("the change completes", || async {
         let report = report_of(&cluster);
         if report["change"].is_null() { Ok(()) } else { Err(report.to_string()) }
     })
@@ -280,7 +280,7 @@ async fn members_that_no_group_can_have_are_refused_with_a_reason() {
 #[tokio::test]
 async fn a_group_that_sleeps_is_shown_as_such_and_changes_its_members_all_the_same() {
     let cluster = three_of_four("kv").await;
-    wait::until("every replica sleeps, and is shown so", || async {
+    wait::until("every replica hibernates, and is shown as hibernating", || async {
         for node in [1, 2, 3] {
             let replica = cluster.replica(node, "group").await?;
             if !replica.asleep {
@@ -314,7 +314,7 @@ async fn a_group_that_lost_its_majority_in_its_sleep_is_shown_without_a_leader_a
     for group in ["quorate/catalog", "test/group"] {
         let survivor = ["--survivors", &leader.to_string(), "--i-know-that-data-may-be-lost"];
         let output = cluster.quorate(&[&["group", "recover", group][..], &survivor].concat());
-        assert_eq!(output.code, 0, "once is enough: {output:?}");
+        assert_eq!(output.code, 0, "the first attempt succeeds: {output:?}");
     }
     assert_eq!(cluster.reply("group", "add 1").await, "4");
 }

@@ -92,8 +92,9 @@ async fn no_acknowledged_command_is_lost_while_members_change_and_leaders_die() 
     cluster.replicas_are_equal_on("count", &[1, 2, 3]).await;
     let value: u64 = cluster.answer("count", "get").await.parse().expect("a number");
     let (applied, unknown) = (told.applied.load(Ordering::Relaxed), told.unknown.load(Ordering::Relaxed));
-    assert!(value >= applied, "{applied} were acknowledged and {value} are there");
-    assert!(value <= applied + unknown, "{value} are there, {applied} acknowledged and {unknown} unknown");
+    assert!(value >= applied, "{applied} increments were acknowledged, but the counter is {value}");
+    assert!(value <= applied + unknown, "the counter is {value}, but only {applied} increments were acknowledged and {unknown} are \
+         unknown");
 }
 
 async fn a_node_dies_again_and_again_while_it_joins(plugin: &str) {

@@ -17,7 +17,7 @@ async fn counting() -> Cluster {
 /// increment returns `expected`.
 async fn goes_on(cluster: &Cluster, expected: &str) {
     cluster.ready().await;
-    wait::until("every node knows where all are", || async {
+    wait::until("every node knows all current addresses", || async {
         for node in cluster.nodes().iter().filter(|node| node.is_running()) {
             let listed =
                 quorate_end_to_end::quorate(node.address(), &["node", "list", "--output", "json"], "");

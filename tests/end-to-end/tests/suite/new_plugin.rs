@@ -40,5 +40,5 @@ async fn a_new_plugin_of_either_kind_is_built_checked_uploaded_and_replies() {
     let again = run(&format!("plugin new words --sdk {SDK}"));
     assert!(again.code == 1 && again.stderr.contains("already exists"), "{again:?}");
     let manifest = folder.join(Path::new("words/Cargo.toml"));
-    assert!(manifest.exists(), "what was there is left alone");
+    assert!(manifest.exists(), "the existing project is untouched");
 }

@@ -50,7 +50,7 @@ fn behind(text: &str, key: &str) -> Vec<String> {
 /// Runs promtool, if it is installed, and asserts that it succeeds. `configure` adds its input.
 fn promtool(arguments: [&str; 2], give: impl FnOnce(&mut Command) -> &mut Command) {
     let Some(mut command) = prometheus("promtool") else { return };
-    let output = give(command.args(arguments)).output().expect("it has run before");
+    let output = give(command.args(arguments)).output().expect("promtool runs");
     let said = [output.stdout, output.stderr].concat();
     assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&said));
 }
@@ -93,8 +93,8 @@ async fn metrics_are_there_from_the_first_scrape_on_and_keep_to_the_conventions(
     );
     assert!(taken_labels(&page).is_empty(), "{:?}", taken_labels(&page));
     let file = cluster.folder().join("metrics");
-    fs::write(&file, page).expect("room");
-    promtool(["check", "metrics"], |command| command.stdin(File::open(file).expect("it was written")));
+    fs::write(&file, page).expect("the file is written");
+    promtool(["check", "metrics"], |command| command.stdin(File::open(file).expect("the file exists")));
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn every_alert_fires_when_its_own_test_says_so() {
     let fires: BTreeSet<&str> = fires.filter_map(|test| test.split([',', '\n']).next()).collect();
     let alerts = behind(&rules, "- alert:");
     let alerts: BTreeSet<&str> = alerts.iter().map(String::as_str).collect();
-    assert_eq!(fires, alerts, "left: those that fire in a test, right: all");
+    assert_eq!(fires, alerts, "left: alerts that fire in a test, right: all alerts");
     let folder = repository().join("observability");
     promtool(["check", "rules"], |command| command.arg(folder.join("alerts.yml")));
     promtool(["test", "rules"], |command| command.arg(folder.join("alerts.test.yml")));
@@ -139,9 +139,9 @@ async fn watches_that_end_and_commands_that_a_plugin_rejects_are_no_failures() {
     assert!(before.len() > 30, "{before:?}");
     let address = cluster.node(1).address();
     for _ in 0..TIMES {
-        let mut watch = TcpStream::connect(address).await.expect("it listens");
+        let mut watch = TcpStream::connect(address).await.expect("the node is listening");
         let head = b"GET /v1/groups/test/count/events HTTP/1.1\r\nhost: localhost\r\n\r\n";
-        watch.write_all(head).await.expect("it reads");
+        watch.write_all(head).await.expect("the node reads the request");
         watch.read_exact(&mut [0; 15]).await.expect("an answer");
         let told = ask(address, "POST /v1/groups/test/count/commands", "", b"nonsense").await;
         assert_eq!((told.status, told.header("quorate-outcome")), (422, Some("rejection")));

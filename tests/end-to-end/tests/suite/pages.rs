@@ -34,13 +34,13 @@ const PLUGINS: [&str; 10] = [
 ];
 /// The prefixes of commands that are not run here, each with the reason.
 const NOT_RUN: [(&str, &str); 8] = [
-    ("quorate cluster secure", "later commands show no token; `tenants` does it"),
+    ("quorate cluster secure", "later commands pass no token; `tenants` covers it"),
     ("quorate dev", "it runs until it is stopped; `plugin_logs` starts it"),
-    ("quorate node remove", "later commands need all nodes; `removed_nodes` does it"),
-    ("quorate tenant delete acme  ", "it only asks, and ends with 1; the next line does it"),
-    ("quorate token change", "each cluster numbers its tokens; `tenants` does it"),
-    ("quorate token recover", "it needs the folder of a secured node; `tenants` has one"),
-    ("quorate token revoke", "the same"),
+    ("quorate node remove", "later commands need all nodes; `removed_nodes` covers it"),
+    ("quorate tenant delete acme  ", "it only asks for confirmation, and exits with 1; the next line deletes the tenant"),
+    ("quorate token change", "token IDs differ between clusters; `tenants` covers it"),
+    ("quorate token recover", "it needs the data directory of a secured node; `tenants` has one"),
+    ("quorate token revoke", "token IDs differ between clusters"),
     ("quorate plugin build", "`cargo xtask test` has built the same; `first_plugins` builds others"),
 ];
 /// Pages whose commands are not run here, each with the reason.
@@ -55,18 +55,18 @@ const ELSEWHERE: [(&str, &str); 14] = [
     ("docs/operate/configure.md", "it needs a changed file; `configuration` reloads one"),
     ("docs/operate/containers.md", "`kubernetes` follows it, on local processes"),
     ("docs/nacos.md", "it needs a gateway; the tests of `tests/nacos-clients` start one"),
-    ("docs/operate/encryption.md", "`encryption` follows it, on nodes that speak TLS"),
+    ("docs/operate/encryption.md", "`encryption` follows it, on nodes that use TLS"),
     ("docs/plugins/first.md", "`first_plugins` follows it in every language"),
     (
         "guest-sdk/template/README.md",
         "`quorate plugin new` fills it in; its commands are those of the page above",
     ),
-    ("guest-sdk/rust/template/README.md", "the same"),
+    ("guest-sdk/rust/template/README.md", "`quorate plugin new` fills it in, like the template above"),
 ];
 
 async fn follow(pages: &[&str], cluster: &Cluster) -> Vec<Output> {
     let walk = Walk::through(pages, &NOT_RUN.map(|(start, _)| start), cluster);
-    tokio::task::spawn_blocking(move || walk.done()).await.expect("the walk does not panic")
+    tokio::task::spawn_blocking(move || walk.done()).await.expect("the walkthrough does not panic")
 }
 
 #[test]
@@ -89,7 +89,7 @@ async fn every_command_of_the_pages_does_what_they_say() {
     orders(&cluster);
     let create = ["group", "create", "me/visits", "--plugin", "acme/orders@1"];
     assert_eq!(cluster.quorate(&create).code, 0);
-    fs::copy(component("second-counter"), cluster.folder().join("orders.wasm")).expect("room");
+    fs::copy(component("second-counter"), cluster.folder().join("orders.wasm")).expect("the file is copied");
     let outputs = follow(&RUNNING, &cluster).await;
     assert!(outputs.len() > 25, "{}", outputs.len());
 }
@@ -98,7 +98,7 @@ async fn every_command_of_the_pages_does_what_they_say() {
 async fn who_has_lost_a_majority_goes_on_as_the_page_says() {
     let mut cluster = Cluster::start().await;
     orders(&cluster);
-    wait::until("the node that will be left knows the group", || async {
+    wait::until("the surviving node knows the group", || async {
         let status = cluster.status(1).await?;
         let knows = status.replicas.iter().any(|replica| replica.group != 0);
         if knows { Ok(()) } else { Err(format!("{status:?}")) }
@@ -115,10 +115,10 @@ async fn every_plugin_does_what_its_page_says() {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     let folder = cluster.folder();
     for name in ["counter", "kv", "lock", "queue", "naming", "config", "greeter"] {
-        fs::copy(component(name), folder.join(format!("{name}.wasm"))).expect("room");
+        fs::copy(component(name), folder.join(format!("{name}.wasm"))).expect("the file is copied");
     }
-    fs::copy(component("rust-balance"), folder.join("balance.wasm")).expect("room");
-    symlink(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."), folder.join("tests")).expect("room");
+    fs::copy(component("rust-balance"), folder.join("balance.wasm")).expect("the file is copied");
+    symlink(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."), folder.join("tests")).expect("the link is created");
     let outputs = follow(&PLUGINS, &cluster).await;
     assert!(outputs.len() > 20, "{}", outputs.len());
 }
@@ -129,7 +129,7 @@ async fn a_tenant_is_tended_as_the_page_says() {
     orders(&cluster);
     follow(&TENANTS, &cluster).await;
     let left = cluster.quorate(&["group", "list"]).stdout;
-    assert!(!left.contains("acme/orders"), "it goes with its tenant: {left}");
+    assert!(!left.contains("acme/orders"), "the group is deleted with its tenant: {left}");
 }
 
 /// Uploads the plugin `acme/orders@1`, and creates the group `acme/orders` that runs it.
