@@ -1,3 +1,5 @@
+//! Defines the traits through which a machine handles its timers.
+
 use crate::{Context, MemoryMachine, Rejection, Store, StoreMachine};
 
 /// A store machine that sets timers. Export it with `export_store_machine!(Machine, timers)`.

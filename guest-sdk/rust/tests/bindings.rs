@@ -1,5 +1,5 @@
-//! The bindings in `src/bindings` are generated from the contract and checked in, so that building a plugin
-//! does not build a generator. This test fails when they are not what the contract says; it writes them with
+//! Checks that the bindings in `src/bindings` match `wit/machine.wit`. They are checked in, so that building
+//! a plugin does not also build the generator. To regenerate them, run:
 //!
 //! ```text
 //! QUORATE_UPDATE_BINDINGS=1 cargo test -p quorate-guest --test bindings
@@ -13,7 +13,8 @@ use wit_bindgen_core::wit_parser::Resolve;
 use wit_bindgen_core::{Files, WorldGenerator};
 use wit_bindgen_rust::Opts;
 
-/// Each part of the contract on its own, so that a plugin exports what it implements and nothing more.
+/// The name and WIT items of each generated world. The worlds are separate, so that a plugin exports only the
+/// interfaces that it implements.
 const WORLDS: [(&str, &str); 10] = [
     (
         "imports",
@@ -44,7 +45,7 @@ fn generate(name: &str, items: &str) -> String {
         export_macro_name: Some(format!("__export_{name}")),
         default_bindings_module: Some(format!("$crate::bindings::{name}")),
         generate_all: true,
-        // Written by hand, in `src/export/answers.rs`.
+        // These two exports are written by hand, in the `export` module.
         skip: if name == "machine" { vec!["apply".into(), "query".into()] } else { Vec::new() },
         ..Opts::default()
     };

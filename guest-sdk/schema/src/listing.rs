@@ -1,4 +1,4 @@
-//! Shows a description to people. All text is safe for a terminal.
+//! Formats a description for display. All text is safe to print to a terminal.
 
 use crate::{
     Description, Field, Method, MethodKind, Shape, Type,
@@ -6,10 +6,10 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-/// The longest part of a field name that paths and signatures show.
+/// The maximum number of characters of a field name that paths and signatures show.
 const LABEL_CHARS_MAX: usize = 64;
 
-/// A field name, quoted unless it is an identifier.
+/// Returns a field name for display, quoted unless it is an identifier.
 pub(crate) fn label(name: &str) -> String {
     let name: String = name.chars().take(LABEL_CHARS_MAX).collect();
     if is_identifier(&name) { name } else { quoted(&name) }
@@ -129,7 +129,7 @@ impl Description {
         if sections.is_empty() { "The plugin has no methods.".to_owned() } else { sections.join("\n\n") }
     }
 
-    /// The names of the records that are more than the argument list of one method.
+    /// Returns the names of the records that are used other than as the argument list of a single method.
     fn shared_records(&self) -> BTreeSet<&str> {
         let mut seen = BTreeSet::new();
         let arguments = self.methods.iter().map(|method| &method.args);

@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 
-/// The longest input that contributes to an identifier. Java uses type names as file names.
+/// The maximum number of input characters that contribute to an identifier, because Java uses type names as
+/// file names.
 const IDENTIFIER_CHARS_MAX: usize = 80;
 
 /// Splits at punctuation and case changes, into lowercase ASCII words.

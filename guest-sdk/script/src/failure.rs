@@ -1,47 +1,48 @@
+//! Defines the errors for invalid scripts and for failed cases.
+
 use quorate_replica::ReplicaFault;
 use quorate_types::Partitioning;
 
-/// Why a script is none.
+/// An error from parsing a script.
 #[derive(Debug, thiserror::Error)]
 pub enum ScriptError {
-    /// It is not TOML of this form.
+    /// The text is not valid TOML, or does not have the structure of a script.
     #[error("{0}")]
     Syntax(#[from] toml::de::Error),
-    /// A step of it makes no sense.
+    /// A step is invalid.
     #[error("case {case:?}, step {step}: {why}")]
     Step {
         case: String,
-        /// The step, from 1.
+        /// The 1-based step number.
         step: usize,
-        /// What is wrong with it.
         why: String,
     },
-    /// There is nothing to run.
+    /// The script has no cases.
     #[error("the script has no [[case]]")]
     Empty,
 }
 
-/// How a plugin departed from its script.
+/// The reason that a case failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CaseFailure {
-    /// Something else came of a step than the script says.
+    /// A step's result differs from the script's expectation.
     #[error("case {case:?}, step {step} ({action}): {why}")]
     Differs {
         case: String,
-        /// The step, from 1.
+        /// The 1-based step number.
         step: usize,
-        /// What was done.
+        /// A short description of the step.
         action: String,
-        /// What was expected, and what was found.
+        /// The expected and the actual result.
         why: String,
     },
-    /// Applying the same log again came to another state.
+    /// Replaying the log after a restart produced a different state.
     #[error(
         "case {case:?}: the replica reached a different state after restarting and replaying the same \
          entries"
     )]
     NotTheSameAgain { case: String },
-    /// It went as the script says until the state was saved and loaded.
+    /// The case fails only if the state is saved and loaded after each entry.
     #[error(
         "{0}\n    this fails only when the state is saved and loaded after each entry, as a group does at \
          checkpoints: `save` omits part of the state, or `load` does not restore it"
@@ -51,18 +52,18 @@ pub enum CaseFailure {
     #[error("case {case:?}, {when}, in {partitioning} ranges: {why}")]
     Resharding {
         case: String,
-        /// The step, or the check after the last one.
+        /// The step that failed, or the final check after the last step.
         when: String,
         partitioning: Partitioning,
         why: String,
     },
-    /// The host failed, so nothing is known of the plugin.
+    /// The host failed, so the case proves nothing about the plugin.
     #[error("case {case:?}: the host failed: {fault}")]
     Host { case: String, fault: ReplicaFault },
 }
 
 impl CaseFailure {
-    /// Says of a failure that there is none without checkpoints.
+    /// Marks a failure as occurring only with checkpoints. A host fault is returned unchanged.
     pub(crate) fn after_checkpoints(self) -> Self {
         match self {
             Self::Host { .. } => self,

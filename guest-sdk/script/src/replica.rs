@@ -1,4 +1,4 @@
-//! The replica that a script is run on.
+//! Provides the in-memory replica that a script runs on.
 
 use bytes::Bytes;
 use quorate_replica::in_memory::{InMemoryReplica, MemoryDisk, MemoryLog};
@@ -13,37 +13,38 @@ use quorate_types::{Caller, PluginDigest, Position, RangeState, Route};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The log's time before the first entry.
+/// The log time before the first entry.
 pub const TIME_MS: u64 = 1_000;
 
-/// A replica that is alone in its group, in memory, with a clock that only its log moves.
+/// The only replica of an in-memory group. Its clock advances only with its log.
 pub struct ScriptReplica {
     memory: InMemoryReplica,
-    /// What the plugin logs while its state is saved or loaded.
+    /// Collects the lines that the plugin logs while its state is saved or loaded.
     log: MemoryLog,
     time_ms: u64,
     caller: Option<Caller>,
     route: Option<Route>,
-    /// Whether a checkpoint follows each entry.
+    /// Whether a checkpoint entry is appended after each entry.
     takes_checkpoints: bool,
 }
 
-/// Tells a plugin the positions that its calls would have if no checkpoint followed each entry.
+/// Hides the checkpoint after each entry from the plugin, by passing it the positions that its calls would
+/// otherwise have.
 #[derive(Clone, Copy)]
 struct WithoutCheckpoints;
 
 impl Interceptor for WithoutCheckpoints {
     fn before(&self, _: Request, at: Position, _: &mut dyn Instance) -> Result<Position, HostFault> {
-        // The entries are at 2, 4 and 6, and would be at 2, 3 and 4.
+        // Maps the indexes 2, 4, 6, ... to 2, 3, 4, ...
         Ok(Position { index: at.index / 2 + 1, ..at })
     }
 }
 
 impl ScriptReplica {
-    /// Opens the replica of a group that was just made: number 7, called `acme/seven`.
+    /// Opens the replica of a new group, which has the ID 7 and the name `acme/seven`.
     ///
     /// # Errors
-    /// When the host cannot start the plugin.
+    /// Fails if the host cannot start the plugin.
     pub fn new(
         plugin: Arc<dyn Plugin>,
         digest: PluginDigest,
@@ -67,10 +68,11 @@ impl ScriptReplica {
         Ok(Self { memory, log, time_ms: TIME_MS, caller: None, route: None, takes_checkpoints: false })
     }
 
-    /// Opens such a replica that takes a checkpoint after each entry, of which its plugin is not to notice.
+    /// Like `new`, but the replica takes a checkpoint after each entry. A correct plugin cannot tell the
+    /// difference.
     ///
     /// # Errors
-    /// When the host cannot start the plugin.
+    /// Fails if the host cannot start the plugin.
     pub fn with_checkpoints(
         plugin: Arc<dyn Plugin>,
         digest: PluginDigest,
@@ -93,7 +95,7 @@ impl ScriptReplica {
         &self.memory.replica
     }
 
-    /// The caller of commands and queries. There is none at first.
+    /// Returns the caller of commands and queries, which is initially `None`.
     #[must_use]
     pub fn caller(&self) -> Option<&Caller> {
         self.caller.as_ref()
@@ -109,7 +111,7 @@ impl ScriptReplica {
         self.route = key.map(Route::to);
     }
 
-    /// The state of the range. An unsharded group owns all positions.
+    /// Returns the state of the range. An unsharded group owns all positions.
     pub(crate) fn range(&self) -> Arc<RangeState> {
         self.replica().applied().range.clone().unwrap_or_default()
     }
@@ -119,7 +121,7 @@ impl ScriptReplica {
         Ok(self.range())
     }
 
-    /// Appends entries without effect, until the log has reached `index` and `time_ms`.
+    /// Appends no-op entries until the log has reached `index` and `time_ms`.
     pub(crate) fn skip_to(&mut self, index: u64, time_ms: u64) -> Result<(), ReplicaFault> {
         self.time_ms = self.time_ms.max(time_ms);
         while self.memory.index() < index || self.replica().applied().time_ms < time_ms {
@@ -134,10 +136,10 @@ impl ScriptReplica {
         self.memory.disk.state.pairs()
     }
 
-    /// Applies the commands as one entry, a millisecond after the one before.
+    /// Advances log time by one millisecond, and applies the commands as one entry.
     ///
     /// # Errors
-    /// When the host fails.
+    /// Fails on a host fault.
     pub fn entry(&mut self, commands: Vec<Bytes>) -> Result<Vec<Call>, ReplicaFault> {
         self.time_ms = self.time_ms.saturating_add(1);
         let commands = commands
@@ -147,58 +149,58 @@ impl ScriptReplica {
         Ok(self.append(body)?.commands)
     }
 
-    /// Lets time pass, and the timers fire that are due by then.
+    /// Advances log time, and fires the timers that are then due.
     ///
     /// # Errors
-    /// When the host fails.
+    /// Fails on a host fault.
     pub fn pass(&mut self, milliseconds: u64) -> Result<Vec<Call>, ReplicaFault> {
         self.time_ms = self.time_ms.saturating_add(milliseconds);
         Ok(self.append(EntryBody::Timers { time_ms: self.time_ms })?.commands)
     }
 
-    /// Asks a query.
+    /// Runs a query.
     ///
     /// # Errors
-    /// When the host fails.
+    /// Fails on a host fault.
     pub fn query(&mut self, request: &Bytes) -> Result<Call, ReplicaFault> {
         self.memory.query_routed(request, self.caller.as_ref(), self.route.as_ref())
     }
 
-    /// Tells the plugin of its replica's life.
+    /// Runs the plugin's lifecycle callback for `event`.
     ///
     /// # Errors
-    /// When the host fails.
+    /// Fails on a host fault.
     pub fn tell(&mut self, event: &LifecycleEvent) -> Result<Callback, ReplicaFault> {
         self.memory.tell(event)
     }
 
-    /// Has a memory machine save its state and go on from what it saved; nothing of a store machine.
+    /// Takes a checkpoint: a memory machine saves its state, and continues from the saved state. Returns
+    /// `None` for a store machine.
     ///
     /// # Errors
-    /// When the host fails.
+    /// Fails on a host fault.
     pub fn checkpoint(&mut self) -> Result<Option<CheckpointResult>, ReplicaFault> {
         Ok(self.append(EntryBody::Checkpoint { time_ms: self.time_ms })?.checkpoint)
     }
 
-    /// Takes what the plugin logged since this was last called, as its state was saved and loaded. The lines
-    /// of other calls are part of what they give.
+    /// Takes the lines that the plugin has logged during `save` and `load` since the previous call. Other
+    /// calls return their lines with their results.
     #[must_use]
     pub fn take_logs(&self) -> Vec<LogLine> {
         self.log.take()
     }
 
-    /// What the newest checkpoint wrote.
+    /// Returns the snapshot that the latest checkpoint wrote.
     #[must_use]
     pub fn saved(&self) -> Option<Bytes> {
         let snapshots = &self.memory.disk.snapshots;
         snapshots.content(*snapshots.indexes().last()?)
     }
 
-    /// Takes the replica down and up again, and applies what it had applied. Whether it came to the same
-    /// state.
+    /// Restarts the replica and replays its log. Returns whether it reached the same state.
     ///
     /// # Errors
-    /// When the host fails.
+    /// Fails on a host fault.
     pub fn restart(&mut self) -> Result<bool, ReplicaFault> {
         let applied = self.memory.replica.applied().clone();
         self.memory.reopen()?;

@@ -1,4 +1,4 @@
-//! Requests and assertions for typed plugins.
+//! Builds requests for typed plugins, and compares their results with the expected JSON.
 
 use bytes::Bytes;
 use serde::Deserialize;

@@ -1,4 +1,4 @@
-//! Plugins in C: compiled by clang with wasi-libc, and made components here.
+//! Builds C plugins: compiles them with clang and wasi-libc, and converts the module to a component.
 
 use crate::command::clean;
 use crate::component::{Part, componentize_wasi, defined};
@@ -11,14 +11,15 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-/// The Debian packages that together build plugins in C.
+/// The Debian packages needed to build C plugins.
 pub const DEBIAN_PACKAGES: [&str; 4] = ["clang-22", "lld-22", "libclang-rt-22-dev-wasm32", "wasi-libc"];
 
-/// Debian names the folders of its wasi-libc so.
+/// The target name that Debian's wasi-libc uses for its directories.
 const TARGET: &str = "wasm32-wasi";
-/// Where the sources of a plugin are, beside its folder itself.
+/// The directories that contain source files, relative to the plugin's directory.
 const SOURCE_FOLDERS: [&str; 3] = ["", "src", "quorate"];
-/// What every plugin is compiled with. The stack lies below everything else, so that running out of it traps.
+/// The compiler flags for every plugin. The stack comes first in linear memory, so that a stack overflow
+/// traps.
 const FLAGS: [&str; 9] = [
     "-mexec-model=reactor",
     "-std=gnu17",
@@ -30,7 +31,8 @@ const FLAGS: [&str; 9] = [
     "-Wl,--stack-first",
     "-Wl,-z,stack-size=131072",
 ];
-/// Functions that a plugin's guide names so, which do nothing unless they are exported.
+/// The optional functions, by their names in the plugin guide. They are never called unless the plugin
+/// exports them.
 pub(crate) const PARTS: [Part; 3] = [
     Part {
         interface: "timers",
@@ -61,12 +63,12 @@ const REMEDY: &str = "add `QUORATE_STORE_MACHINE(apply, query);` or \
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Compiler {
     path: PathBuf,
-    /// The first line of its version.
+    /// The first line of `clang --version`.
     version: String,
 }
 
 impl Compiler {
-    /// The WASI SDK that `WASI_SDK_PATH` names, or else the newest clang that has all it needs.
+    /// Finds the WASI SDK at `WASI_SDK_PATH`, or else the newest clang that can link for WebAssembly.
     fn find() -> Result<Self, ToolchainError> {
         let mut found = Vec::new();
         for path in candidates() {
@@ -85,13 +87,14 @@ impl Compiler {
         })
     }
 
-    /// Tries it: only a linked program shows that linker, C library and run-time library are all there.
+    /// Checks a compiler by linking a small program, which is the only proof that the linker, libc and
+    /// compiler runtime are all installed.
     fn examine(path: &Path) -> Result<Self, String> {
         let version = answer(clean(path).arg("--version"))?;
         let version = version.lines().next().unwrap_or_default().to_owned();
         let mut command = clean(path);
         command.args(["-target", TARGET, "-x", "c", "-", "-o", "/dev/null"]).args(FLAGS);
-        // A division of this kind needs the run-time library, and the memory that is asked for the C library.
+        // The 128-bit division needs the compiler runtime, and `malloc` needs libc.
         let program = "#include <stdlib.h>\nvoid *wanted(__int128 a, __int128 b) { return malloc((size_t)(a / b)); }\n\
             __attribute__((export_name(\"tried\"))) void *tried(long long a) { return wanted(a, a + 1); }\n";
         said(&mut command, program)?;
@@ -99,15 +102,15 @@ impl Compiler {
     }
 }
 
-/// Whether plugins in C can be built here.
+/// Checks that this machine can build C plugins.
 ///
 /// # Errors
-/// Why not, and what to install.
+/// Fails if there is no usable compiler. The error explains what to install.
 pub fn ready() -> Result<(), ToolchainError> {
     Compiler::find().map(|_| ())
 }
 
-/// Every compiler worth trying, best first.
+/// Returns the compilers to try, in order of preference.
 fn candidates() -> Vec<PathBuf> {
     let sdk = env::var_os("WASI_SDK_PATH").map(|sdk| Path::new(&sdk).join("bin/clang"));
     let mut numbered: Vec<(u32, PathBuf)> = Vec::new();
@@ -124,8 +127,8 @@ fn candidates() -> Vec<PathBuf> {
     sdk.into_iter().chain(numbered.into_iter().map(|(_, path)| path)).collect()
 }
 
-/// `clang-22` is of version 22; one without a version was chosen by whoever set up the machine, and comes
-/// first.
+/// Parses the version from a file name such as `clang-22`. A plain `clang` is the system's default, so it
+/// ranks highest.
 fn version(name: &OsString) -> Option<u32> {
     let version = name.to_str()?.strip_prefix("clang")?;
     if version.is_empty() { Some(u32::MAX) } else { version.strip_prefix('-')?.parse().ok() }
@@ -166,8 +169,8 @@ pub(crate) fn build(
     Ok(Built { package: plugin.name.clone(), component, compiler: compiler.version })
 }
 
-/// The files to compile, relative to the plugin's folder so that no message names a folder of this machine,
-/// in an order that is the same everywhere.
+/// Lists the files to compile, sorted so that builds are reproducible. The paths are relative to the plugin's
+/// directory, so that no message contains a local path.
 fn sources(folder: &Path) -> Result<Vec<PathBuf>, BuildError> {
     let mut sources = Vec::new();
     for part in SOURCE_FOLDERS {
@@ -177,7 +180,7 @@ fn sources(folder: &Path) -> Result<Vec<PathBuf>, BuildError> {
         }
         let entries = fs::read_dir(&path).map_err(|source| BuildError::Io { what: "list", path, source })?;
         let names = entries.flatten().map(|entry| PathBuf::from(entry.file_name()));
-        // Editors leave hidden ones beside what is open.
+        // Skip hidden files, which editors create next to open files.
         let visible = names.filter(|name| !name.as_os_str().as_encoded_bytes().starts_with(b"."));
         let files = visible.map(|name| Path::new(part).join(name));
         sources.extend(files.filter(|file| file.extension().is_some_and(|kind| kind == "c")));

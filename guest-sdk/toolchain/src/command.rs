@@ -1,18 +1,20 @@
-//! Runs compilers as if from a fresh shell, whatever process this is part of.
+//! Creates compiler commands whose environment is free of the settings of an enclosing build.
 
 use std::env;
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 use std::process::Command;
 
-/// Settings of cargo that say where packages come from: the user's, and wanted.
+/// Prefixes of the cargo variables that configure where packages come from. These are the user's own
+/// settings, and are preserved.
 const KEPT_PREFIXES: [&str; 5] =
     ["CARGO_HOME", "CARGO_HTTP_", "CARGO_NET_", "CARGO_REGISTRY", "CARGO_REGISTRIES_"];
 
-/// A command without what an outer cargo, or a shell set up for another build, would make it do differently.
+/// Creates a command without the environment variables that an outer cargo, or a shell set up for another
+/// build, may have set.
 ///
-/// Under `cargo run` or `cargo test` the environment names another compiler, another target folder, flags and
-/// wrappers; each of them would silently change, or break, what is built here.
+/// Under `cargo run` or `cargo test`, the environment selects another compiler, target directory, flags and
+/// wrappers. Each of them would silently change or break the plugin's build.
 pub(crate) fn clean(program: &Path) -> Command {
     let mut command = Command::new(program);
     let names: Vec<OsString> = env::vars_os().map(|(name, _)| name).collect();
@@ -22,7 +24,7 @@ pub(crate) fn clean(program: &Path) -> Command {
             command.env_remove(name);
         }
     }
-    // A rust-toolchain.toml may name a toolchain that is not installed: that is an error, not a download.
+    // If a rust-toolchain.toml names a toolchain that is not installed, fail instead of downloading it.
     command.env("RUSTUP_AUTO_INSTALL", "0");
     command.env("CARGO_TERM_COLOR", "never");
     command
@@ -33,7 +35,8 @@ fn leaks(name: &OsStr, inside_cargo: bool) -> bool {
     if KEPT_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
         return false;
     }
-    // What rustup and cargo set for their children is the outer build's choice; set by hand it is the user's.
+    // Under cargo, these variables come from the outer build. Otherwise the user set them, so they are
+    // preserved.
     if matches!(name, "RUSTUP_TOOLCHAIN" | "LD_LIBRARY_PATH" | "DYLD_FALLBACK_LIBRARY_PATH") {
         return inside_cargo;
     }

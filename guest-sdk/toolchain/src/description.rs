@@ -1,14 +1,15 @@
-//! `quorate.toml`: what tells a plugin in any language but Rust, whose Cargo.toml says as much.
+//! Parses `quorate.toml`, the manifest of a plugin in any language other than Rust. Rust plugins use
+//! Cargo.toml instead.
 
 use crate::{error::BuildError, text};
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-/// The file that tells a plugin in one of these languages.
+/// The manifest's file name.
 pub(crate) const FILE: &str = "quorate.toml";
 
-/// The languages that are told by it.
+/// The languages that `quorate.toml` can specify.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Language {
@@ -19,7 +20,7 @@ pub(crate) enum Language {
     TypeScript,
 }
 
-/// Where a plugin keeps its state.
+/// The kind of state machine, which determines where the plugin keeps its state.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Kind {
@@ -39,7 +40,7 @@ pub(crate) enum Import {
 }
 
 impl Import {
-    /// Its name in quorate.toml, and in the contract.
+    /// Returns the interface's name in quorate.toml and in `machine.wit`.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Caller => "caller",
@@ -49,7 +50,7 @@ impl Import {
     }
 }
 
-/// What a plugin may export beside what its kind asks.
+/// An optional interface that a plugin exports, in addition to those that its kind requires.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Export {
@@ -60,7 +61,7 @@ pub(crate) enum Export {
 }
 
 impl Export {
-    /// Its name in quorate.toml, and in the contract.
+    /// Returns the interface's name in quorate.toml and in `machine.wit`.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Lifecycle => "lifecycle",
@@ -71,12 +72,12 @@ impl Export {
     }
 }
 
-/// A plugin in another language than Rust.
+/// The validated `quorate.toml` of a plugin in a language other than Rust.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Description {
     pub(crate) name: String,
     pub(crate) language: Language,
-    /// Only of languages whose toolchain cannot tell it from the code.
+    /// `None` for C and Go, where the source code determines the kind.
     pub(crate) kind: Option<Kind>,
     /// The optional imports, including those that [`Kind::Typed`] implies.
     pub(crate) imports: BTreeSet<Import>,
@@ -84,7 +85,7 @@ pub(crate) struct Description {
     pub(crate) exports: BTreeSet<Export>,
     /// Whether the plugin requests retries of trapped timers.
     pub(crate) retry_timers: bool,
-    /// The plugin's folder, with links and dots resolved.
+    /// The canonical path of the plugin's directory.
     pub(crate) folder: PathBuf,
 }
 

@@ -1,4 +1,5 @@
-//! Plugins in Go: compiled for WASI 0.1 by the Go toolchain, and made components here.
+//! Builds Go plugins: compiles them for WASI 0.1 with the Go toolchain, and converts the module to a
+//! component.
 
 use crate::cache::Cache;
 use crate::command::clean;
@@ -12,16 +13,17 @@ use crate::staged::Staged;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The Debian packages that together build plugins in Go, where they are new enough.
+/// The Debian packages needed to build Go plugins, on releases whose Go is recent enough.
 pub const DEBIAN_PACKAGES: [&str; 1] = ["golang-go"];
 
-/// The first version of Go 1 that exports functions to WebAssembly with types of their own.
+/// The oldest minor version of Go 1 that can export typed functions to WebAssembly.
 const MINOR_MIN: u32 = 24;
-/// Where Go is when it is not on the `PATH`.
+/// The directories to search for Go after the `PATH`.
 const FOLDERS: [&str; 2] = ["/usr/local/go/bin", "/usr/lib/go/bin"];
-/// Where in the cache `cargo xtask setup --go` of this repository puts one.
+/// The directory in the cache where `cargo xtask setup --go` installs Go.
 const IN_CACHE: &str = "toolchains/go/bin";
-/// Functions that a plugin's guide names so, which do nothing unless they are exported.
+/// The optional functions, by their names in the plugin guide. They are never called unless the plugin
+/// exports them.
 pub(crate) const PARTS: [Part; 2] = [
     Part {
         interface: "timers",
@@ -42,7 +44,7 @@ const REMEDY: &str = "call `store.Export(...)` or `memory.Export(...)` in an ini
 
 struct Go {
     path: PathBuf,
-    /// `go1.24.1`.
+    /// The version, such as `go1.24.1`.
     version: String,
 }
 
@@ -81,23 +83,24 @@ impl Go {
     }
 }
 
-/// Go as it is installed: it fetches no other version of itself, whatever a go.mod says.
+/// Creates a `go` command that uses the installed toolchain, and never downloads the version that a go.mod
+/// requests.
 fn local(path: &Path) -> std::process::Command {
     let mut command = clean(path);
     command.env("GOTOOLCHAIN", "local").env("GOWORK", "off").env("GO111MODULE", "on").env_remove("GOFLAGS");
     command
 }
 
-/// `go1.24.1` is of minor version 24.
+/// Parses the minor version: 24 for `go1.24.1`.
 fn minor(version: &str) -> Option<u32> {
     let digits = version.strip_prefix("go1.")?;
     digits.split(|letter: char| !letter.is_ascii_digit()).next()?.parse().ok()
 }
 
-/// Whether plugins in Go can be built here.
+/// Checks that this machine can build Go plugins.
 ///
 /// # Errors
-/// Why not, and what to install.
+/// Fails if there is no supported version of Go. The error explains what to install.
 pub fn ready() -> Result<(), ToolchainError> {
     Go::find().map(|_| ())
 }

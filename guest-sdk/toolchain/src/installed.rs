@@ -1,5 +1,4 @@
-//! Packages of npm and PyPI that a toolchain consists of: exact versions, by a lock file, in a folder of the
-//! cache.
+//! Installs npm and PyPI packages into the cache, at the exact versions of a lock file.
 
 use crate::cache::{Cache, create_folder};
 use crate::error::BuildError;
@@ -8,11 +7,11 @@ use sha2::{Digest, Sha256};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The file whose presence says that all is there.
+/// The marker file that is written once an installation is complete.
 const COMPLETE: &str = ".complete";
 
-/// The folder with the packages of this lock file, which `install` fills when they are not there. `with` is
-/// what else decides what is installed, such as the version of the interpreter.
+/// Returns the cache directory for the packages of the lock file `lock`, and calls `install` to populate it
+/// if necessary. `extra_key` covers any other input of the installation, such as the interpreter's version.
 pub(crate) fn installed(
     cache: &Cache,
     what: &'static str,
@@ -30,7 +29,7 @@ pub(crate) fn installed(
         return Ok(folder);
     }
     let _lock = Cache::lock(&folders.join(format!("{what}-{key}.lock")), progress)?;
-    // Whoever had the lock may have installed them.
+    // The previous holder of the lock may have completed the installation.
     if complete.is_file() {
         return Ok(folder);
     }

@@ -1,4 +1,4 @@
-//! Which language a folder's plugin is in, and what building it in any of them comes to.
+//! Detects a plugin's language and dispatches its build. Also holds the helpers that the languages share.
 
 use crate::cache::Cache;
 use crate::description::{self, Description, Language};
@@ -10,21 +10,20 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-/// What comes before the reason in an error of the modules that components in JavaScript and Python are made
-/// of.
+/// The prefix of the errors that the JavaScript and Python entry modules raise for an invalid plugin.
 const REFUSED: &str = "Error: quorate: ";
 
-/// A component, and what it was made of.
+/// A built component, with its package and compiler.
 #[derive(Clone, Debug)]
 pub(crate) struct Built {
-    /// The name of the package.
+    /// The name of the plugin's package.
     pub(crate) package: String,
     pub(crate) component: Vec<u8>,
-    /// What compiled it, and of which version.
+    /// The compiler's name and version.
     pub(crate) compiler: String,
 }
 
-/// Builds the plugin in `folder` with the toolchain of its language.
+/// Builds the plugin in `directory` with the toolchain of its language.
 pub(crate) fn build(
     folder: &Path,
     cache: &Cache,
@@ -52,19 +51,19 @@ pub(crate) fn build(
     Ok(built)
 }
 
-/// Runs what compiles a plugin to its end. `concern` picks from what it says when it fails what the plugin's
-/// author can do something about.
+/// Runs a compiler to completion. If it fails, `filter_output` extracts the part of its output that is
+/// relevant to the plugin's author.
 pub(crate) fn compile(
     command: &mut Command,
     plugin: &Description,
     compiler: &str,
     concern: fn(&str) -> String,
 ) -> Result<(), BuildError> {
-    // Where a tool of ours was when it gave up helps nobody here.
+    // A backtrace of the build tool is of no use to the plugin's author.
     said(command.env("RUST_BACKTRACE", "0"), "").map_err(|output| failure(&output, plugin, compiler, concern))
 }
 
-/// The error for the output of a compiler that failed. `concern` is as for [`compile`].
+/// Converts the output of a failed compiler to an error. `filter_output` is as for [`compile`].
 pub(crate) fn failure(
     output: &str,
     plugin: &Description,
@@ -81,7 +80,7 @@ pub(crate) fn failure(
     }
 }
 
-/// What a tool wrote for us.
+/// Reads the WebAssembly file that a build tool wrote.
 pub(crate) fn read_component(path: &Path) -> Result<Vec<u8>, BuildError> {
     fs::read(path).map_err(|source| BuildError::Io {
         what: "read the component",

@@ -1,4 +1,4 @@
-//! Finding programs and hearing what they say.
+//! Finds external programs, runs them and captures their output.
 
 use std::env;
 use std::io::Write as _;
@@ -6,7 +6,8 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::thread;
 
-/// What a program prints, or why it printed nothing.
+/// Runs a program, and returns its trimmed standard output. If it fails, returns its standard error as one
+/// line.
 pub(crate) fn answer(command: &mut Command) -> Result<String, String> {
     let output = command
         .stdin(Stdio::null())
@@ -18,8 +19,8 @@ pub(crate) fn answer(command: &mut Command) -> Result<String, String> {
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
-/// Runs a program to its end with this on its standard input. When it fails: all that it said, and how it
-/// ended.
+/// Runs a program to completion with `input` on its standard input. If it fails, returns all its output and
+/// its exit status.
 pub(crate) fn said(command: &mut Command, input: &str) -> Result<(), String> {
     // The program's temporary files go next to ours, so that the caller can remove both after an interrupt.
     command.env("TMPDIR", tempfile::env::temp_dir());
@@ -29,8 +30,8 @@ pub(crate) fn said(command: &mut Command, input: &str) -> Result<(), String> {
         .map_err(|error| format!("failed to run {}: {error}", command.get_program().display()))?;
     let stdin = child.stdin.take();
     let text = input.to_owned();
-    // Written beside reading: a program that says much before it reads would wait for us, and we for it. One
-    // that ends without reading all is its own affair.
+    // Write on another thread, or a program that prints a lot before it reads would deadlock. Write errors
+    // are ignored, because a program may exit without reading all its input.
     let writer = thread::spawn(move || stdin.and_then(|mut stdin| stdin.write_all(text.as_bytes()).ok()));
     let output = child.wait_with_output().map_err(|error| error.to_string())?;
     let _ = writer.join();
@@ -43,12 +44,12 @@ pub(crate) fn said(command: &mut Command, input: &str) -> Result<(), String> {
     Err(said)
 }
 
-/// The folders of the `PATH`.
+/// Returns the directories of the `PATH`.
 pub(crate) fn path_folders() -> Vec<PathBuf> {
     env::var_os("PATH").map(|path| env::split_paths(&path).collect()).unwrap_or_default()
 }
 
-/// The program of this name that a shell would start.
+/// Finds a program on the `PATH`.
 pub(crate) fn find(name: &str) -> Option<PathBuf> {
     path_folders().into_iter().map(|folder| folder.join(name)).find(|path| path.is_file())
 }

@@ -1,6 +1,6 @@
-//! Plugins in Python: run by CPython, which becomes part of the component.
+//! Builds Python plugins. They run on CPython, which becomes part of the component.
 //!
-//! The interpreter and what embeds a program in it are one package of PyPI, componentize-py.
+//! The PyPI package componentize-py provides both the interpreter and the tool that embeds a program in it.
 
 use crate::cache::Cache;
 use crate::command::clean;
@@ -15,21 +15,22 @@ use crate::staged::Staged;
 use crate::world::{CONTRACT, WORLD, World};
 use std::path::PathBuf;
 
-/// The Debian packages that together build plugins in Python, beside what pip installs.
+/// The Debian packages needed to build Python plugins, in addition to those that pip installs.
 pub const DEBIAN_PACKAGES: [&str; 2] = ["python3", "python3-venv"];
 
-/// The file with the machine.
+/// The plugin's main source file.
 const SOURCE: &str = "machine.py";
-/// What makes a component of it, once it fits quorate.toml.
+/// The entry module, which checks the plugin against quorate.toml and implements the component's exports.
 const ENTRY: &str = include_str!("../../python/toolchain/entry.py");
 const ENTRY_MODULE: &str = "quorate_entry";
-/// Embeds what the standard library would load from files, and formats tracebacks. The entry module imports it.
+/// A Python module that embeds the data that the standard library would load from files, and formats
+/// tracebacks. The entry module imports it.
 const SANDBOX: &str = include_str!("../../python/toolchain/sandbox.py");
-/// Exact versions with their checksums.
+/// The pinned requirements, with checksums.
 const LOCK: &str = include_str!("../../python/toolchain/requirements.txt");
-/// The oldest version of Python 3 that the package installs on.
+/// The oldest minor version of Python 3 that componentize-py supports.
 const PYTHON_MINOR_MIN: u32 = 9;
-/// Counted up when the recipe changes, so that what an older one built is not used.
+/// Part of the cache key. Increment it when the build procedure changes, to invalidate cached components.
 const RECIPE: &str = "python 1";
 
 struct Python {
@@ -53,13 +54,13 @@ impl Python {
             let path = path.display();
             return Err(format!("{path} is {version}, but 3.{PYTHON_MINOR_MIN} or newer is required."));
         }
-        // Debian splits these off.
+        // Debian ships these modules in a separate package.
         answer(clean(&path).args(["-c", "import ensurepip, venv"]))
             .map_err(|_| format!("{} is missing the venv or ensurepip module.", path.display()))?;
         Ok(Self { path, version })
     }
 
-    /// The folder with the packages of PyPI, installed if they are not there.
+    /// Returns the virtual environment with the PyPI packages, which the first call installs.
     fn packages(&self, cache: &Cache, progress: &mut dyn FnMut(Progress<'_>)) -> Result<PathBuf, BuildError> {
         let with = format!("{} {}", self.path.display(), self.version);
         installed(cache, "componentize-py", LOCK, &with, progress, |folder| {
@@ -74,22 +75,22 @@ impl Python {
                 "--disable-pip-version-check",
                 "--only-binary=:all:",
             ]);
-            // The list comes by standard input: nothing has to be written beside what is installed.
+            // Pass the requirements on standard input, so that no extra file has to be written.
             pip.args(["--require-hashes", "--requirement", "/dev/stdin"]);
             said(&mut pip, LOCK).map_err(failed)
         })
     }
 }
 
-/// `Python 3.11.2` is of minor version 11.
+/// Parses the minor version: 11 for `Python 3.11.2`.
 fn minor(version: &str) -> Option<u32> {
     version.strip_prefix("Python 3.")?.split('.').next()?.parse().ok()
 }
 
-/// Whether plugins in Python can be built here.
+/// Checks that this machine can build Python plugins.
 ///
 /// # Errors
-/// Why not, and what to install.
+/// Fails if there is no usable Python installation. The error explains what to install.
 pub fn ready() -> Result<(), ToolchainError> {
     Python::find().map(|_| ())
 }
@@ -118,7 +119,7 @@ pub(crate) fn build(
         command
             .current_dir(staged.path())
             .args(["--quiet", "--wit-path", ".wit", "--world", WORLD, "componentize", "--python-path", "."])
-            // Without it the packages of whoever builds this would be on the path as well.
+            // Without this, the user's own packages would also be on the module path.
             .env("VIRTUAL_ENV", &packages)
             .env_remove("PYTHONPATH")
             .args([ENTRY_MODULE, "--output"])
@@ -129,7 +130,7 @@ pub(crate) fn build(
     Ok(Built { package: plugin.name.clone(), component, compiler })
 }
 
-/// The entry module of this plugin.
+/// Returns the source of the entry module for `plugin`.
 fn entry(plugin: &Description) -> String {
     let kind = match plugin.kind {
         Some(Kind::Memory) => "memory",
@@ -140,7 +141,7 @@ fn entry(plugin: &Description) -> String {
     format!("KIND = \"{kind}\"\nLISTED = [{}]\n{ENTRY}", listed.join(", "))
 }
 
-/// The traceback of the plugin's own error, without the calls that led to the plugin.
+/// Extracts the traceback of the plugin's own error, without the frames of the build tool and the SDK.
 fn concern(output: &str) -> String {
     const BEGIN: &str = "AssertionError: Traceback (most recent call last):\n";
     const INTERNAL: [&str; 3] = ["/quorate/component.py\"", "/quorate/typed/", "/python/contextlib.py\""];
@@ -166,8 +167,8 @@ mod tests {
     use std::path::Path;
     use std::{env, fs};
 
-    /// What is said of this machine.py when quorate.toml lists these parts. Any Python tells that, without a
-    /// component.
+    /// Returns the error for a plugin whose machine.py is `source` and whose quorate.toml lists `exports`.
+    /// Runs the check on the local interpreter, without building a component.
     fn refused(python: &Python, exports: &[Export], source: &str) -> String {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join(SOURCE), source).unwrap();
@@ -182,7 +183,7 @@ mod tests {
         };
         let sdk = Path::new(env!("CARGO_MANIFEST_DIR")).join("../python");
         let mut command = clean(&python.path);
-        // What it compiles of the SDK is not left beside that.
+        // `-B` keeps Python from writing bytecode files into the SDK's directory.
         command.args(["-B", "-"]).env("PYTHONPATH", env::join_paths([folder.path(), sdk.as_path()]).unwrap());
         said(&mut command, &entry(&plugin)).unwrap_err()
     }

@@ -1,13 +1,14 @@
-//! Files that people write.
+//! Reads hand-written text files, such as manifests.
 
 use crate::error::BuildError;
 use std::fs;
 use std::io;
 use std::path::Path;
 
-/// The text of a file. Some editors save it in another encoding, of which the standard library names no cure.
+/// Reads a UTF-8 file. Some editors save another encoding, so the error includes a remedy, unlike that of the
+/// standard library.
 pub(crate) fn read(path: &Path) -> Result<String, BuildError> {
-    // UTF-16 without a byte-order mark can be valid UTF-8.
+    // Refuse NUL characters, because UTF-16 without a byte-order mark can be valid UTF-8.
     let without_nul =
         |text: String| if text.contains('\0') { Err(io::ErrorKind::InvalidData.into()) } else { Ok(text) };
     fs::read_to_string(path).and_then(without_nul).map_err(|error| {

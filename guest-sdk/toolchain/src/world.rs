@@ -1,4 +1,4 @@
-//! The world of one plugin: of the contract, what it imports and exports, and nothing more.
+//! Builds a plugin's WIT world: exactly the interfaces of `machine.wit` that the plugin imports and exports.
 
 use crate::description::{Description, Export, Kind};
 use crate::error::ComponentError;
@@ -6,17 +6,17 @@ use std::collections::BTreeSet;
 use wit_component::StringEncoding;
 use wit_parser::{Resolve, WorldId};
 
-/// The contract, as it is in `wit/`.
+/// The plugin interface, `wit/machine.wit`.
 pub(crate) const CONTRACT: &str = include_str!("../../../wit/machine.wit");
-/// Every import and export of a plugin begins so.
+/// The prefix of every interface name in `machine.wit`.
 pub(crate) const PACKAGE: &str = "quorate:machine/";
-/// What follows `@` in them.
+/// The version of the interfaces, which follows `@` in their full names.
 pub(crate) const VERSION: &str = "0.1.0";
-/// What the world of a plugin is called, in the package [`WORLD_PACKAGE`].
+/// The name of a plugin's world, in the package [`WORLD_PACKAGE`].
 pub(crate) const WORLD: &str = "plugin";
 pub(crate) const WORLD_PACKAGE: &str = "quorate:plugin";
 
-/// The interfaces a plugin imports and exports, by their names in the contract.
+/// The interfaces that a plugin imports and exports, by their names in `machine.wit`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct World {
     pub(crate) imports: BTreeSet<String>,
@@ -24,8 +24,8 @@ pub(crate) struct World {
 }
 
 impl World {
-    /// What a plugin describes of itself; one that does not say where it keeps its state imports and exports
-    /// neither.
+    /// Derives the world from a plugin's manifest. If the manifest has no kind, the interfaces for state are
+    /// omitted.
     pub(crate) fn of(plugin: &Description) -> Self {
         let (state, saving) = match plugin.kind {
             Some(Kind::Store | Kind::Typed) => (Some("store"), None),
@@ -41,19 +41,19 @@ impl World {
         }
     }
 
-    /// Notes the module of a core import; those of other packages are left out.
+    /// Records the module name of a core import. Imports from other packages are ignored.
     pub(crate) fn import(&mut self, module: &str) {
         self.imports.extend(interface(module));
     }
 
-    /// Notes the name of a core export, such as `quorate:machine/machine@0.1.0#apply`.
+    /// Records the interface of a core export, such as `quorate:machine/machine@0.1.0#apply`.
     pub(crate) fn export(&mut self, name: &str) {
         if let Some((full_name, _)) = name.split_once('#') {
             self.exports.extend(interface(full_name));
         }
     }
 
-    /// The world in WIT.
+    /// Renders the world as WIT.
     pub(crate) fn text(&self) -> String {
         let mut text = format!("package {WORLD_PACKAGE};\n\nworld {WORLD} {{\n");
         for (verb, names) in [("import", &self.imports), ("export", &self.exports)] {
@@ -65,7 +65,7 @@ impl World {
         text
     }
 
-    /// Adds to a core module what tells its types to [`wit_component::ComponentEncoder`].
+    /// Embeds the world's type information in a core module, for [`wit_component::ComponentEncoder`].
     pub(crate) fn embed(&self, module: &mut Vec<u8>) -> Result<(), ComponentError> {
         let (resolve, world) = self.resolve()?;
         wit_component::embed_component_metadata(module, &resolve, world, StringEncoding::UTF8).map_err(encode)
@@ -80,12 +80,12 @@ impl World {
     }
 }
 
-/// In the alternate form, which has the chain of causes.
+/// Converts an error using the alternate format, which includes the chain of causes.
 fn encode(error: impl std::fmt::Display) -> ComponentError {
     ComponentError::Encode { problem: format!("{error:#}") }
 }
 
-/// The interface's name within the contract, if it is of it.
+/// Returns the short name of an interface of `machine.wit`, or `None` for another package or version.
 fn interface(full_name: &str) -> Option<String> {
     let (name, version) = full_name.strip_prefix(PACKAGE)?.split_once('@')?;
     (version == VERSION).then(|| name.to_owned())

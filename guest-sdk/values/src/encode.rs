@@ -1,3 +1,5 @@
+//! Encodes values as JSON that every language reads exactly.
+
 use crate::SAFE_INTEGER_MAX;
 use serde::ser::{self, Error as _, Serialize};
 use serde_json::{Error, Value};
@@ -9,12 +11,13 @@ use serde_json::{Error, Value};
 pub fn to_json<T: Serialize + ?Sized>(value: &T) -> Result<Value, Error> {
     value.serialize(CheckNumbers)?;
     let mut json = serde_json::to_value(value)?;
-    // Only has an effect if another crate enables serde_json's `preserve_order`.
+    // This has an effect only if another crate enables serde_json's `preserve_order`.
     json.sort_all_objects();
     Ok(json)
 }
 
-/// A separate pass, because serde_json silently writes NaN and infinity as `null`.
+/// A serializer that only validates numbers. It is a separate pass, because serde_json silently writes NaN
+/// and infinity as `null`.
 struct CheckNumbers;
 
 type Checked<T = ()> = Result<T, Error>;

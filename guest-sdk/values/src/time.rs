@@ -1,4 +1,5 @@
-//! Timestamps. The calendar arithmetic is here so that plugins need not compile a date library.
+//! Defines timestamps. The calendar arithmetic is implemented here, so that plugins need not compile a date
+//! library.
 
 use crate::{InvalidValue, is_digits};
 use std::{
@@ -46,7 +47,8 @@ impl Time {
     }
 }
 
-/// The days from the Unix epoch to the start of a month. Month 13 is January of the next year.
+/// Returns the number of days from the Unix epoch to the start of a month. Month 13 is January of the next
+/// year.
 const fn first_day(year: i64, month: i64) -> i64 {
     const MARCH_0000_TO_EPOCH_DAYS: i64 = 719_468;
     // Counting years from March puts the leap day last.
@@ -58,7 +60,7 @@ fn number(text: &str, digits: usize, valid: Range<i64>) -> Option<i64> {
     text.parse().ok().filter(|number| text.len() == digits && is_digits(text) && valid.contains(number))
 }
 
-/// Parses `HH:MM`.
+/// Parses `HH:MM` as a number of minutes.
 fn minutes(text: &str) -> Option<i64> {
     let (hour, minute) = text.split_once(':')?;
     Some(number(hour, 2, 0..24)? * 60 + number(minute, 2, 0..60)?)

@@ -3,7 +3,7 @@
 use quorate_guest::{Context, Host, MemoryMachine, Rejection, Reply, SnapshotReader, SnapshotWriter};
 use std::io::{self, Read as _, Write as _};
 
-/// The machine. Its fields are its state.
+/// The state machine. A memory machine keeps its state in its fields.
 struct Machine {
     sum: u64,
 }

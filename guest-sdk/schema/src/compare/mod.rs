@@ -7,13 +7,13 @@ use crate::{Description, Method, MethodKind, Type, listing::label};
 use std::fmt;
 use values::{Flow, Values};
 
-/// The most types, fields and enum values that one comparison visits.
+/// The maximum number of types, fields and enum values that one comparison visits.
 const STEPS_MAX: usize = 1_000_000;
 
-/// One incompatibility. Its text is safe for a terminal.
+/// One incompatibility between two plugin versions. Its text is safe to print to a terminal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BreakingChange {
-    /// What changed, such as `command hold` or `table seats`.
+    /// The item that changed, such as `command hold` or `table seats`.
     pub subject: String,
     /// The affected value, such as `args.seats[].row`. Empty for the subject as a whole.
     pub path: String,
@@ -60,7 +60,7 @@ pub fn breaking_changes(old: &Description, new: Option<&Description>) -> Vec<Bre
             _ => {}
         }
     }
-    // With another state version, the migration is responsible for the rows.
+    // If the state version changes, the migration is responsible for the rows.
     for table in old.tables.iter().filter(|_| old.state_version == new.state_version) {
         let subject = format!("table {}", table.name);
         if let Some(next) = new.tables.iter().find(|next| next.name == table.name) {
@@ -119,7 +119,7 @@ impl Comparison<'_> {
         self.push(subject, String::new(), Flow::Output, message);
     }
 
-    /// Reports a change after which stored rows are no longer found.
+    /// Reports a change that makes stored rows unreachable.
     fn report_unreachable(&mut self, subject: &str, message: &str) {
         let (subject, message) = (subject.to_owned(), message.to_owned());
         self.changes.push(BreakingChange { subject, path: String::new(), message, affects_state: true });

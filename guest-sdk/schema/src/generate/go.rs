@@ -1,4 +1,5 @@
-//! The Go client, over the package `quorate/client/typed`. The output needs no `gofmt`.
+//! Generates a Go client on top of the package `quorate/client/typed`. The output is already formatted as by
+//! `gofmt`.
 
 use super::{HEADER, Options, tuples};
 use crate::{
@@ -7,7 +8,8 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-/// All other generated names are capitalized, so only the package can be a keyword.
+/// Go's keywords. Only the package name can clash with one, because all other generated names are
+/// capitalized.
 const KEYWORDS: &str = "break case chan const continue default defer else fallthrough for func go goto if import \
                         interface map package range return select struct switch type var";
 const INITIALISMS: [&str; 7] = ["api", "http", "id", "ip", "uri", "url", "uuid"];
@@ -80,7 +82,7 @@ struct File<'a> {
     description: &'a Description,
     client: &'a str,
     names: Scope,
-    /// The standard packages in use.
+    /// The standard library packages that the generated code uses.
     imports: BTreeSet<&'static str>,
     body: String,
 }
@@ -255,7 +257,7 @@ fn exported(text: &str) -> String {
     snake(text).split('_').map(capitalize).collect()
 }
 
-/// A `json` tag cannot express every name, so the others get a `quorate` tag.
+/// Returns a field's struct tag. A name that a `json` tag cannot express goes into a `quorate` tag.
 fn tag(field: &Field) -> String {
     let (name, option) = (&field.name, if field.optional { ",omitzero" } else { "" });
     if !["", "-"].contains(&name.as_str())
@@ -267,7 +269,8 @@ fn tag(field: &Field) -> String {
     }
 }
 
-/// Returns one line that starts with `summary`, so that a description cannot become a directive such as `+build`.
+/// Returns a one-line comment that starts with `summary`, so that a description cannot become a directive
+/// such as `+build`.
 fn comment(summary: &str, description: Option<&str>) -> String {
     let text = format!("// {summary} {}", comment_lines(description.unwrap_or_default()).join(" "));
     // `gofmt` would turn these pairs into typographic quotes.

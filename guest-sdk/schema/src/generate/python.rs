@@ -1,4 +1,5 @@
-//! The Python client: dataclasses, and a blocking and an asyncio class over `quorate_client.typed`.
+//! Generates a Python client on top of `quorate_client.typed`: dataclasses, a blocking class and an asyncio
+//! class.
 
 use super::{HEADER, Options};
 use crate::{
@@ -9,7 +10,7 @@ use std::collections::BTreeSet;
 
 const LINE_CHARS_MAX: usize = 110;
 const RESERVED_TYPES: &str = "Any Decimal False Literal Never None True TypeAlias Unpack";
-/// Keywords, and the imports that class bodies refer to.
+/// Python's keywords, and the imports that class bodies refer to.
 const RESERVED_MEMBERS: &str = "and as assert async await break class continue def del elif else except finally for \
     from global if import in is lambda nonlocal not or pass raise return try while with yield \
     self mro builtins dataclasses datetime typed";
@@ -40,7 +41,7 @@ struct Module {
     events: Vec<String>,
     rejections: Vec<String>,
     methods: Vec<String>,
-    /// Only queries have a follower.
+    /// The name of each method's `follow_` variant. `None` for commands.
     followers: Vec<Option<String>>,
     /// The names of fields and methods, which hide built-in types such as `list` in a class body.
     members: BTreeSet<String>,
@@ -256,7 +257,7 @@ fn docstring(indent: &str, text: Option<&str>) -> String {
     }
 }
 
-/// Writes a bracketed list on one line if it fits, and otherwise with one item per line.
+/// Formats a bracketed list on one line if it fits, and otherwise with one item per line.
 fn wrapped(indent: &str, open: &str, items: &[String], close: &str) -> String {
     let line = format!("{indent}{open}{}{close}", items.join(", "));
     if line.len() <= LINE_CHARS_MAX || items.is_empty() {
@@ -265,7 +266,8 @@ fn wrapped(indent: &str, open: &str, items: &[String], close: &str) -> String {
     format!("{indent}{open}\n{indent}    {},\n{indent}{close}\n", items.join(&format!(",\n{indent}    ")))
 }
 
-/// Imports only the names that occur in `body`, so that the user's linter finds no unused import.
+/// Returns the import statements. Only names that occur in `body` are imported, so that the user's linter
+/// finds no unused import.
 fn imports(body: &str) -> String {
     let words: BTreeSet<_> = body.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').collect();
     let mut text = "from __future__ import annotations\n\n".to_owned();

@@ -1,9 +1,11 @@
+//! Tests of client generation: option validation, and that the checked-in clients are up to date.
+
 use super::{Language, Options, generate};
 use crate::Description;
 use std::{env, fs, path::Path};
 
-/// The clients that the libraries' tests compile and run: the name, which is also that of the description in
-/// `tests/typed`, the package, and the file.
+/// The generated clients that the client libraries' tests compile and run, as (name, package, file). The name
+/// also selects the description in `tests/typed`.
 const CLIENTS: &[(&str, Option<&str>, &str)] = &[
     ("Probe", None, "tests/clients/rust/generated/probe.rs"),
     ("Awkward", None, "tests/clients/rust/generated/awkward.rs"),

@@ -21,7 +21,7 @@ const SECTION_ENTRIES_MAX: usize = 2_000;
 const FORMAT: u64 = 1;
 const BUILT_IN_CODES: [&str; 2] = ["INVALID_ARGUMENTS", "UNKNOWN_METHOD"];
 
-/// Why bytes are not a usable description. The message is safe for a terminal.
+/// An error from parsing a description. The message is safe to print to a terminal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ParseError {
     /// The input is not a JSON object with a `format`, such as the reply of an untyped plugin.

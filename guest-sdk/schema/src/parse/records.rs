@@ -63,7 +63,7 @@ pub(super) fn mark_recursion(records: &mut [Record]) {
     }
 }
 
-/// The records that a value of `ty` holds directly, rather than in a list or map.
+/// Returns the indexes of the records that a value of `ty` holds directly, rather than in a list or map.
 fn embedded(ty: &Type) -> Vec<usize> {
     match &ty.shape {
         Shape::Record(id) => vec![id.0],

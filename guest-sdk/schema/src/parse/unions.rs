@@ -1,10 +1,10 @@
-//! The ways in which JSON Schema lists alternatives.
+//! Parses the different forms in which JSON Schema lists alternatives.
 
 use crate::{Shape, Type};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// The JSON types that a schema permits, or none if it does not say.
+/// Returns the JSON types that a schema permits. The set is empty if the schema does not specify any.
 pub(super) fn kinds(schema: &Value) -> BTreeSet<&str> {
     match &schema["type"] {
         Value::String(kind) => [kind.as_str()].into(),
@@ -13,7 +13,8 @@ pub(super) fn kinds(schema: &Value) -> BTreeSet<&str> {
     }
 }
 
-/// The values of a string enum, possibly with `null`. schemars lists documented variants as alternatives.
+/// Returns the values of a string enum, possibly including `null`, or `None` for any other schema. schemars
+/// lists documented variants as alternatives.
 pub(super) fn string_constants(schema: &Value) -> Option<Vec<&Value>> {
     fn constants(schema: &Value) -> Option<&[Value]> {
         let null = (schema["type"] == "null").then_some(&Value::Null);
@@ -32,7 +33,7 @@ pub(super) fn string_constants(schema: &Value) -> Option<Vec<&Value>> {
     is_enum.then_some(values)
 }
 
-/// Flattens alternatives, and moves `null` to the outside.
+/// Builds the union of `types`. Nested unions are flattened, and `null` becomes an outer `Nullable`.
 pub(super) fn union(types: impl IntoIterator<Item = Type>) -> Type {
     let (mut members, mut is_nullable) = (Vec::new(), false);
     for mut ty in types {
@@ -46,7 +47,7 @@ pub(super) fn union(types: impl IntoIterator<Item = Type>) -> Type {
             _ => members.push(ty),
         }
     }
-    // Every 64-bit integer also accepts a number.
+    // A 64-bit integer type also accepts a JSON number, so a plain integer member is redundant.
     if members.iter().any(|member| matches!(member.shape, Shape::Int64 | Shape::Uint64)) {
         members.retain(|member| member.shape != Shape::Integer);
     }

@@ -1,3 +1,5 @@
+//! Tests of the detection of breaking changes.
+
 use super::*;
 use crate::breaking_changes;
 
@@ -8,7 +10,8 @@ fn changes(old: Value, new: Value) -> Vec<String> {
         .collect()
 }
 
-/// Changes a schema in every place at once, and returns the first letter of each kind of subject that breaks.
+/// Changes a schema from `old` to `new` in a command, query, scheduled method, event, rejection and table.
+/// Returns the first letter of each of these that breaks.
 fn broken(old: &Value, new: &Value) -> String {
     let everywhere = |schema| {
         json!({

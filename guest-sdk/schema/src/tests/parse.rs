@@ -1,3 +1,5 @@
+//! Tests of parsing and normalizing descriptions.
+
 use super::*;
 use crate::{DESCRIPTION_BYTES_MAX, naming::Scope};
 

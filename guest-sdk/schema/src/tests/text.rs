@@ -1,3 +1,5 @@
+//! Tests of text handling: identifiers, JSON reformatting and listings.
+
 use super::*;
 use crate::{
     json::{compact, indent},

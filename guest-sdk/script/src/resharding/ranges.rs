@@ -1,22 +1,23 @@
-//! A sharded group in memory, whose ranges follow the same orders as on a node.
+//! Simulates a sharded group in memory. Its ranges apply the same control entries as on a node.
 
 use crate::{ScriptReplica, Subject, data::Shown};
 use bytes::Bytes;
 use quorate_replica::{RangeOrder, Release, ReplicaFault, SetBounds, in_memory::group};
 use quorate_types::{Bounds, Partitioning, RangeState, Slice, SliceId, Verdict};
 
-/// Limits on the length of a position of only `FF` bytes, which is assumed to be above all state.
+/// The limits on the length of the probe position, which consists of `FF` bytes and is assumed to be above
+/// all state.
 const TOP_BYTES_MIN: usize = 32;
 const TOP_BYTES_MAX: usize = 2048;
-/// A slice size that exceeds the state of a test.
+/// A slice size that is larger than the whole state of any test.
 pub(super) const WHOLE_STATE_BYTES: u32 = 64 << 20;
-/// The number of such slices after which `release` is assumed never to reach the floor.
+/// The number of whole-state slices after which `release` is assumed never to reach the floor.
 const SLICES_MAX: usize = 1024;
 
-/// Why a test with resharding stopped.
+/// An error from a test with resharding.
 #[derive(Debug, thiserror::Error)]
 pub enum MoveError {
-    /// The plugin failed, or broke the contract.
+    /// The plugin failed, or violated the resharding contract.
     #[error("{0}")]
     Plugin(String),
     /// The host failed.
@@ -24,13 +25,14 @@ pub enum MoveError {
     Host(#[from] ReplicaFault),
 }
 
-/// The ranges of one group, each with one replica. Every move is checked against its border.
+/// The ranges of one group, each with one replica. Every moved slice is checked against the border that the
+/// plugin returned.
 pub struct ScriptRanges {
     subject: Subject,
     partitioning: Partitioning,
-    /// In the order of their bounds, which are not empty and cover all positions.
+    /// The ranges, sorted by their bounds, which are not empty and together cover all positions.
     ranges: Vec<ScriptReplica>,
-    /// The number of the last resharding. Each slice has its own.
+    /// The ID of the latest resharding operation. Each slice gets a new one.
     resharding: u64,
     slices: usize,
 }
@@ -50,14 +52,14 @@ impl ScriptRanges {
         &mut self.ranges
     }
 
-    /// Returns the number of the range that owns a routing key.
+    /// Returns the index of the range that owns a routing key.
     #[must_use]
     pub fn owner(&self, key: &[u8]) -> usize {
         let position = self.partitioning.position(key);
         self.ranges.partition_point(|range| !range.range().bounds.ends_above(&position))
     }
 
-    /// The number of slices that have moved.
+    /// Returns the number of slices that have moved.
     pub(super) fn slices(&self) -> usize {
         self.slices
     }
@@ -71,7 +73,8 @@ impl ScriptRanges {
         self.shift(source, floor, bytes)
     }
 
-    /// Like [`split`](Self::split), to the upper neighbor. Removes the source if that empties it.
+    /// Like [`split`](Self::split), but moves the slice to the upper neighbor. Removes the source range if it
+    /// becomes empty.
     pub(super) fn shift(&mut self, source: usize, floor: &Bytes, bytes: u32) -> Result<(), MoveError> {
         let mut copy = open(&self.subject, self.partitioning, Bounds::empty())?;
         let (lower, upper) = self.ranges.split_at_mut(source + 1);
@@ -169,10 +172,11 @@ fn discard(range: &mut ScriptReplica, resharding: &mut u64, floor: &Bytes) -> Re
     Err(no_progress())
 }
 
-/// Whether a range has state from `floor` upwards, where it owns nothing. Afterwards, the range ends at `floor`.
+/// Returns whether a range has leftover state at or above `floor`, where it owns no positions. Afterwards,
+/// the range ends at `floor`.
 ///
-/// State is opaque, and even an empty slice may carry counters. So the range is widened, and the slice of these
-/// positions is compared with that of unused positions.
+/// State is opaque, and even an empty slice may carry counters. So the range is widened, and the size of the
+/// slice for these positions is compared with that of a slice for unused positions.
 fn has_state_from(range: &mut ScriptReplica, resharding: &mut u64, floor: &Bytes) -> Result<bool, MoveError> {
     let end = Bytes::from(vec![u8::MAX; floor.len().clamp(TOP_BYTES_MIN, TOP_BYTES_MAX) + 1]);
     let top = end.slice(1..);

@@ -1,9 +1,11 @@
+//! Tests of the script runner, with plugins in native code.
+
 use super::*;
 use quorate_replica::ports::{Callback, GroupInfo, Instance, LifecycleEvent, StoreView};
 use quorate_replica_testing::NativePlugin;
 use std::io::{Read, Write};
 
-/// A memory machine that counts its commands, and saves nothing.
+/// A faulty memory machine that counts its commands, but does not save the count.
 struct Forgetful;
 
 impl Plugin for Forgetful {
@@ -51,7 +53,7 @@ impl Instance for Count {
     }
 }
 
-/// Runs a script on a plugin in native code, and gives what is told of each step.
+/// Runs `steps` on a native plugin. Returns the result, and one formatted line for each step that logged.
 fn told(steps: &str) -> (Result<Summary, Vec<CaseFailure>>, Vec<String>) {
     let script = Script::parse(&format!("[[case]]\nname = 'talks'\nsteps = [{steps}]")).unwrap();
     let plugin = Arc::new(NativePlugin::with_state_version(MachineKind::Memory, 2));

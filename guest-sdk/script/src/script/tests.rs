@@ -1,3 +1,5 @@
+//! Tests of script parsing.
+
 use super::*;
 
 fn step(text: &str) -> Result<(Step, Expected), String> {

@@ -1,31 +1,33 @@
-//! Finds functions in sources in C and Go that do nothing unless they are exported.
+//! Scans C and Go sources for optional plugin functions, so that the build can report a function that is
+//! defined but not exported.
 
 use std::fs;
 use std::path::Path;
 
-/// An interface that a plugin may leave out.
+/// An optional interface of a plugin, with the signature of the function that implements it.
 pub(crate) struct Part {
     pub(crate) interface: &'static str,
-    /// What the guides call its function.
+    /// The function's name in the plugin guides.
     pub(crate) function: &'static str,
-    /// The types of its parameters, without their packages.
+    /// The types of the function's parameters, without package qualifiers.
     pub(crate) parameters: &'static [&'static str],
-    /// The type of what it returns: in C it stands before the name, in Go behind the parameters.
+    /// The function's return type, which precedes the name in C and follows the parameters in Go.
     pub(crate) result: &'static str,
-    /// What exports it.
+    /// Advice on how to export the function.
     pub(crate) remedy: &'static str,
 }
 
 impl Part {
-    /// Whether a source defines the function. Neither a call nor a declaration does, nor another function of that
-    /// name, which has other types.
+    /// Returns whether `source` defines the function. Calls, declarations, and functions with the same name
+    /// but other types do not count.
     pub(super) fn is_defined_in(&self, source: &str) -> bool {
         let tokens = compiled(&tokens(source));
         let mut named = tokens.iter().enumerate().filter(|(_, token)| **token == self.function);
         named.any(|(at, _)| self.is_defined_between(&tokens[..at], &tokens[at + 1..]))
     }
 
-    /// Whether what stands before and after the name makes a definition of it.
+    /// Returns whether the tokens before and after the function's name form a definition with the expected
+    /// signature.
     fn is_defined_between(&self, before: &[&str], after: &[&str]) -> bool {
         let Some(end) = closing(after) else { return false };
         let parameters: Vec<&[&str]> =
@@ -48,15 +50,15 @@ impl Part {
     }
 }
 
-/// A source has the function of a part.
+/// A definition of an optional function in a source file.
 pub(crate) struct Defined {
     pub(super) file: String,
     pub(super) part: &'static Part,
 }
 
-/// The parts of which a file defines the function.
+/// Returns the optional functions that the file at `path` defines.
 pub(crate) fn defined(path: &Path, parts: &'static [Part]) -> Vec<Defined> {
-    // Compilers take comments in any encoding.
+    // Decode lossily, because compilers accept comments in any encoding.
     let source = fs::read(path).unwrap_or_default();
     let source = String::from_utf8_lossy(&source);
     let file = path.file_name().unwrap_or_default().to_string_lossy();
@@ -64,7 +66,8 @@ pub(crate) fn defined(path: &Path, parts: &'static [Part]) -> Vec<Defined> {
     found.map(|part| Defined { file: file.clone().into_owned(), part }).collect()
 }
 
-/// The words and signs of a source in C or Go, without its spaces, comments and literals.
+/// Splits C or Go source into words and punctuation, dropping whitespace, comments, and string and character
+/// literals.
 fn tokens(source: &str) -> Vec<&str> {
     let mut tokens = Vec::new();
     let mut rest = source;
@@ -94,8 +97,8 @@ fn is_word(token: &str) -> bool {
     token.starts_with(is_letter)
 }
 
-/// How long the literal is that a text begins with. Without its second quote it ends with the line, as an
-/// apostrophe does in code that is left out.
+/// Returns the length of the quoted literal at the start of `text`. An unterminated literal, such as an
+/// apostrophe inside `#if 0`, ends at the end of the line.
 fn literal_length(text: &str, quote: char) -> usize {
     let mut is_escaped = false;
     for (at, letter) in text.char_indices().skip(1) {
@@ -110,10 +113,10 @@ fn literal_length(text: &str, quote: char) -> usize {
     text.len()
 }
 
-/// The tokens without those between `#if 0` and its `#else` or `#endif`, a usual way to comment out code.
+/// Removes the tokens between `#if 0` and its `#else` or `#endif`, a common way to comment out code.
 fn compiled<'a>(tokens: &[&'a str]) -> Vec<&'a str> {
     let mut compiled = Vec::new();
-    // How many conditions are open from the one on that leaves out code.
+    // The nesting depth of conditionals, counted from the enclosing `#if 0`.
     let mut left_out = 0_usize;
     let mut previous = "";
     for (at, &token) in tokens.iter().enumerate() {
@@ -133,7 +136,8 @@ fn compiled<'a>(tokens: &[&'a str]) -> Vec<&'a str> {
     compiled
 }
 
-/// Where the parenthesis is closed that these tokens open; none if they open none.
+/// Returns the index of the parenthesis that closes the first token, or `None` if that token is not `(` or is
+/// never closed.
 fn closing(tokens: &[&str]) -> Option<usize> {
     let mut depth = 0_usize;
     for (at, token) in tokens.iter().enumerate() {

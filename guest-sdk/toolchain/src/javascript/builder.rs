@@ -1,4 +1,4 @@
-//! The Node.js process that runs `build.js`.
+//! Controls the Node.js process that runs `build.js`.
 
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -6,13 +6,14 @@ use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Seek as _, Write as _};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-/// What the process needs from the cache. It waits for the answer.
+/// A request from the Node.js process, which then waits for a response.
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Request {
-    /// The texts of `package.json` and its lock file, by name. The answer is the directory of their packages.
+    /// Requests the installation of dependencies. Holds the contents of `package.json` and its lock file, by
+    /// file name. The response is the directory with the packages.
     Install(BTreeMap<String, String>),
-    /// The digest of the bundle. After any answer, the process writes the component.
+    /// Reports the digest of the bundle. After any response, the process writes the component.
     Bundled(String),
 }
 
@@ -20,7 +21,7 @@ pub(super) enum Request {
 pub(super) struct Builder {
     child: Child,
     requests: BufReader<ChildStdout>,
-    /// A file, because a full pipe would block the process.
+    /// The process's standard error. It goes to a file, because a full pipe would block the process.
     errors: File,
 }
 

@@ -12,7 +12,7 @@ const UNREACHABLE: u8 = 0x00;
 /// Overwrites every call of an output stream's method with `unreachable`. No size or index changes.
 pub(super) fn silence(component: &mut [u8]) -> Result<(), BinaryReaderError> {
     let mut calls = Vec::new();
-    // By function index, for the imports of the current core module.
+    // For each imported function of the current core module, by index, whether it is an output stream method.
     let mut prints = Vec::new();
     for payload in Parser::new(0).parse_all(component) {
         match payload? {

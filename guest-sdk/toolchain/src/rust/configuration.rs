@@ -1,11 +1,11 @@
-//! What a plugin's own `.cargo/config.toml` says of the compiler's flags.
+//! Reads the compiler flags from a plugin's own `.cargo/config.toml`.
 
 use crate::TARGET;
 use std::fs;
 use std::path::Path;
 use toml::{Table, Value};
 
-/// Conditions of `[target.'cfg(...)']` that hold for every plugin, without spaces.
+/// The `[target.'cfg(...)']` conditions that hold for every plugin, with spaces removed.
 const CONDITIONS: [&str; 4] = [
     "cfg(target_arch=\"wasm32\")",
     "cfg(target_family=\"wasm\")",
@@ -13,9 +13,9 @@ const CONDITIONS: [&str; 4] = [
     "cfg(all(target_arch=\"wasm32\",target_os=\"unknown\"))",
 ];
 
-/// The flags for WebAssembly of the plugin's folder and those above it, from the outermost on, and if there
-/// are none, those that its folder has for any target. What the user's home says is of this machine, and
-/// others could not build the same plugin.
+/// Returns the WebAssembly-specific `rustflags` of the plugin's directory and its ancestors, outermost first.
+/// If there are none, returns the `[build]` flags of the plugin's directory. The configuration in cargo's
+/// home directory is ignored, because it would make the build machine-specific.
 pub(super) fn own_flags(folder: &Path, cargo_home: Option<&Path>) -> Vec<String> {
     let configurations: Vec<Table> = folder
         .ancestors()
@@ -32,7 +32,8 @@ pub(super) fn own_flags(folder: &Path, cargo_home: Option<&Path>) -> Vec<String>
         .unwrap_or_default()
 }
 
-/// What is no configuration cargo itself has refused by now.
+/// Reads the cargo configuration in `directory`. An invalid file is ignored, because cargo has already
+/// reported it.
 fn read(folder: &Path) -> Option<Table> {
     let text =
         ["config", "config.toml"].into_iter().find_map(|name| fs::read_to_string(folder.join(name)).ok())?;
@@ -48,7 +49,7 @@ fn of_target(configuration: &Table) -> Vec<String> {
     meant.flat_map(|(_, settings)| flags(settings)).collect()
 }
 
-/// `rustflags`, as a list or as one text.
+/// Reads `rustflags`, which is either a list or a space-separated string.
 fn flags(settings: &Value) -> Vec<String> {
     match settings.get("rustflags") {
         Some(Value::String(text)) => text.split_whitespace().map(str::to_owned).collect(),

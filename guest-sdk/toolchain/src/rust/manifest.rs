@@ -1,17 +1,17 @@
-//! What a plugin's Cargo.toml must say, checked before anything slow is done.
+//! Validates a plugin's Cargo.toml before the slow parts of the build start.
 
 use crate::{error::BuildError, text};
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
 use toml::{Table, Value};
 
-/// A package that may become a plugin.
+/// The validated manifest of a Rust plugin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Manifest {
     pub(crate) package: String,
-    /// The package's folder, with links and dots resolved.
+    /// The canonical path of the package's directory.
     pub(crate) folder: PathBuf,
-    /// Its Cargo.toml.
+    /// The path of the Cargo.toml.
     pub(crate) path: PathBuf,
     /// Whether the plugin requests retries of trapped timers.
     pub(crate) retry_timers: bool,
@@ -49,7 +49,7 @@ pub(crate) fn read(folder: &Path) -> Result<Manifest, BuildError> {
     Ok(Manifest { package, folder: resolved, path, retry_timers })
 }
 
-/// The package's name, if it is one that builds a module.
+/// Checks that the manifest describes a `cdylib` package, and returns the package's name.
 fn check(text: &str, path: &Path) -> Result<String, BuildError> {
     let problem = |problem: String| BuildError::Manifest { path: path.to_path_buf(), problem };
     let table: Table = text.parse().map_err(|error: toml::de::Error| problem(error.to_string()))?;
@@ -64,7 +64,7 @@ fn check(text: &str, path: &Path) -> Result<String, BuildError> {
         .get("name")
         .and_then(Value::as_str)
         .ok_or_else(|| problem("it has no package.name".into()))?;
-    // Cargo takes either spelling.
+    // Cargo accepts both `crate-type` and `crate_type`.
     let library = table.get("lib").and_then(Value::as_table);
     let types = library.and_then(|library| library.get("crate-type").or_else(|| library.get("crate_type")));
     let types: Vec<&str> =

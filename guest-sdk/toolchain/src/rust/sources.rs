@@ -1,7 +1,8 @@
 //! Finds changes in a plugin's local packages that cargo would miss.
 //!
-//! Cargo compares modification times, so it ignores a changed file that a copy or an archive dated before the last
-//! build. Only packages with such a file are cleaned, which keeps the build after an ordinary edit short.
+//! Cargo compares modification times, so it ignores a changed file whose time predates the last build, as
+//! after a copy or extracting an archive. Only packages with such a file are cleaned, which keeps the build
+//! after an ordinary edit short.
 
 use super::dependencies::needed;
 use crate::error::BuildError;
@@ -15,24 +16,24 @@ use std::time::SystemTime;
 
 /// The file in cargo's target directory that lists the digests of the last build's sources, one per line.
 const RECORD: &str = "sources.sha256";
-/// Deeper directories are ignored.
+/// The maximum depth of source directories. Deeper ones are ignored.
 const DEPTH_MAX: usize = 32;
 
-/// The current sources.
+/// The current source files of a plugin's local packages.
 pub(super) struct Sources {
     record: PathBuf,
-    /// The files of each package, by its ID.
+    /// The files of each package, by package ID.
     packages: Vec<(String, Vec<SourceFile>)>,
 }
 
 struct SourceFile {
-    /// Covers the path and the contents.
+    /// A hash of the file's path and contents.
     digest: String,
     modified: SystemTime,
 }
 
 impl Sources {
-    /// Reads the package with this manifest and its path dependencies.
+    /// Reads the sources of the package with this manifest and of its path dependencies.
     pub(super) fn of(metadata: &Value, manifest: &Path, target: &Path) -> Result<Self, BuildError> {
         let needed = needed(metadata, manifest);
         let mut packages = Vec::new();

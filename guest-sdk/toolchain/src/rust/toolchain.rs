@@ -1,4 +1,4 @@
-//! Finds something on this machine that builds for WebAssembly.
+//! Finds an installed Rust toolchain that can build for WebAssembly.
 
 use super::cargo::cargo_home;
 use super::sysroot;
@@ -13,7 +13,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The Debian packages that together build plugins, for a machine without rustup.
+/// The Debian packages needed to build Rust plugins on a machine without rustup.
 pub const DEBIAN_PACKAGES: [&str; 4] = ["rustc-web", "cargo-web", "rust-web-src", "lld-22"];
 
 /// A Rust compiler that can build plugins.
@@ -21,41 +21,41 @@ pub const DEBIAN_PACKAGES: [&str; 4] = ["rustc-web", "cargo-web", "rust-web-src"
 pub struct Toolchain {
     rustc: PathBuf,
     cargo: PathBuf,
-    /// What the compiler says of itself with `-vV`.
+    /// The output of `rustc -vV`.
     pub(crate) version: String,
-    /// The linker, when the compiler has none of its own.
+    /// The external linker, if the compiler does not bundle one.
     linker: Option<PathBuf>,
     standard_library: StandardLibrary,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum StandardLibrary {
-    /// The target is installed.
+    /// The WebAssembly target is installed.
     Installed,
-    /// It can be built from the sources in this `library` folder.
+    /// The standard library can be built from the sources in the `library` directory.
     Source { library: PathBuf, sysroot: PathBuf },
 }
 
-/// A toolchain whose standard library is there.
+/// A toolchain whose standard library for WebAssembly is installed or already built.
 #[derive(Clone, Debug)]
 pub(crate) struct ReadyToolchain {
     pub(crate) rustc: PathBuf,
     pub(crate) cargo: PathBuf,
     pub(crate) linker: Option<PathBuf>,
     pub(crate) sysroot: Option<PathBuf>,
-    /// The first line of its version.
+    /// The first line of `rustc -vV`.
     pub(crate) compiler: String,
-    /// Where what is compiled with it is kept. It is part of a private sysroot, so that nothing compiled
-    /// against a sysroot outlives it: the compiler refuses to mix two.
+    /// The parent of the plugins' target directories. With a private sysroot it is inside that sysroot, so
+    /// that no artifact outlives it: the compiler refuses to mix two sysroots.
     pub(crate) builds: PathBuf,
 }
 
 impl Toolchain {
-    /// The toolchain that builds the package in `folder`: the first on the `PATH` that has the target
-    /// installed, or else the first that has the sources of its standard library and a linker beside it.
+    /// Finds the toolchain for the package in `directory`: the first on the `PATH` that has the target
+    /// installed, or else the first that has both the sources of its standard library and a linker.
     ///
     /// # Errors
-    /// When there is none; the error lists what was looked at, and what to install.
+    /// Fails if there is none. The error lists the compilers that were tried, and what to install.
     pub fn find(folder: &Path) -> Result<Self, ToolchainError> {
         let mut found = Vec::new();
         let mut from_source = None;
@@ -76,19 +76,19 @@ impl Toolchain {
         from_source.ok_or(ToolchainError::NotFound { found })
     }
 
-    /// What this compiler can do, or why it cannot build plugins.
+    /// Inspects a compiler. Returns its toolchain, or the reason that it cannot build plugins.
     fn examine(rustc: &Path, folder: &Path) -> Result<Self, String> {
         let ask = |arguments: &[&str]| {
             let mut command = clean(rustc);
             command.args(arguments);
             if folder.is_dir() {
-                // A rust-toolchain.toml there decides which compiler rustup's proxy is.
+                // A rust-toolchain.toml in that directory selects the compiler that rustup's proxy runs.
                 command.current_dir(folder);
             }
             answer(&mut command)
         };
         let sysroot = PathBuf::from(ask(&["--print", "sysroot"])?);
-        // Behind rustup's proxies are the real programs, which no environment can turn into others.
+        // Prefer the real binaries to rustup's proxies, so that the environment cannot redirect them.
         let real = |name: &str, fallback: PathBuf| {
             let path = sysroot.join("bin").join(name);
             if path.is_file() { path } else { fallback }
@@ -122,7 +122,7 @@ impl Toolchain {
         Ok(Self { rustc, cargo, version, linker: linker.flatten(), standard_library })
     }
 
-    /// Builds the standard library if that is still to be done.
+    /// Builds the standard library if necessary.
     pub(crate) fn prepare(
         &self,
         cache: &Cache,
@@ -156,20 +156,21 @@ impl Toolchain {
         })
     }
 
-    /// The compiler.
+    /// Returns the path of `rustc`.
     #[must_use]
     pub fn rustc(&self) -> &Path {
         &self.rustc
     }
 
-    /// The cargo beside it.
+    /// Returns the path of the matching `cargo`.
     #[must_use]
     pub fn cargo(&self) -> &Path {
         &self.cargo
     }
 }
 
-/// The Debian packages to install so that plugins can be built here: empty when they can be already.
+/// Returns the Debian packages that must be installed to build Rust plugins. Empty if a usable toolchain
+/// exists.
 #[must_use]
 pub fn missing_packages() -> Vec<&'static str> {
     if Toolchain::find(Path::new(".")).is_ok() {
@@ -181,11 +182,11 @@ pub fn missing_packages() -> Vec<&'static str> {
         answer(&mut query).is_ok_and(|status| status.starts_with("ii"))
     };
     let missing: Vec<_> = DEBIAN_PACKAGES.into_iter().filter(|package| !installed(package)).collect();
-    // All there and still no toolchain: one of them is broken, so name all.
+    // If all are installed but no toolchain works, one of them is broken, so list them all.
     if missing.is_empty() { DEBIAN_PACKAGES.to_vec() } else { missing }
 }
 
-/// Every compiler worth looking at, best first.
+/// Returns the compilers to try, in order of preference.
 fn compilers() -> Vec<PathBuf> {
     let mut folders = path_folders();
     if let Some(home) = cargo_home() {
@@ -203,7 +204,7 @@ fn compilers() -> Vec<PathBuf> {
     compilers
 }
 
-/// LLVM's linker for WebAssembly. Debian names it after LLVM's version: the newest will do.
+/// Finds the newest `wasm-ld`, LLVM's linker for WebAssembly. Debian appends the LLVM version to its name.
 fn linker() -> Option<PathBuf> {
     let mut folders = path_folders();
     folders.push("/usr/bin".into());
@@ -219,7 +220,8 @@ fn linker() -> Option<PathBuf> {
     newest.map(|(_, path)| path)
 }
 
-/// `wasm-ld-22` is of version 22; one without a version was chosen by whoever set up the machine, and wins.
+/// Parses the version from a file name such as `wasm-ld-22`. A plain `wasm-ld` is the system's default, so it
+/// ranks highest.
 fn linker_version(name: &OsString) -> Option<u32> {
     let version = name.to_str()?.strip_prefix("wasm-ld")?;
     if version.is_empty() { Some(u32::MAX) } else { version.strip_prefix('-')?.parse().ok() }

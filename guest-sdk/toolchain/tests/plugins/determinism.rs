@@ -1,4 +1,4 @@
-//! The same source gives the same bytes, wherever it is built.
+//! Tests that builds are reproducible, regardless of the source's location.
 
 use crate::{plugin, repository};
 use quorate_toolchain::{Progress, build_plugin};
@@ -9,7 +9,7 @@ use std::path::Path;
 fn a_copy_of_a_plugin_elsewhere_gives_the_same_bytes() {
     let greeter = plugin("examples/plugins/greeter");
     let elsewhere = tempfile::tempdir().unwrap();
-    // With a space, which flags must survive.
+    // The space checks that compiler flags with paths are passed intact.
     let folder = elsewhere.path().join("my plugin");
     copy(&repository().join("examples/plugins/greeter"), &folder);
     let out = elsewhere.path().join("greeter.wasm");
@@ -27,7 +27,7 @@ fn a_copy_of_a_plugin_elsewhere_gives_the_same_bytes() {
     assert!(steps.contains(&"compiled greeter".to_owned()), "{steps:?}");
 }
 
-/// Copies a plugin as its README says: the sources, and the way to the SDK made absolute.
+/// Copies a plugin as its README describes: copies the sources, and makes the path of the SDK absolute.
 pub(crate) fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to.join("src")).unwrap();
     let manifest = fs::read_to_string(from.join("Cargo.toml")).unwrap();

@@ -1,11 +1,11 @@
-//! Plugins that cannot be built, and what is said about them.
+//! Tests of the errors for Rust plugins that cannot be built.
 
 use crate::determinism::copy;
 use crate::repository;
 use quorate_toolchain::{BuildError, ComponentError, build_plugin};
 use std::fs;
 
-/// What comes of the greeter with another source.
+/// Builds a copy of the greeter whose `lib.rs` is replaced with `source`.
 pub(crate) fn built_with(source: &str) -> Result<(), BuildError> {
     let folder = tempfile::tempdir().unwrap();
     let package = folder.path().join("broken");
@@ -51,7 +51,7 @@ fn a_package_that_wants_a_browser_is_named_with_the_one_that_brings_it() {
     let folder = tempfile::tempdir().unwrap();
     let package = folder.path().join("plugin");
     copy(&repository().join("examples/plugins/greeter"), &package);
-    // The compiler refuses older versions of a crate of this name.
+    // The compiler refuses older versions of a crate named wasm-bindgen.
     let version = "0.2.100";
     let browser = "#[link(wasm_import_module = \"__wbindgen_placeholder__\")] unsafe extern \"C\" { fn __wbg_now() -> f64; }\n\
                    pub fn now() -> f64 { unsafe { __wbg_now() } }\n";

@@ -1,4 +1,4 @@
-//! Commands, queries, snapshots and callbacks of well-behaved plugins.
+//! Tests of the commands, queries, snapshots and callbacks of well-behaved plugins.
 
 use crate::replica::{Running, rejection, reply};
 use quorate_replica::CheckpointResult;

@@ -1,4 +1,4 @@
-//! A replica that is alone in its group, in words short enough for tests.
+//! Provides a concise test interface to a single-replica group.
 
 use super::{Plugin, plugin};
 use bytes::Bytes;
@@ -6,7 +6,7 @@ use quorate_replica::CheckpointResult;
 use quorate_replica::ports::{AppliedPoint, Call, Callback, GroupLimits, LifecycleEvent, Outcome, Trap};
 use quorate_script::ScriptReplica;
 
-/// A [`ScriptReplica`] whose host never fails.
+/// A [`ScriptReplica`] that panics on host faults.
 pub(crate) struct Running(ScriptReplica);
 
 impl Running {
@@ -31,7 +31,7 @@ impl Running {
         self.entry([command.into()]).remove(0)
     }
 
-    /// Lets time pass, and the timers fire that are due by then.
+    /// Advances log time, and fires the timers that are then due.
     pub(crate) fn pass(&mut self, milliseconds: u64) -> Vec<Call> {
         self.0.pass(milliseconds).unwrap()
     }
@@ -52,12 +52,12 @@ impl Running {
         self.0.replica().applied()
     }
 
-    /// What the newest checkpoint wrote.
+    /// Returns the snapshot that the latest checkpoint wrote.
     pub(crate) fn saved(&self) -> Bytes {
         self.0.saved().expect("a checkpoint was taken")
     }
 
-    /// The replica as after a restart of its node.
+    /// Restarts the replica, and asserts that replay reaches the same state.
     pub(crate) fn restart(mut self) -> Self {
         assert!(self.0.restart().unwrap(), "what was replayed came to the same");
         self

@@ -1,5 +1,5 @@
-//! What the SDKs make of values that the host does not take, and that a language lets pass.
-//! The memory machines in C and Go also test resharding.
+//! Tests of how the SDKs handle values that their language permits but the host does not. The memory machines
+//! in C and Go also test resharding.
 
 use crate::engine;
 use crate::exports::{built, template};
@@ -8,7 +8,8 @@ use quorate_script::{Script, Subject};
 use quorate_toolchain::{BuildError, c, go, javascript};
 use quorate_types::Partitioning::{Hashed, Ordered};
 
-/// Runs a component, if there is one, through a script.
+/// Runs `script` on the component, and panics if the build or a case failed. Returns `None` if the build was
+/// skipped.
 fn follows(component: Option<Result<Vec<u8>, BuildError>>, script: &str) -> Option<Subject> {
     let bytes = component?.unwrap_or_else(|error| panic!("{error}"));
     let plugin = engine().compile(&bytes).unwrap_or_else(|refusal| panic!("{refusal}"));
@@ -21,7 +22,8 @@ fn follows(component: Option<Result<Vec<u8>, BuildError>>, script: &str) -> Opti
     Some(subject)
 }
 
-/// Covers both resharding and invalid UTF-8, because each additional component takes seconds to compile.
+/// A script that covers both resharding and invalid UTF-8, because each additional component takes seconds to
+/// compile.
 const REGISTERS: &str = include_str!("registers/tests.toml");
 
 #[test]

@@ -19,7 +19,7 @@ struct Leader {
     index: u64,
 }
 
-/// The machine. Its fields are its state.
+/// The state machine. A memory machine keeps its state in its fields.
 #[derive(Default)]
 struct Balance {
     value: u64,

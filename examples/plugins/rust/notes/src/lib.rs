@@ -1,4 +1,4 @@
-//! Numbered notes for each routing key, in ranges that can split and merge.
+//! An example plugin that stores numbered notes for each routing key, in ranges that can split and merge.
 
 use quorate_guest::{
     Context, Host, KeySpace, Rejection, Release, Reply, SnapshotReader, Store, StoreMachine, StoreResharding,

@@ -1,4 +1,4 @@
-//! The caller in a harness.
+//! Tests of the caller that a harness passes to a plugin.
 
 use crate::testing::StoreHarness;
 use crate::{Caller, Context, Host, Rejection, Reply, Store, StoreMachine, StoreTimers, StoreView};

@@ -1,13 +1,15 @@
+//! Tests of splitting and merging ranges in a harness.
+
 use crate::testing::{MemoryHarness, StoreHarness};
 use crate::*;
 use std::io::{self, Read, Write};
 
 const FLAT: KeySpace = KeySpace::flat(b"f");
 const NESTED: KeySpace = KeySpace::nested(b"\xff");
-/// In ascending order.
+/// Routing keys, in ascending order.
 const KEYS: [&[u8]; 7] = [b"", b"\0", b"a", b"a\0", b"a\0\x01", b"a\x01", b"\xff\xff"];
 
-/// Stores three pairs for each routing key.
+/// A store machine that writes three key-value pairs for each routing key.
 #[derive(Default)]
 struct Pairs;
 
@@ -89,7 +91,7 @@ fn malformed_slices_and_keys_change_nothing() {
     assert_eq!((range.pairs(), range.bounds().clone()), before);
 }
 
-/// Keeps all its state at the position `m`, and ignores the floor.
+/// A memory machine that keeps all its state at the position `m`, and ignores the floor of a `release`.
 struct Single(Vec<u8>);
 
 impl MemoryMachine for Single {

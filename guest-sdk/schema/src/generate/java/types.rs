@@ -1,4 +1,4 @@
-//! The records and enums of a Java client, each with its codec.
+//! Generates the records and enums of a Java client, each with its codec.
 
 use super::{escape_javadoc, javadoc, member_scope};
 use crate::{
@@ -6,13 +6,14 @@ use crate::{
     naming::{Scope, camel, quoted, screaming},
 };
 
-/// A constructor has 254 parameter slots, and a `long` takes two. A larger record becomes raw JSON.
+/// The maximum number of fields in a Java record: a constructor has 254 parameter slots, and a `long` takes
+/// two. A larger record becomes raw JSON.
 pub(super) const FIELDS_MAX: usize = 127;
 
 pub(super) struct JavaType {
-    /// The reference type.
+    /// The name of the reference type, such as `Long`.
     pub(super) boxed: String,
-    /// An expression of type `Codec<boxed>`.
+    /// A Java expression of type `Codec<boxed>`.
     pub(super) codec: String,
     primitive: Option<&'static str>,
 }
@@ -46,7 +47,8 @@ impl JavaType {
         }
     }
 
-    /// The type of a value that is always present.
+    /// Returns the primitive type if there is one, and otherwise the reference type. Only for values that are
+    /// always present.
     pub(super) fn unboxed(&self) -> &str {
         self.primitive.unwrap_or(&self.boxed)
     }
@@ -63,7 +65,7 @@ impl Component<'_> {
         format!("{} {}", if self.field.optional { &self.ty.boxed } else { self.ty.unboxed() }, self.name)
     }
 
-    /// The start of the call that reads or writes the field.
+    /// Returns the start of the codec call that reads or writes the field.
     fn access(&self) -> String {
         let method = if self.field.optional { "optional" } else { "required" };
         format!("{method}({}, {}", quoted(&self.field.name), self.ty.codec)
@@ -76,7 +78,7 @@ impl Component<'_> {
     }
 }
 
-/// Joins items with commas, and puts each on its own line if there are many.
+/// Joins items with commas. If the result is too long for one line, puts each item on its own line.
 fn list(items: impl Iterator<Item = String>, indent: usize) -> String {
     const INLINE_BYTES_MAX: usize = 70;
     let (items, line): (Vec<_>, _) = (items.collect(), format!("\n{:indent$}", ""));
