@@ -1,3 +1,5 @@
+//! Defines the traits through which a machine migrates the state of other plugin versions.
+
 use crate::{MemoryMachine, SnapshotReader, Store, StoreMachine};
 use std::io;
 

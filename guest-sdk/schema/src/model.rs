@@ -16,13 +16,13 @@ pub struct Description {
     /// The methods that only the scheduler calls.
     pub scheduled: Vec<Method>,
     pub events: Vec<Event>,
-    /// The plugin's own codes, without those that every plugin has.
+    /// The plugin's own rejection codes, without the built-in ones.
     pub rejections: Vec<Rejection>,
     pub tables: Vec<Table>,
     /// The records that are in use. No two records or enums have the same name, even ignoring case.
     pub records: Vec<Record>,
     pub enums: Vec<Enum>,
-    /// How many of the first records and enums are visible to clients.
+    /// The numbers of leading `records` and `enums` that are visible to clients.
     pub(crate) public_types: (usize, usize),
 }
 
@@ -38,9 +38,9 @@ pub struct Method {
     pub name: String,
     pub kind: MethodKind,
     pub description: Option<String>,
-    /// Usually a record: see [`Description::record`].
+    /// The type of the arguments, usually a record: see [`Description::record`].
     pub args: Type,
-    /// [`Shape::Null`] if the method has no result.
+    /// The type of the result. [`Shape::Null`] if the method has no result.
     pub result: Type,
     pub routing_key: Option<String>,
 }
@@ -85,10 +85,10 @@ pub struct Record {
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Field {
-    /// The key in JSON.
+    /// The field's key in JSON.
     pub name: String,
     pub description: Option<String>,
-    /// Never [`Shape::Nullable`] if the field is optional.
+    /// The field's type. Never [`Shape::Nullable`] if the field is optional.
     pub ty: Type,
     /// Whether the field may be absent.
     pub optional: bool,
@@ -100,7 +100,7 @@ pub struct Field {
     pub recursive: bool,
 }
 
-/// A string with at least one permitted value.
+/// A string type with a fixed, non-empty set of permitted values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Enum {
     pub name: String,
@@ -117,7 +117,7 @@ pub struct Type {
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Shape {
-    /// Any JSON value, or a schema that has no other shape.
+    /// Any JSON value. Also stands for a schema that no other shape can express.
     Any,
     Null,
     Boolean,
@@ -137,7 +137,7 @@ pub enum Shape {
     Map(Box<Type>),
     /// An array with a fixed length of at least one.
     Tuple(Vec<Type>),
-    /// The inner type is not `Any`, `Null` or `Nullable`.
+    /// A value or `null`. The inner type is not `Any`, `Null` or `Nullable`.
     Nullable(Box<Type>),
     /// At least two alternatives, none of which is `Any`, `Null`, `Nullable` or `Union`.
     Union(Vec<Type>),
@@ -155,8 +155,8 @@ impl Description {
         self.methods.iter().find(|method| method.name == name)
     }
 
-    /// Returns each method that has a routing key, with the name of that argument. If there is any, all other methods
-    /// use the empty key.
+    /// Returns each method that has a routing key, with the name of that argument. If any method has one, the
+    /// other methods use the empty key.
     #[must_use]
     pub fn routing_keys(&self) -> Vec<(&str, &str)> {
         self.methods

@@ -11,14 +11,15 @@ use crate::{
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// Plugins reject deeper requests.
+/// The maximum number of parts in an argument path. Plugins reject requests that are nested more deeply.
 const PATH_PARTS_MAX: usize = 62;
 /// The lowest Jaro similarity at which a name is suggested, as in clap.
 const SIMILARITY_MIN: f64 = 0.7;
 
 static ANY: Type = Type { shape: Shape::Any, constraints: Constraints::new() };
 
-/// Sorted, so that a retry with an idempotency key has the same bytes in any order of arguments.
+/// A JSON object under construction. Its keys are sorted, so that a retry with an idempotency key has the
+/// same bytes regardless of argument order.
 type Object<'a> = BTreeMap<&'a str, Node<'a>>;
 
 enum Node<'a> {
@@ -58,7 +59,7 @@ pub fn is_typed(request: &[u8]) -> bool {
     parse(request)["method"].is_string()
 }
 
-/// Null unless the request is JSON.
+/// Parses a request as JSON. Returns `Value::Null` if it is not valid JSON.
 fn parse(request: &[u8]) -> Value {
     serde_json::from_slice(request.strip_prefix("\u{feff}".as_bytes()).unwrap_or(request)).unwrap_or_default()
 }
@@ -131,7 +132,7 @@ fn assign<'a>(
             let field = field.ok_or_else(|| format!("unknown argument{}", suggestion(first, names)))?;
             (&path[..field.name.len()], &field.ty, field.nullable)
         }
-        // If the values have no fields, a dot belongs to the key.
+        // If the map's values have no fields, a dot is part of the key.
         Shape::Map(value) => match without_null(value).shape {
             Shape::Record(_) | Shape::Map(_) | Shape::Any => (first, &**value, false),
             _ => (path, &**value, false),
@@ -195,7 +196,7 @@ fn convert(description: &Description, ty: &Type, text: &str) -> Result<String, S
         Shape::Record(_) | Shape::Map(_) => json_if(Value::is_object, "a JSON object"),
         Shape::Nullable(inner) if text == "null" && inner.shape != Shape::Text => Ok(text.to_owned()),
         Shape::Nullable(inner) => convert(description, inner, text),
-        // Any text is a string, so the other alternatives take precedence.
+        // Any text converts to a string, so prefer the other alternatives.
         Shape::Union(members) => members
             .iter()
             .filter_map(|member| convert(description, member, text).ok())

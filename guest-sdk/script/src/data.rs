@@ -1,41 +1,43 @@
+//! Decodes the byte values that a script contains, and formats bytes for failure messages.
+
 use crate::MethodCall;
 use bytes::Bytes;
 use serde::Deserialize;
 use std::fmt;
 
-/// The most bytes that one value of a script comes to: no mistake in it may ask for all of the memory.
+/// The maximum expanded size of one script value, so that a mistake in a script cannot exhaust memory.
 const BYTES_MAX: usize = 64 << 20;
-/// How much of a value is shown.
+/// The maximum number of characters of a value that a message shows.
 const SHOWN_CHARS_MAX: usize = 200;
 
-/// Bytes, as a script writes them: text as it is, `{ hex = "00ff" }`, `{ repeat = "v", times = 1000 }`, or
-/// several of these as `{ join = [...] }`.
+/// A byte string as written in a script: plain text, `{ hex = "00ff" }`, `{ repeat = "v", times = 1000 }`, a
+/// typed method call, or a concatenation of these as `{ join = [...] }`.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq)]
 #[serde(
     untagged,
     expecting = "text, { method = \"add\", args = {...} }, { hex = \"00ff\" }, { repeat = \"v\", times = 1000 } or { join = [...] }"
 )]
 pub enum Data {
-    /// Text.
+    /// Literal UTF-8 text.
     Text(String),
-    /// Hexadecimal digits.
+    /// Hex-encoded bytes.
     Hex {
-        /// Two for each byte.
+        /// Two hexadecimal digits per byte.
         hex: String,
     },
-    /// The same over and over.
+    /// The text `repeat`, repeated `times` times.
     Repeat { repeat: String, times: usize },
-    /// One after the other.
+    /// The concatenation of several values.
     Join { join: Vec<Data> },
     /// A request for a typed plugin.
     Call(MethodCall),
 }
 
 impl Data {
-    /// The bytes.
+    /// Expands the value to bytes.
     ///
     /// # Errors
-    /// When these are no hexadecimal digits, or they are too many.
+    /// Fails if a hex string is invalid, or if the expansion exceeds the size limit.
     pub fn bytes(&self) -> Result<Bytes, String> {
         let too_many = || format!("the data expands to more than {BYTES_MAX} bytes");
         match self {
@@ -70,7 +72,8 @@ fn from_hex(digits: &str) -> Option<Bytes> {
         .map(Bytes::from)
 }
 
-/// Bytes for those who read of them: as text where they are text, and not all of them when they are many.
+/// Formats bytes for a message: as quoted text if they are UTF-8, and otherwise as hex. Long values are
+/// truncated.
 pub(crate) struct Shown<'a>(pub(crate) &'a [u8]);
 
 impl fmt::Display for Shown<'_> {

@@ -1,11 +1,11 @@
-//! Runs a plugin through a script, as a group of one replica would: what it is sent and told, and what must
-//! come of it.
+//! Runs test scripts against a plugin in a single-replica group. A script lists the requests and callbacks to
+//! deliver, and their expected results.
 //!
-//! A [`Script`] is a TOML file of cases. [`run`] runs each case on a replica of its own, which has a log, a
-//! store and snapshots in memory, and at the end of each restarts the replica and demands that it comes to
-//! the same state again. Nothing but the script decides what happens. The group's own first entry is at index
-//! 1, so a script's first is at index 2; the log's time begins at [`TIME_MS`] and goes on by a millisecond
-//! with each entry of commands.
+//! A [`Script`] is a TOML file of cases. [`run`] runs each case on a fresh replica, whose log, store and
+//! snapshots are in memory. After each case, it restarts the replica and checks that replay reaches the same
+//! state. Runs are deterministic. The group's initial entry has index 1, so a script's first entry has
+//! index 2. Log time starts at [`INITIAL_TIME_MS`], and advances by one millisecond with each entry of
+//! commands.
 
 mod data;
 mod failure;

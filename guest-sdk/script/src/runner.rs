@@ -1,4 +1,4 @@
-//! Running a script, and comparing what comes of it.
+//! Runs the cases of a script, and compares each step's results with the expected ones.
 
 use crate::data::Shown;
 use crate::replica::{ScriptReplica, TIME_MS};
@@ -15,37 +15,37 @@ use std::fmt::Write as _;
 use std::io::Cursor;
 use std::sync::Arc;
 
-/// A plugin that is put through a script.
+/// The plugin that a script runs against, with its group's settings.
 #[derive(Clone)]
 pub struct Subject {
     pub plugin: Arc<dyn Plugin>,
-    /// What it is known by.
+    /// The hash that identifies the plugin.
     pub digest: PluginDigest,
-    /// The limits of its group.
+    /// The limits of the plugin's group.
     pub limits: GroupLimits,
 }
 
-/// What a script that was followed came to.
+/// The totals of a script that passed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// How many cases there were.
+    /// The number of cases.
     pub cases: usize,
-    /// How many steps, in all of them.
+    /// The number of steps in all cases.
     pub steps: usize,
-    /// What all commands and timers burnt.
+    /// The fuel consumed by all commands and timers.
     pub fuel: u64,
 }
 
 /// Runs all cases.
 ///
 /// # Errors
-/// Each case in which the plugin departed from the script; the others were run all the same.
+/// Returns the failure of each failed case. A failure does not stop the remaining cases.
 pub fn run(subject: &Subject, script: &Script) -> Result<Summary, Vec<CaseFailure>> {
     run_and_log(subject, script, &mut |_| {})
 }
 
-/// Runs all cases, and tells after each step what the plugin printed and logged in it, if anything, whatever
-/// came of it.
+/// Runs all cases. After each step in which the plugin printed or logged something, passes the lines to
+/// `on_log`, even if the step failed.
 ///
 /// # Errors
 /// As [`run`].
@@ -66,10 +66,10 @@ pub fn run_and_log(
     if failures.is_empty() { Ok(summary) } else { Err(failures) }
 }
 
-/// Runs one case, and gives what its commands and timers burnt.
+/// Runs one case, and returns the fuel that its commands and timers consumed.
 ///
 /// # Errors
-/// How the plugin departed from it.
+/// Returns the case's first failure.
 pub fn run_case(subject: &Subject, case: &Case) -> Result<u64, CaseFailure> {
     follow(subject, case, &mut |_| {})
 }
@@ -80,7 +80,8 @@ fn follow(subject: &Subject, case: &Case, tell: &mut dyn FnMut(StepLog)) -> Resu
     let replica = ScriptReplica::new(plugin.clone(), *digest, limits.clone()).map_err(host)?;
     let fuel = follow_on(replica, subject, case, tell)?;
     if plugin.kind() == MachineKind::Memory {
-        // The restart at the end applies the same commands again, and so misses what is not saved.
+        // Run the case again with checkpoints. The final restart replays the commands, so it cannot detect
+        // state that `save` omits.
         let replica =
             ScriptReplica::with_checkpoints(plugin.clone(), *digest, limits.clone()).map_err(host)?;
         follow_on(replica, subject, case, &mut |_| {}).map_err(CaseFailure::after_checkpoints)?;
@@ -104,7 +105,8 @@ fn follow_on(
     for (place, (step, expected)) in case.steps.iter().enumerate() {
         replica.set_routing_key(case.keys.get(&place).cloned());
         let done = perform(subject, &mut replica, step, expected, &mut seen);
-        // An instance that trapped before is made again first, from what was saved.
+        // The `load` lines come first, because an instance that trapped is recreated from the saved state
+        // before the step runs.
         let mut lines = replica.take_logs();
         lines.append(&mut seen.lines);
         tell_lines(Some(place + 1), action(step), lines);
@@ -126,17 +128,17 @@ fn follow_on(
 
 type Done = Result<(), String>;
 
-/// What steps gave that is told, and not only compared.
+/// The fuel and log lines that steps produce, collected for reporting.
 #[derive(Default)]
 struct Seen {
-    /// What all commands and timers of the case burnt.
+    /// The fuel consumed by all commands and timers of the case.
     fuel: u64,
-    /// What the plugin logged in the last step.
+    /// The lines that the plugin logged in the latest step.
     lines: Vec<LogLine>,
 }
 
 impl Seen {
-    /// Adds the calls of an entry.
+    /// Adds the fuel and log lines of an entry's calls.
     fn add(&mut self, calls: &[Call]) {
         for call in calls {
             self.fuel = self.fuel.saturating_add(call.fuel);
@@ -189,7 +191,7 @@ fn perform(
             Some(CheckpointResult::Taken(_)) => {
                 let saved = replica.saved().unwrap_or_default();
                 match &expected.saved {
-                    // The host's own part stands before.
+                    // The snapshot starts with the host's own data, so compare only its end.
                     Some(wanted) if !saved.ends_with(wanted) => {
                         Err(format!("expected the saved state {}, found {}", Shown(wanted), Shown(&saved)))
                     }
@@ -223,8 +225,8 @@ fn perform(
     })
 }
 
-/// What a fresh instance answers once a state of another version was taken over: one that it refuses counts
-/// as a rejection. What it logs while it migrates goes to `lines`.
+/// Migrates the state of another version in a fresh instance, and then runs `query`, if any. A refused
+/// migration counts as a rejection. Appends the migration's log lines to `lines`.
 fn migrate(
     subject: &Subject,
     state: &FormerState,
@@ -256,7 +258,7 @@ fn migrate(
             let (migrated, mut overlay) = migrated?;
             overlay.keep_command();
             store.commit(overlay.into_changes(), &point)?;
-            // As every entry behind it has.
+            // Query a fresh instance, as a replica would for the entries after a migration.
             instance = subject.plugin.start(&group(), &subject.limits)?;
             migrated
         }
@@ -265,8 +267,8 @@ fn migrate(
     answered(migrated, query, |request| instance.query(at, request, store.view()?))
 }
 
-/// What a fresh instance answers once it has loaded this: a state it refuses counts as a rejection. What it
-/// logs while it loads goes to `lines`.
+/// Loads `state` in a fresh instance, and then runs `query`, if any. A refused state counts as a rejection.
+/// Appends the lines logged during the load to `lines`.
 fn load(
     subject: &Subject,
     state: &Bytes,
@@ -305,7 +307,7 @@ fn compare(expected: &Expected, calls: &[Call]) -> Done {
             compare_answer(answer, call).map_err(|why| format!("{of}{why}"))?;
         }
     } else if let Some(call) = calls.iter().find(|call| matches!(call.outcome, Outcome::Trapped(_))) {
-        // Nobody leaves out that they wait for a trap.
+        // A trap fails the step unless the script explicitly expects it.
         return Err(format!("found {}{}", shown(&call.outcome), logged(&call.logs)));
     }
     let events: Vec<Bytes> = calls
@@ -354,7 +356,7 @@ pub(crate) fn shown(outcome: &Outcome) -> String {
     }
 }
 
-/// What was logged, for those who wonder why: a panic's words, as a rule.
+/// Formats log lines for a failure message. They usually contain a panic's message.
 pub(crate) fn logged(logs: &[LogLine]) -> String {
     logs.iter().fold(String::new(), |mut text, line| {
         // Writing to a string cannot fail.

@@ -1,3 +1,5 @@
+//! Defines test scripts, and parses them from TOML.
+
 use crate::{Data, ScriptError, typed::Json};
 use bytes::Bytes;
 use quorate_replica::ports::LifecycleEvent;
@@ -5,101 +7,99 @@ use quorate_types::{Caller, Member, MemberRole, NodeId, ROUTING_KEY_BYTES_MAX, R
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
-/// What a plugin is put through.
+/// A test script for a plugin.
 #[derive(Clone, Debug)]
 pub struct Script {
-    /// Each on a replica of its own.
+    /// The test cases. Each runs on a fresh replica.
     pub cases: Vec<Case>,
 }
 
-/// Some steps, one after the other.
+/// A named sequence of steps with their expected results.
 #[derive(Clone, Debug)]
 pub struct Case {
     pub name: String,
     pub steps: Vec<(Step, Expected)>,
-    /// The routing keys that the script gives, by the index of their step.
+    /// The routing keys that the script specifies, by step index.
     pub keys: BTreeMap<usize, Bytes>,
     /// Whether [`run_resharding`](crate::run_resharding) includes the case.
     pub resharding: bool,
 }
 
-/// One thing that happens to a replica.
+/// One action that a script performs on a replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Commands are applied, all in one entry.
+    /// Applies the commands as one entry.
     Apply(Vec<Bytes>),
-    /// A query is asked.
+    /// Runs a query.
     Query(Bytes),
-    /// The log's time goes on by so many milliseconds, and the timers fire that are due by then.
+    /// Advances log time by this many milliseconds, and fires the timers that are then due.
     Pass(u64),
-    /// Later commands and queries come from this caller.
+    /// Sets the caller of later commands and queries.
     Caller(Caller),
-    /// The plugin is told of its replica's life.
+    /// Runs a lifecycle callback.
     Tell(LifecycleEvent),
-    /// A memory machine saves its state and goes on from what it saved.
+    /// Makes a memory machine save its state, and continue from the saved state.
     Checkpoint,
-    /// The replica goes down and comes back.
+    /// Restarts the replica.
     Restart,
-    /// A fresh instance loads these bytes, and is asked the query if there is one.
+    /// Loads a saved state in a fresh instance, and then runs the query, if any.
     Load {
-        /// What `save` may have written.
+        /// The state, in the format that `save` writes.
         state: Bytes,
-        /// What the instance is asked then.
         query: Option<Bytes>,
     },
-    /// A fresh instance takes over the state of another version, and is asked the query if there is one.
+    /// Migrates the state of version `from` in a fresh instance, and then runs the query, if any.
     Migrate {
         state: FormerState,
         from: u32,
-        /// What is asked then.
         query: Option<Bytes>,
     },
 }
 
-/// A state that another version of a plugin left.
+/// The state of another plugin version, as the input of a migration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FormerState {
-    /// What a memory machine saved.
+    /// The bytes that a memory machine saved.
     Saved(Bytes),
-    /// What stands in the store of a store machine.
+    /// The contents of a store machine's store.
     Pairs(BTreeMap<Bytes, Bytes>),
 }
 
-/// What must come of a step; what is left out may be anything.
+/// The expected results of a step. A field that is `None` is not checked.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Expected {
-    /// How each command, timer, or the query or load, ends.
+    /// The outcome of each command or timer, or of the query or load.
     pub answers: Option<Vec<Answer>>,
-    /// What all of them emit: topic, space, payload.
+    /// The events of all calls, each as its topic, a space and its payload.
     pub events: Option<Vec<Bytes>>,
-    /// What all of them log: level, space, message.
+    /// The log lines of all calls, each as its level, a space and its message.
     pub logs: Option<Vec<String>>,
-    /// What a callback proposes.
+    /// The commands that a lifecycle callback proposes.
     pub proposals: Option<Vec<Bytes>>,
-    /// What a checkpoint saves.
+    /// The state that a checkpoint saves.
     pub saved: Option<Bytes>,
 }
 
-/// How a call ends.
+/// The expected outcome of one call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// With this reply.
+    /// A reply with exactly these bytes.
     Reply(Bytes),
-    /// With this rejection.
+    /// A rejection with exactly these bytes.
     Rejected(Bytes),
-    /// With this result of a typed method.
+    /// A typed method's reply with this result.
     Result(serde_json::Value),
-    /// With a typed rejection that has this code.
+    /// A typed rejection with this code.
     Code(String),
-    /// In a trap, of which the plugin or the host said this.
+    /// A trap whose message or log lines contain this text.
     Trapped(String),
 }
 
 impl Script {
-    /// Reads a script.
+    /// Parses a script from TOML.
     ///
     /// # Errors
-    /// What is wrong with it, and where.
+    /// Fails if the script is malformed or empty. The error gives the location of the problem.
     pub fn parse(text: &str) -> Result<Self, ScriptError> {
         let file: ScriptFile = toml::from_str(text)?;
         if file.cases.is_empty() {
@@ -294,7 +294,8 @@ impl StepTable {
 }
 
 impl Expected {
-    /// An expectation that nothing could meet, or everything, is a mistake of the script.
+    /// Refuses expectations that do not apply to this kind of step, because they would always fail or always
+    /// pass.
     fn fits(&self, step: &Step) -> Result<(), String> {
         let calls = matches!(step, Step::Apply(_) | Step::Query(_) | Step::Pass(_));
         for (given, may, name) in [
@@ -316,7 +317,7 @@ impl Expected {
     }
 }
 
-/// What a line such as `leader-start 6` tells.
+/// Parses a lifecycle event such as `leader-start 6`.
 fn event(line: &str) -> Option<LifecycleEvent> {
     if let Some(message) = line.strip_prefix("error ") {
         return Some(LifecycleEvent::Error { message: message.to_owned() });
@@ -340,7 +341,7 @@ fn event(line: &str) -> Option<LifecycleEvent> {
     })
 }
 
-/// `voters 1 2 learners 3`, each on a node of its own number.
+/// Parses a member list such as `voters 1 2 learners 3`. Each member's node ID equals its replica ID.
 fn members(words: &[&str]) -> Option<Vec<Member>> {
     let mut role = None;
     let mut members = Vec::new();

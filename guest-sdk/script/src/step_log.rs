@@ -1,19 +1,20 @@
+//! Defines the record of a plugin's log output for one step.
+
 use quorate_replica::ports::LogLine;
 
-/// What a plugin printed and logged in one step of a case.
+/// The lines that a plugin printed and logged in one step of a case.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StepLog {
     pub case: String,
-    /// The step, from 1; none of the restart that ends each case.
+    /// The 1-based step number, or `None` for the restart that ends each case.
     pub step: Option<usize>,
-    /// What was done.
+    /// A short description of the step.
     pub action: String,
-    /// The lines, in order.
     pub lines: Vec<LogLine>,
 }
 
 impl StepLog {
-    /// Names the step as a [`CaseFailure`](crate::CaseFailure) does.
+    /// Returns a heading that identifies the step in the same way as a [`CaseFailure`](crate::CaseFailure).
     #[must_use]
     pub fn heading(&self) -> String {
         let Self { case, step, action, .. } = self;

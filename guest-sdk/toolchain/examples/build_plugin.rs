@@ -1,4 +1,5 @@
-//! `cargo run -p quorate-toolchain --example build_plugin -- FOLDER OUT.wasm`
+//! Builds a plugin without the server binary: `cargo run -p quorate-toolchain --example build_plugin --
+//! DIRECTORY OUT.wasm`.
 #![allow(clippy::print_stderr, clippy::print_stdout, reason = "a command line program")]
 
 use quorate_toolchain::build_plugin;

@@ -1,4 +1,4 @@
-//! The folder where compiled code is kept, and the locks that let several builds share it.
+//! Manages the directory that caches build outputs, and the locks that let concurrent builds share it.
 
 use crate::error::BuildError;
 use crate::progress::Progress;
@@ -6,19 +6,20 @@ use std::env;
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 
-/// `${XDG_CACHE_HOME:-~/.cache}/quorate`.
+/// The build cache in `${XDG_CACHE_HOME:-~/.cache}/quorate`.
 #[derive(Clone, Debug)]
 pub(crate) struct Cache {
     root: PathBuf,
 }
 
-/// `${XDG_CACHE_HOME:-~/.cache}/quorate`, where all is kept that can be made again. None: nobody says where.
+/// Returns `${XDG_CACHE_HOME:-~/.cache}/quorate`, which holds only files that can be rebuilt. Returns `None`
+/// if neither variable is set to an absolute path.
 #[must_use]
 pub fn cache_folder() -> Option<PathBuf> {
     cache_home(|name| env::var_os(name).map(PathBuf::from)).map(|home| home.join("quorate"))
 }
 
-/// Held while a folder of the cache is being written; let go when dropped.
+/// A file lock that is held while a cache directory is written. Dropping it releases the lock.
 #[derive(Debug)]
 pub(crate) struct Lock {
     _file: File,
@@ -34,12 +35,12 @@ impl Cache {
         Ok(Self { root })
     }
 
-    /// A folder of the cache, which need not exist.
+    /// Returns the path of a subdirectory of the cache, which need not exist.
     pub(crate) fn folder(&self, name: &str) -> PathBuf {
         self.root.join(name)
     }
 
-    /// Takes the lock `path`, saying so when another process has it.
+    /// Acquires the lock file at `path`. If another process holds it, reports `Progress::Waiting` and blocks.
     pub(crate) fn lock(path: &Path, progress: &mut dyn FnMut(Progress<'_>)) -> Result<Lock, BuildError> {
         let failed = |source| BuildError::Io { what: "lock", path: path.to_path_buf(), source };
         if let Some(parent) = path.parent() {
@@ -58,7 +59,7 @@ impl Cache {
     }
 }
 
-/// The XDG base directory rules: an empty or relative value counts as none.
+/// Applies the XDG base directory rules, under which an empty or relative value counts as unset.
 fn cache_home(variable: impl Fn(&str) -> Option<PathBuf>) -> Option<PathBuf> {
     let absolute = |name: &str| variable(name).filter(|path| path.is_absolute());
     absolute("XDG_CACHE_HOME").or_else(|| absolute("HOME").map(|home| home.join(".cache")))
@@ -72,8 +73,8 @@ pub(crate) fn create_folder(path: &Path) -> Result<(), BuildError> {
     })
 }
 
-/// Writes a file so that nobody ever sees a part of it. What is no file, such as `/dev/null`, takes the bytes and
-/// stays: root would put a file in its place.
+/// Writes a file atomically, through a temporary file and a rename. A path that is not a regular file, such
+/// as `/dev/null`, is written directly, because a rename by root would replace it.
 pub(crate) fn write_whole(path: &Path, bytes: &[u8]) -> Result<(), BuildError> {
     let mut name = path.file_name().unwrap_or_default().to_os_string();
     name.push(format!(".{}.part", std::process::id()));
@@ -83,7 +84,7 @@ pub(crate) fn write_whole(path: &Path, bytes: &[u8]) -> Result<(), BuildError> {
         return fs::write(path, bytes).map_err(failed);
     }
     fs::write(&part, bytes).and_then(|()| fs::rename(&part, path)).map_err(|error| {
-        // The error that matters is the first; a leftover part is only untidy.
+        // Return the original error. A leftover temporary file is harmless.
         fs::remove_file(&part).ok();
         failed(error)
     })
@@ -139,7 +140,7 @@ mod tests {
         write_whole(&path, b"two").unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"two");
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1, "no part is left");
-        // A folder cannot be replaced by a file.
+        // A directory cannot be replaced by a file.
         let taken = folder.path().join("folder");
         fs::create_dir(&taken).unwrap();
         assert!(matches!(write_whole(&taken, b"x"), Err(BuildError::Io { .. })));

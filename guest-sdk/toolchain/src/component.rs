@@ -1,4 +1,4 @@
-//! Makes a component of a module.
+//! Validates a core WebAssembly module, and converts it to a component.
 
 mod definitions;
 
@@ -12,19 +12,19 @@ use wasi_preview1_component_adapter_provider::{
 use wasmparser::{Parser, Payload};
 use wit_component::ComponentEncoder;
 
-/// The most imports that an error repeats.
+/// The maximum number of imports that an error message lists.
 const SHOWN_IMPORTS_MAX: usize = 4;
 
-/// What a module says of itself.
+/// A summary of a core module's imports, exports and custom sections.
 #[derive(Default)]
 struct Outline {
     world: World,
     exports_machine: bool,
-    /// Whether it holds the types of its imports and exports.
+    /// Whether the module has a `component-type` section with the types of its imports and exports.
     describes_itself: bool,
-    /// Whether it was compiled for WASI 0.1.
+    /// Whether the module was compiled for WASI 0.1.
     uses_wasi: bool,
-    /// What it imports of others.
+    /// The imports that neither Quorate's interfaces nor WASI provide.
     foreign: Vec<String>,
 }
 
@@ -40,7 +40,7 @@ impl Outline {
                         if import.module == WASI_SNAPSHOT_PREVIEW1_ADAPTER_NAME {
                             outline.uses_wasi = true;
                         } else if !import.module.starts_with(PACKAGE) && !import.module.starts_with('[') {
-                            // Names in brackets are the component model's own.
+                            // Module names in brackets belong to the component model itself.
                             outline.foreign.push(format!("{}::{}", import.module, import.name));
                         }
                     }
@@ -66,10 +66,11 @@ fn encode(error: impl std::fmt::Display) -> ComponentError {
     ComponentError::Encode { problem: error.to_string() }
 }
 
-/// Makes a component of a core module built with the guest SDK for Rust, and validates it.
+/// Converts a core module that was built with the Rust guest SDK to a component, and validates it.
 ///
 /// # Errors
-/// When the module exports no machine, imports what the host does not offer, or cannot be encoded.
+/// Fails if the module exports no state machine, has an import that the host does not provide, or cannot be
+/// encoded.
 pub fn componentize(module: &[u8]) -> Result<Vec<u8>, ComponentError> {
     let mut outline = Outline::of(module)?;
     if outline.uses_wasi {
@@ -79,16 +80,19 @@ pub fn componentize(module: &[u8]) -> Result<Vec<u8>, ComponentError> {
         &outline,
         "end its lib.rs with `quorate_guest::export_store_machine!(YourMachine);` or `quorate_guest::export_memory_machine!(YourMachine);`",
     )?;
-    // Without its types a module is wrapped as it is, in a component that imports and exports nothing.
+    // Without its type section, the encoder would wrap the module in a component that has no imports or
+    // exports.
     if !outline.describes_itself {
         return Err(encode("its component-type section is missing; was it stripped after the build?"));
     }
     finish(ComponentEncoder::default(), module)
 }
 
-/// Makes a component of a core module that was compiled for WASI 0.1 by a toolchain that knows no components:
-/// its types are those of the contract's interfaces that it names. `remedy` is what to write when it exports no
-/// machine; `defined` are the functions that its source has for interfaces of which it must export each.
+/// Converts a core module that was compiled for WASI 0.1, by a toolchain without component support, to a
+/// component. The types come from the interfaces of `machine.wit` that the module refers to.
+///
+/// `remedy` is the advice to give if the module exports no state machine. `defined` lists the optional
+/// functions found in the source, and the module must export the interface of each.
 pub(crate) fn componentize_wasi(
     mut module: Vec<u8>,
     remedy: &'static str,
@@ -131,7 +135,7 @@ fn check(outline: &Outline, remedy: &'static str) -> Result<(), ComponentError> 
 
 fn finish(encoder: ComponentEncoder, module: &[u8]) -> Result<Vec<u8>, ComponentError> {
     let encoded = encoder.validate(true).module(module).and_then(|mut encoder| encoder.encode());
-    // The alternate form has the chain of causes.
+    // The alternate format includes the chain of causes.
     encoded.map_err(|error| encode(format!("{error:#}")))
 }
 

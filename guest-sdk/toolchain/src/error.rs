@@ -1,144 +1,130 @@
+//! Defines the errors of a plugin build.
+
 use crate::rust::DEBIAN_PACKAGES;
 use std::io;
 use std::path::PathBuf;
 
-/// Why a plugin was not built.
+/// An error from building a plugin.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BuildError {
-    /// The folder does not exist.
+    /// The plugin's directory does not exist.
     #[error("directory {} does not exist; specify the directory that contains the plugin's Cargo.toml or \
          quorate.toml", folder.display())]
     NoFolder {
-        /// The folder.
         folder: PathBuf,
     },
-    /// The folder is no plugin.
+    /// The directory contains no plugin manifest.
     #[error(
         "{} contains no Cargo.toml (Rust) or quorate.toml (other languages); specify the plugin's \
          directory, or create a plugin with `quorate plugin new NAME`",
         folder.display()
     )]
     NoManifest {
-        /// The folder.
         folder: PathBuf,
     },
-    /// Its Cargo.toml cannot be read as one.
+    /// The plugin's Cargo.toml is invalid.
     #[error("invalid package manifest {}: {problem}", path.display())]
     Manifest {
-        /// The file.
         path: PathBuf,
-        /// What is wrong with it.
         problem: String,
     },
-    /// Its quorate.toml says what no plugin is.
+    /// The plugin's quorate.toml is invalid.
     #[error("invalid plugin manifest {}: {problem}", path.display())]
     Description {
-        /// The file.
         path: PathBuf,
-        /// What is wrong with it.
         problem: String,
     },
-    /// There is more in the plugin's folder than a source.
+    /// The plugin's directory is too large or too deeply nested to contain only sources.
     #[error("at {}, the plugin's directory exceeds {megabytes} MB or is nested too deeply; move files other than \
          sources out of it", path.display())]
     TooMuchSource {
-        /// Where it was too much.
+        /// The path at which the limit was exceeded.
         path: PathBuf,
-        /// How much may be in it.
+        /// The size limit.
         megabytes: u64,
     },
-    /// A package of the toolchain could not be installed.
+    /// A package that the build needs could not be installed.
     #[error("failed to install {what} from {from}; check that the registry is reachable\n{output}")]
     Install {
-        /// What.
         what: &'static str,
-        /// Which registry.
         from: &'static str,
-        /// All that its client printed.
+        /// The output of the package manager.
         output: String,
     },
-    /// There is nothing to compile.
+    /// The directory contains no source files.
     #[error("{} contains no source files: expected {what}", folder.display())]
     NoSources {
-        /// The plugin's folder.
         folder: PathBuf,
-        /// What it should hold.
+        /// The kind of file that is missing, such as "a .c file".
         what: &'static str,
     },
-    /// The package builds no WebAssembly module.
+    /// The package's crate type is not `cdylib`, so it builds no WebAssembly module.
     #[error(
         "the package in {} does not build a WebAssembly module: its crate type is {found}; add to the \
          manifest:\n[lib]\ncrate-type = [\"cdylib\"]",
         path.display()
     )]
     NotCdylib {
-        /// Its Cargo.toml.
+        /// The path of the package's Cargo.toml.
         path: PathBuf,
-        /// The crate type it has.
+        /// The package's actual crate types.
         found: String,
     },
-    /// The folder to write to does not exist.
+    /// The output directory does not exist.
     #[error("cannot write the component: directory {} does not exist; create it first", folder.display())]
     NoOutputFolder {
-        /// The folder.
         folder: PathBuf,
     },
-    /// The machine has nothing to build plugins with.
+    /// No usable compiler is installed.
     #[error(transparent)]
     Toolchain(#[from] ToolchainError),
     /// The standard library could not be built.
     #[error(transparent)]
     Sysroot(#[from] SysrootError),
-    /// The compiler refused the plugin.
+    /// The plugin does not compile.
     #[error("{package} does not compile for WebAssembly ({compiler}):\n{output}")]
     Compile {
-        /// The package.
         package: String,
-        /// The compiler.
+        /// The compiler's name and version.
         compiler: String,
-        /// All it printed.
+        /// The compiler's output.
         output: String,
     },
-    /// Cargo said that it built the package, but named no module.
+    /// Cargo succeeded, but reported no `.wasm` artifact.
     #[error(
         "cargo built {package} but produced no WebAssembly module; check that its [lib] target is \
          enabled\n{output}"
     )]
     NoModule {
-        /// The package.
         package: String,
-        /// All it printed.
+        /// Cargo's output.
         output: String,
     },
-    /// The module is no plugin.
+    /// The compiled module is not a valid plugin.
     #[error("{package} compiles, but is not a valid plugin: {source}")]
     Component {
-        /// The package.
         package: String,
-        /// Why.
         source: ComponentError,
     },
-    /// The operating system refused something.
+    /// A file or process operation failed.
     #[error("failed to {what} {}: {source}", path.display())]
     Io {
-        /// What was to be done.
+        /// The operation, as a verb phrase that completes "failed to".
         what: &'static str,
-        /// To which file or folder.
         path: PathBuf,
-        /// What the operating system said.
         source: io::Error,
     },
-    /// The user has no cache folder.
+    /// Neither `XDG_CACHE_HOME` nor `HOME` is set to an absolute path.
     #[error("no cache directory for compiled code; set XDG_CACHE_HOME or HOME")]
     NoCacheFolder,
 }
 
-/// Why no compiler can be used.
+/// An error from looking for a usable compiler.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ToolchainError {
-    /// Nothing on this machine builds for WebAssembly.
+    /// No installed Rust compiler can build for WebAssembly.
     #[error(
         "no installed Rust compiler can build for WebAssembly.\n{}\nWith rustup, run:  rustup target add \
          {target}\nOn Debian, run:    apt-get install --no-install-recommends {packages}",
@@ -147,26 +133,26 @@ pub enum ToolchainError {
         packages = DEBIAN_PACKAGES.join(" ")
     )]
     NotFound {
-        /// What was looked at, and why it does not do; a line each.
+        /// One line for each compiler that was tried, with the reason that it is unusable.
         found: Vec<String>,
     },
-    /// Nothing on this machine builds plugins in another language.
+    /// The toolchain for a language other than Rust is missing.
     #[error("found no {what}.\n{}\nOn Debian, run:    {install}", found.join("\n"))]
     Missing {
-        /// What there should be.
+        /// A description of the missing tool.
         what: &'static str,
-        /// What was looked at, and why it does not do; a line each.
+        /// One line for each program that was tried, with the reason that it is unusable.
         found: Vec<String>,
-        /// The line that installs it.
+        /// The shell command that installs the tool.
         install: String,
     },
 }
 
-/// Why the standard library could not be built for WebAssembly.
+/// An error from building Rust's standard library for WebAssembly.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SysrootError {
-    /// The compiler refused it.
+    /// The standard library does not compile.
     #[error(
         "{compiler} failed to build its standard library for {target}; the packages {packages} must have \
          matching versions.\n{output}",
@@ -174,64 +160,61 @@ pub enum SysrootError {
         packages = DEBIAN_PACKAGES.join(", ")
     )]
     Compile {
-        /// The compiler.
+        /// The compiler's name and version.
         compiler: String,
-        /// All it printed.
+        /// The compiler's output.
         output: String,
     },
-    /// The operating system refused something.
+    /// A file or process operation failed.
     #[error("could not build the standard library for WebAssembly: could not {what} {}: {source}", path.display())]
     Io {
-        /// What was to be done.
+        /// The operation, as a verb phrase that completes "could not".
         what: &'static str,
-        /// To which file or folder.
         path: PathBuf,
-        /// What the operating system said.
         source: io::Error,
     },
 }
 
-/// Why a module is no component.
+/// An error from converting a module to a plugin component.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ComponentError {
-    /// The module does not describe itself as a plugin.
+    /// The module exports no state machine.
     #[error("it exports no state machine; {remedy}")]
     NoMachine {
-        /// What to write.
+        /// Advice on how to export a state machine.
         remedy: &'static str,
     },
-    /// The module wants what no host offers.
+    /// The module has imports that the host does not provide.
     #[error(
         "it imports {imports}, which the host does not provide; remove the dependency that needs the \
          import"
     )]
     ForeignImport {
-        /// What it imports.
+        /// The unsupported imports, as a comma-separated list.
         imports: String,
     },
-    /// The module wants what only a browser offers.
+    /// The module imports browser APIs through wasm-bindgen.
     #[error(
         "it imports browser APIs ({imports}) through {package}; disable that crate's browser features, \
          usually with `{package} = {{ version = \"...\", default-features = false }}` plus the features \
          that the plugin uses"
     )]
     WantsBrowser {
-        /// What it imports.
+        /// The browser imports, as a comma-separated list.
         imports: String,
-        /// The package in the plugin's Cargo.toml that brings it.
+        /// The direct dependency in the plugin's Cargo.toml that pulls in wasm-bindgen.
         package: String,
     },
-    /// The plugin has functions that nobody would call, or lists what it does not have.
+    /// The plugin defines a function that it does not export, or lists an export that it does not define.
     #[error("{problem}")]
     Unexported {
-        /// What it has and lacks, and what to write.
+        /// A description of the mismatch, with a remedy.
         problem: String,
     },
-    /// The module cannot be made a component.
+    /// The module cannot be encoded as a component.
     #[error("failed to convert the module to a component: {problem}")]
     Encode {
-        /// What is wrong with it.
         problem: String,
     },
 }

@@ -6,11 +6,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use toml::{Table, Value};
 
-/// Returns the canonical paths of the plugin's directory and, for Rust, of its transitive path dependencies and
-/// workspace manifests. Invalid manifests and missing dependencies are skipped, because the build reports them.
+/// Returns the canonical paths of the plugin's directory and, for Rust, of its transitive path dependencies
+/// and workspace manifests. Invalid manifests and missing dependencies are skipped, because the build reports
+/// them.
 ///
 /// # Errors
-/// If `folder` is not a directory with a plugin's manifest.
+/// Fails if `directory` does not exist, or has no plugin manifest.
 pub fn source_paths(folder: &Path) -> Result<BTreeSet<PathBuf>, BuildError> {
     if !folder.is_dir() {
         return Err(BuildError::NoFolder { folder: folder.to_path_buf() });
@@ -36,7 +37,8 @@ pub fn is_data_directory(path: &Path) -> bool {
         && fs::read(path.join("identity")).is_ok_and(|text| text.starts_with(b"quorate data folder"))
 }
 
-/// The workspace manifest, direct path dependencies and patches of the package in `folder`.
+/// Returns the paths of the workspace manifest, direct path dependencies and patches of the package in
+/// `directory`.
 fn cargo_paths(folder: &Path) -> Vec<PathBuf> {
     let Some(package) = manifest(folder) else { return Vec::new() };
     let (root, workspace) = folder

@@ -1,4 +1,4 @@
-//! Plugins in JavaScript and TypeScript: run by QuickJS, which becomes part of the component.
+//! Builds JavaScript and TypeScript plugins. They run on QuickJS, which becomes part of the component.
 //!
 //! `guest-sdk/js/toolchain/build.js` bundles the plugin with esbuild, and embeds it in the engine with
 //! componentize-qjs. Components are cached by the digest of the bundle, so only imported files are read, and
@@ -21,20 +21,21 @@ use node::{Node, TOOLCHAIN};
 use serde_json::json;
 use std::path::Path;
 
-/// The Debian packages that together build plugins in JavaScript, beside what npm installs.
+/// The Debian packages needed to build JavaScript plugins, in addition to those that npm installs.
 pub const DEBIAN_PACKAGES: [&str; 2] = ["nodejs", "npm"];
 
-/// Where the SDK draws numbers of 64 bits whole: the engine hands on numbers of 53.
+/// The WIT of `wasi:random`, from which the SDK reads full 64-bit random values. The engine passes numbers
+/// with only 53 bits of precision.
 const RANDOM: &str = "package wasi:random@0.2.0;\n\ninterface random {\n    get-random-bytes: func(len: u64) -> list<u8>;\n    \
     get-random-u64: func() -> u64;\n}\n";
 const RANDOM_IMPORT: &str = "    import wasi:random/random@0.2.0;\n";
-/// Counted up when the recipe changes, so that what an older one built is not used.
+/// Part of the cache key. Increment it when the build procedure changes, to invalidate cached components.
 const RECIPE: &str = "javascript 2";
 
-/// Whether plugins in JavaScript can be built here.
+/// Checks that this machine can build JavaScript plugins.
 ///
 /// # Errors
-/// Why not, and what to install.
+/// Fails if Node.js or npm is missing, or Node.js is too old. The error explains what to install.
 pub fn ready() -> Result<(), ToolchainError> {
     Node::find().map(|_| ())
 }
@@ -75,12 +76,12 @@ pub(crate) fn build(
     Ok(Built { package: plugin.name.clone(), component, compiler })
 }
 
-/// The plugin's main file.
+/// Returns the name of the plugin's main source file.
 fn source(plugin: &Description) -> &'static str {
     if plugin.language == Language::TypeScript { "machine.ts" } else { "machine.js" }
 }
 
-/// Creates the builder's working directory.
+/// Creates the builder's working directory, with the WIT files of the plugin's world.
 fn stage_world(plugin: &Description) -> Result<Staged, BuildError> {
     let world = World::of(plugin).text().replacen("{\n", &format!("{{\n{RANDOM_IMPORT}"), 1);
     let mut staged = Staged::empty()?;
@@ -117,11 +118,11 @@ mod tests {
     use crate::programs::said;
     use std::fs;
 
-    /// In the place of the modules that only a host has.
+    /// A stub for the modules that only the host provides.
     const HOST: &str = "export function getRandomBytes() {}";
 
-    /// What is said of this machine.js, of a store machine, when quorate.toml lists these parts. Node.js tells that,
-    /// too, without a component.
+    /// Returns the error for a store machine whose machine.js is `source` and whose quorate.toml lists
+    /// `exports`. Runs the check in Node.js, without building a component.
     fn refused(node: &Node, exports: &[Export], source: &str) -> String {
         let folder = tempfile::tempdir().unwrap();
         let plugin = Description {

@@ -1,7 +1,7 @@
-//! Components that were built before, by all that they were built from.
+//! Caches built components, keyed by a digest of all their inputs.
 //!
-//! Toolchains that take a snapshot of a running program take seconds, and not all of them make the same bytes
-//! of the same source twice; a plugin that nobody changed stays the same plugin.
+//! Toolchains that snapshot a running interpreter take seconds, and not all of them are reproducible. With
+//! the cache, an unchanged plugin keeps the same bytes and digest.
 
 use crate::cache::{Cache, write_whole};
 use crate::error::BuildError;
@@ -10,12 +10,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// The folder of the cache.
+/// The subdirectory of the cache that holds the components.
 const FOLDER: &str = "components";
-/// How many are kept; those that were used longest ago go first.
+/// The maximum number of cached components. The least recently used are evicted first.
 const KEPT_MAX: usize = 40;
 
-/// The component of this key, made if it is not there.
+/// Returns the cached component for `key`. On a miss, calls `build` and caches the result.
 pub(crate) fn kept(
     cache: &Cache,
     key: &str,
@@ -26,7 +26,7 @@ pub(crate) fn kept(
     let path = folder.join(format!("{key}.wasm"));
     let _lock = Cache::lock(&folder.join(format!("{key}.lock")), progress)?;
     if let Ok(component) = fs::read(&path) {
-        // Used again: kept for longer.
+        // Mark the component as recently used.
         if let Ok(file) = fs::File::options().append(true).open(&path) {
             file.set_modified(SystemTime::now()).ok();
         }
@@ -38,7 +38,8 @@ pub(crate) fn kept(
     Ok(component)
 }
 
-/// What cannot be removed stays: it is only a cache.
+/// Removes the least recently used components beyond `cached_max`. Errors are ignored, because this is only a
+/// cache.
 fn forget_oldest(folder: &Path, kept_max: usize) {
     let mut found: Vec<(SystemTime, PathBuf)> = fs::read_dir(folder)
         .into_iter()

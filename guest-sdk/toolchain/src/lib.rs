@@ -1,12 +1,12 @@
-//! Builds plugins from source, with whatever toolchain the machine has.
+//! Builds plugins from source, with the toolchains installed on the machine.
 //!
-//! [`build_plugin`] takes a folder with a plugin's source and leaves a component. The folder tells the
-//! language: a `Cargo.toml` is a plugin in Rust, and a `quorate.toml` says which other language it is. It
-//! never downloads a compiler: it takes what is installed, and says what to install when that does not do.
+//! [`build_plugin`] builds a component from a directory with a plugin's source. The manifest determines the
+//! language: a `Cargo.toml` means Rust, and a `quorate.toml` names any other language. This crate never
+//! downloads a compiler. If no suitable one is installed, the error explains what to install.
 //!
-//! For Rust it looks for a compiler that can build for `wasm32-unknown-unknown` ([`rust::Toolchain::find`]):
-//! one that has the target installed, as rustup installs it, or else Debian's compiler with the sources of
-//! the standard library, from which a private sysroot is built once.
+//! For Rust, it looks for a compiler that can build for `wasm32-unknown-unknown` ([`rust::Toolchain::find`]).
+//! That is either a compiler with the target installed, as by rustup, or Debian's compiler with the sources
+//! of the standard library, from which a private sysroot is built once.
 //!
 //! ```no_run
 //! use std::path::Path;
@@ -50,33 +50,33 @@ pub use progress::Progress;
 use sha2::{Digest, Sha256};
 use std::path::{Path, PathBuf};
 
-/// The target every plugin in Rust is built for: no operating system, hence nothing that could differ between
+/// The target of every Rust plugin. It has no operating system, and so nothing that could differ between
 /// nodes.
 pub const TARGET: &str = "wasm32-unknown-unknown";
 
-/// A plugin that was built.
+/// The result of a successful build.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BuiltPlugin {
-    /// The name of the package it was built from.
+    /// The name of the plugin's package.
     pub package: String,
-    /// Where the component is.
+    /// The path of the component file.
     pub component: PathBuf,
-    /// Its size in bytes.
+    /// The component's size in bytes.
     pub component_bytes: u64,
-    /// The SHA-256 of its bytes in hexadecimal digits: what a cluster will know the plugin by.
+    /// The component's SHA-256 hash in hexadecimal, which identifies the plugin in a cluster.
     pub digest: String,
-    /// The compiler that built it.
+    /// The compiler's name and version.
     pub compiler: String,
 }
 
-/// Builds the plugin in `folder` and writes the component to `out`, whose folder must exist.
+/// Builds the plugin in `directory`, and writes the component to `out`, whose parent directory must exist.
 ///
-/// Waits when another process builds the same folder. What is compiled is kept in the user's cache, so a
-/// second build of the same folder takes no longer than what changed.
+/// Waits if another process is building the same directory. Build outputs are stored in the user's cache, so
+/// later builds of the same directory are incremental.
 ///
 /// # Errors
-/// When the folder holds nothing that can become a plugin, no compiler is found, or the build fails; each
-/// error says what to do about it.
+/// Fails if the directory contains no plugin, no compiler is found, or the build fails. Each error suggests a
+/// remedy.
 pub fn build_plugin(
     folder: &Path,
     out: &Path,

@@ -1,25 +1,27 @@
+//! Defines the progress reports of a build.
+
 use crate::BuiltPlugin;
 use std::fmt;
 
-/// What a build is doing, for those who wait.
+/// A progress report from a running build.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Progress<'a> {
-    /// Another process builds the standard library or this plugin; waiting for it.
+    /// The build is waiting for another process that builds the standard library or this plugin.
     Waiting,
-    /// The standard library is being built for WebAssembly: once for each compiler, and then kept.
+    /// The standard library is being built for WebAssembly. The result is cached for each compiler.
     BuildingSysroot,
-    /// A crate of the standard library is done.
+    /// The named crate of the standard library has been compiled.
     SysrootCrate(&'a str),
-    /// This part of the toolchain is being fetched from its registry: once, and then kept.
+    /// The named package is being installed from its registry. The result is cached.
     Installing(&'a str),
     /// The plugin's own code is being compiled.
     Compiling,
-    /// This crate is done.
+    /// The named crate has been compiled.
     Compiled(&'a str),
-    /// The module is being made a component.
+    /// The module is being converted to a component.
     Componentizing,
-    /// All is done.
+    /// The build has finished.
     Built(&'a BuiltPlugin),
 }
 

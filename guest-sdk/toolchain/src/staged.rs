@@ -1,5 +1,7 @@
-//! A copy of a plugin's source to build from, and what it comes to: toolchains that take a snapshot of a
-//! program see a folder that holds the plugin and nothing else, and links out of it are followed here.
+//! Copies a plugin's sources to a temporary directory, and computes their digest.
+//!
+//! Toolchains that snapshot a running program then see only the plugin's own files. Symlinks are resolved
+//! during the copy.
 
 use crate::description::Description;
 use crate::error::BuildError;
@@ -8,12 +10,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
-/// Sources larger than this are a mistake: an output or data folder within the plugin's.
+/// The size limit of the sources. A larger total usually means that the plugin's directory contains build
+/// output or data.
 const BYTES_MAX: u64 = 256 << 20;
-/// The deepest a folder may lie: a link to a folder above it would go on for ever.
+/// The maximum directory depth, which stops symlink cycles.
 const DEPTH_MAX: usize = 32;
 
-/// A folder that is removed when this is dropped.
+/// A temporary build directory, with a running digest of its files. Dropping it removes the directory.
 pub(crate) struct Staged {
     folder: TempDir,
     digest: Sha256,
@@ -21,14 +24,14 @@ pub(crate) struct Staged {
 }
 
 impl Staged {
-    /// Copies what the plugin is built from: all but hidden files and components.
+    /// Copies the plugin's sources, omitting hidden files and build outputs.
     pub(crate) fn of(plugin: &Description) -> Result<Self, BuildError> {
         let mut staged = Self::empty()?;
         staged.copy(&plugin.folder, Path::new(""), 0)?;
         Ok(staged)
     }
 
-    /// Creates a directory without any of the plugin's files.
+    /// Creates an empty build directory.
     pub(crate) fn empty() -> Result<Self, BuildError> {
         let folder = tempfile::tempdir().map_err(|source| BuildError::Io {
             what: "create a temporary directory in",
@@ -38,12 +41,11 @@ impl Staged {
         Ok(Self { folder, digest: Sha256::new(), bytes: 0 })
     }
 
-    /// Where the copy is.
     pub(crate) fn path(&self) -> &Path {
         self.folder.path()
     }
 
-    /// Adds a file of ours.
+    /// Adds a generated file.
     pub(crate) fn add(&mut self, name: &str, content: &[u8]) -> Result<(), BuildError> {
         let path = self.path().join(name);
         let failed = |source| BuildError::Io { what: "write", path: path.clone(), source };
@@ -55,7 +57,8 @@ impl Staged {
         Ok(())
     }
 
-    /// What all the files come to, with `toolchain`, which says all else that decides what is built of them.
+    /// Returns a cache key that covers all staged files and `toolchain`, which lists every other input of the
+    /// build.
     pub(crate) fn key(&self, toolchain: &[&str]) -> String {
         let mut digest = self.digest.clone();
         for part in toolchain {
@@ -89,7 +92,7 @@ impl Staged {
             self.note(name, &content);
             return Ok(());
         }
-        // Links to nothing, as editors and moved folders leave them, sockets and pipes.
+        // Skip dangling symlinks, sockets, pipes and a node's data directory.
         if !from.is_dir() || crate::is_data_directory(from) {
             return Ok(());
         }
@@ -100,7 +103,7 @@ impl Staged {
         let entries = fs::read_dir(from).map_err(failed("list"))?;
         let mut names: Vec<PathBuf> =
             entries.flatten().map(|entry| PathBuf::from(entry.file_name())).collect();
-        // The key must be the same wherever the folder is.
+        // Sort, so that the key does not depend on the file system's order.
         names.sort();
         for child in names.iter().filter(|name| is_source(name)) {
             self.copy(&from.join(child), &name.join(child), depth + 1)?;

@@ -3,7 +3,7 @@
 /// An empty custom section: its ID, its size, the length of its name, and the name that hosts look for.
 const SECTION: &[u8] = b"\x00\x15\x14quorate:retry-timers";
 
-/// Adds the request that trapped timers be retried.
+/// Appends the custom section that asks the host to retry trapped timers.
 pub(crate) fn request(component: &mut Vec<u8>) {
     component.extend_from_slice(SECTION);
 }

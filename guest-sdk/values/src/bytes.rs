@@ -1,3 +1,5 @@
+//! Defines `Bytes`, binary data that is a base64 string in JSON.
+
 use crate::InvalidValue;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use std::{fmt, ops::Deref, str::FromStr};

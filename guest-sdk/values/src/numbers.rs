@@ -1,3 +1,6 @@
+//! Defines the 64-bit integer and decimal types, which are strings in JSON, and the safe range of plain
+//! integers.
+
 use crate::{InvalidValue, is_digits};
 use serde_json::Value;
 use std::{fmt, str::FromStr};
@@ -6,7 +9,8 @@ use std::{fmt, str::FromStr};
 pub const SAFE_INTEGER_MAX: i64 = (1 << 53) - 1;
 const DECIMAL_CHARS_MAX: usize = 100;
 
-/// Returns a JSON number that is a whole number in the safe range. As in JSON Schema, `1.0` is an integer.
+/// Returns the value of a JSON number if it is a whole number in the safe range. As in JSON Schema, `1.0` is
+/// an integer.
 #[must_use]
 #[expect(clippy::cast_possible_truncation, reason = "the range is checked")]
 pub fn safe_integer(value: &Value) -> Option<i64> {

@@ -2,7 +2,7 @@
 
 use quorate_guest::{Context, Host, Rejection, Reply, Store, StoreMachine, StoreView};
 
-/// The machine. It has no fields: a store machine keeps its state in the store.
+/// The state machine. It has no fields, because a store machine keeps its state in the store.
 #[derive(Default)]
 struct Greeter;
 

@@ -1,4 +1,4 @@
-//! Compares validation keywords.
+//! Decides whether one set of JSON Schema validation keywords implies another keyword.
 
 use crate::Constraints;
 use serde_json::Value;

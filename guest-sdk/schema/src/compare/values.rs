@@ -8,24 +8,25 @@ use crate::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The longest path that is compared, which also bounds the recursion.
+/// The maximum length of a compared value's path, which also bounds the recursion.
 const PATH_BYTES_MAX: usize = 400;
-/// The most problems that are reported for one value.
+/// The maximum number of problems reported for one value.
 const PROBLEMS_MAX: usize = 50;
 const MESSAGE_CHARS_MAX: usize = 200;
-/// How much text counts as one step.
+/// The number of bytes of text that cost one step of the comparison's budget.
 const STEP_BYTES: usize = 32;
 
-/// Who writes a value, and who reads it.
+/// The direction in which a value passes between the two versions, which determines its writer and its
+/// reader.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Flow {
-    /// From an old client to the new plugin, which rejects unknown fields.
+    /// Method arguments, from an old client to the new plugin, which rejects unknown fields.
     Arguments,
-    /// From the old plugin to the new one, which rejects unknown fields.
+    /// A pending scheduled call, from the old plugin to the new one, which rejects unknown fields.
     PendingCall,
-    /// From the old plugin to the new one, which ignores unknown fields.
+    /// A stored row, from the old plugin to the new one, which ignores unknown fields.
     Row,
-    /// From the new plugin to an old client, which ignores unknown fields.
+    /// A result, event or rejection, from the new plugin to an old client, which ignores unknown fields.
     Output,
 }
 
@@ -121,7 +122,7 @@ impl<'a> Values<'a> {
             (written, read) if written == read => {}
             _ => return self.changed(path, "the type", &writer.type_name(written), &reader.type_name(read)),
         }
-        // The members of these have been checked one by one.
+        // For a nullable type or a union, the constraints of each member were already checked above.
         if !matches!(written.shape, Shape::Nullable(_) | Shape::Union(_)) {
             self.constraints(written, read, path);
         }
@@ -143,7 +144,8 @@ impl<'a> Values<'a> {
         }
     }
 
-    /// Reports the problems of the closest alternative, which are none if one fits.
+    /// Reports the problems of the union member that best matches `written`. Reports nothing if a member
+    /// matches.
     fn alternatives(&mut self, written: &Type, members: &[Type], path: &str) {
         let earlier = std::mem::take(&mut self.problems);
         let mut closest: Option<Vec<_>> = None;
@@ -197,7 +199,7 @@ impl<'a> Values<'a> {
             if may_be_absent && is_required {
                 self.report(&path, if is_output { "is now optional" } else { "is now required" });
             }
-            // The plugin would take a `null` for an absent argument.
+            // The new plugin would treat `null` as an absent argument.
             if !is_output && source.nullable && field.optional && !field.nullable {
                 self.report(&path, "is no longer nullable");
             }

@@ -1,4 +1,5 @@
-//! The Java client, over the package `io.quorate.client.typed`. All its types are nested in one class.
+//! Generates a Java client on top of the package `io.quorate.client.typed`. All its types are nested in one
+//! class.
 
 mod types;
 
@@ -14,7 +15,7 @@ const KEYWORDS: &str = "abstract assert boolean break byte case catch char class
                         enum extends false final finally float for goto if implements import instanceof int interface \
                         long native new null package private protected public return short static strictfp super \
                         switch synchronized this throw throws transient true try void volatile while";
-/// The methods of `Object`, and a name that cannot be called without a qualifier.
+/// The methods of `Object`, and `yield`, which cannot be called without a qualifier.
 const RESERVED_MEMBERS: &str = "clone equals finalize getClass hashCode notify notifyAll toString wait yield";
 /// The capitalized names that the generated code uses without an import.
 const RESERVED_TYPES: &str = "Boolean Builder CODEC Double Long String Void";
@@ -229,12 +230,13 @@ fn simple_name(path: &str) -> &str {
     path.rsplit('.').next().unwrap_or(path)
 }
 
-/// A scope for methods or record components, in which the space-separated `reserved` names are also taken.
+/// Creates a naming scope for methods or record components, in which the space-separated `reserved` names are
+/// also taken.
 fn member_scope(reserved: &str) -> Scope {
     Scope::new([KEYWORDS, RESERVED_MEMBERS, reserved].into_iter().flat_map(str::split_whitespace))
 }
 
-/// Returns an empty line and a member's comment, which is `fallback` if it has no description.
+/// Returns a blank line followed by a member's Javadoc comment. Uses `fallback` if there is no description.
 fn javadoc(fallback: &str, description: Option<&str>, tags: &[String]) -> String {
     let text = description.map(escape_javadoc).filter(|text| !text.is_empty());
     let text = text.as_deref().unwrap_or(fallback);
@@ -245,14 +247,14 @@ fn javadoc(fallback: &str, description: Option<&str>, tags: &[String]) -> String
     }
 }
 
-/// Disarms HTML, tags, and Unicode escapes, which the compiler expands even in comments.
+/// Escapes HTML, Javadoc tags and Unicode escapes. The compiler expands the latter even in comments.
 fn escape_javadoc(text: &str) -> String {
     let entities = [('&', "&amp;"), ('<', "&lt;"), ('>', "&gt;"), ('@', "&#64;"), ('\\', "&#92;")];
     let text = entities.into_iter().fold(text.to_owned(), |text, (c, entity)| text.replace(c, entity));
     comment_lines(&text).join(" ").trim().to_owned()
 }
 
-/// Escapes all other characters, because Java 17 reads source files in the platform's encoding.
+/// Escapes non-ASCII characters, because Java 17 reads source files in the platform's encoding.
 fn ascii(source: &str) -> String {
     let mut escaped = String::with_capacity(source.len());
     for unit in source.encode_utf16() {

@@ -44,7 +44,7 @@ impl FromStr for Language {
     }
 }
 
-/// The names that the user chooses.
+/// The user-chosen names in a generated client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
     /// The name of the client's type, which must match `[A-Z][A-Za-z0-9_]*`.

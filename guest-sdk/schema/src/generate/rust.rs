@@ -1,4 +1,4 @@
-//! The Rust client, which runs on `quorate_client::typed`.
+//! Generates a Rust client on top of `quorate_client::typed`.
 
 use super::{HEADER, Options};
 use crate::{
@@ -9,7 +9,7 @@ use crate::{
 const KEYWORDS: &str = "abstract as async await become box break const continue crate do dyn else enum extern false \
     final fn for gen if impl in let loop macro match mod move mut override priv pub ref return self static struct \
     super trait true try type typeof unsafe unsized use virtual where while yield";
-/// The names that the generated code relies on.
+/// The type and variant names that the generated code relies on, which a plugin's types must not shadow.
 const TYPES: &str = "BTreeMap Box None Option Result Self Some String Vec";
 const METHODS: &str = "clone group into new try_into watch";
 /// The standard library implements its traits for tuples up to this length.
@@ -92,7 +92,8 @@ impl typed::Plugin for {name} {{
 struct Writer<'a>(&'a Description);
 
 impl Writer<'_> {
-    /// With `boxed`, records that are not inside a list or map get a pointer.
+    /// Returns the Rust type for `ty`. With `boxed`, records that are not inside a list or map are put in a
+    /// `Box`.
     fn ty(&self, ty: &Type, boxed: bool) -> String {
         match &ty.shape {
             Shape::Null => "()".into(),
@@ -136,7 +137,7 @@ impl Writer<'_> {
         )
     }
 
-    /// The enum of events or rejections, from the name, description and content of each.
+    /// Renders the enum of events or rejections from each variant's name, description and content type.
     fn variants<'a>(
         &self,
         name: &str,
@@ -215,7 +216,7 @@ fn rename(identifier: &str, json: &str) -> String {
     if identifier == json { String::new() } else { format!("    #[serde(rename = {json:?})]\n") }
 }
 
-/// A doc comment without HTML, links or code blocks. `cargo test` would run a code block.
+/// Renders a doc comment, escaping HTML, links and code blocks. `cargo test` would run a code block.
 fn doc(description: &Option<String>, indent: &str) -> String {
     let comment = |line: String| {
         let words: String = line.split_whitespace().flat_map(|word| [" ", word]).collect();

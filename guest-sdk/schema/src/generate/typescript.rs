@@ -141,7 +141,7 @@ impl File {
         }
     }
 
-    /// The table from which the runtime decodes results, events and rejections.
+    /// Renders the schema object from which the client library decodes results, events and rejections.
     fn schema(&self) -> String {
         let entry = |name: &str, ty| format!("{name}: {},", self.shape(ty));
         let results = self.0.methods.iter().map(|method| entry(&method.name, &method.result));

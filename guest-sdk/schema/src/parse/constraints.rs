@@ -1,10 +1,10 @@
-//! Keeps the validation keywords that matter when two versions are compared.
+//! Extracts the validation keywords that matter when two versions are compared.
 
 use crate::{Shape, Type};
 use serde_json::Value;
 
 const SAFE_INTEGER_MAX: f64 = 9_007_199_254_740_991.0;
-/// A `type` array lists at most this many alternatives.
+/// The number of JSON types, and so the maximum number of alternatives in a `type` array.
 const JSON_TYPES: usize = 7;
 
 /// Adds the keywords of `schema` that apply to the shape of `ty`.
@@ -19,7 +19,7 @@ pub(super) fn add(ty: &mut Type, schema: &Value) {
         Shape::Float => &["enum", "multipleOf", "minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum"],
         Shape::Text => &["minLength", "maxLength", "pattern", "format"],
         Shape::Bytes => &["minLength", "maxLength"],
-        // The patterns of these formats only restate them, differently in each library.
+        // Ignore `pattern`: it only restates the format, and each schema library writes it differently.
         Shape::Int64 | Shape::Uint64 | Shape::Decimal => &["minimum", "maximum"],
         Shape::List(_) => &["minItems", "maxItems", "uniqueItems"],
         Shape::Map(_) => &["minProperties", "maxProperties", "propertyNames"],
@@ -39,7 +39,7 @@ pub(super) fn add(ty: &mut Type, schema: &Value) {
     if let Some(value) = schema.get("const").filter(|_| keywords.contains(&"enum")) {
         ty.constraints.insert("enum".to_owned(), Value::Array(vec![value.clone()]));
     }
-    // zod lists several patterns for one string in this way.
+    // zod uses `allOf` to list several patterns for one string.
     if ty.shape == Shape::Text && schema["allOf"].as_array().is_some_and(|all| all.len() > 1) {
         ty.constraints.insert("allOf".to_owned(), schema["allOf"].clone());
     }

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 const ANNOTATIONS: [&str; 8] =
     ["$comment", "$id", "$schema", "default", "deprecated", "description", "examples", "title"];
 
-/// References, numbered in order of first use so that renaming a definition changes nothing.
+/// The `$ref` targets of a schema, numbered in order of first use so that renaming a definition changes
+/// nothing.
 #[derive(Default)]
 struct References<'a> {
     numbers: BTreeMap<&'a str, usize>,
@@ -50,7 +51,8 @@ impl<'a> References<'a> {
     fn keyword(&mut self, keyword: &str, value: &'a Value) -> Value {
         match (keyword, value) {
             ("const" | "enum" | "dependentRequired", _) => value.clone(),
-            // These keys are field names, which may equal an annotation.
+            // These keys are field names, so keep them even if they equal an annotation keyword such as
+            // `title`.
             ("properties" | "patternProperties" | "dependentSchemas", Value::Object(fields)) => fields
                 .iter()
                 .map(|(name, schema)| (name.clone(), self.reduce(schema)))

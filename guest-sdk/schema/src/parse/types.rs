@@ -1,4 +1,4 @@
-//! Normalizes JSON Schemas.
+//! Converts JSON Schemas to normalized types.
 
 use super::{
     constraints, description, excerpt,
@@ -15,11 +15,11 @@ use std::{
     ptr,
 };
 
-/// The deepest nesting of schemas and references within one field.
+/// The maximum nesting depth of schemas and references within one field.
 const DEPTH_MAX: usize = 48;
-/// The most schemas, counting a definition again at each reference.
+/// The maximum number of schemas visited, counting a definition again at each reference.
 const SCHEMAS_MAX: usize = 100_000;
-/// The most JSON that references may expand to. Named types are not expanded.
+/// The maximum size of the JSON that references expand to. Named types are not expanded.
 const EXPANDED_BYTES_MAX: usize = 8 << 20;
 const NAMED_TYPES_MAX: usize = 4_000;
 
@@ -28,15 +28,15 @@ pub(super) struct Types<'a> {
     root: &'a Value,
     pub(super) records: Vec<Record>,
     pub(super) enums: Vec<Enum>,
-    /// Lowercase type names.
+    /// The type names in use, in lowercase.
     names: Scope,
-    /// The lowercase names in `$defs`, which invented names must avoid.
+    /// The lowercase names in `$defs`, which derived names must avoid.
     declared: BTreeSet<String>,
     /// The named type of each schema that has one, by the schema's address.
     named: BTreeMap<*const Value, Shape>,
     /// The definitions that are just a named type, and so need no expansion.
     resolved: BTreeMap<*const Value, Shape>,
-    /// Records whose fields are not parsed yet. Deferring them makes recursion finite.
+    /// Records whose fields are not parsed yet. Deferring them lets the parsing of recursive types terminate.
     pending: VecDeque<(RecordId, &'a Value)>,
     /// The schemas that are being parsed, outermost first.
     stack: Vec<&'a Value>,

@@ -1,3 +1,5 @@
+//! Unit tests of the crate, and their helpers for building schemas.
+
 mod compare;
 mod parse;
 mod request;
@@ -21,7 +23,7 @@ fn reference(name: impl std::fmt::Display) -> Value {
     json!({"$ref": format!("#/$defs/{name}")})
 }
 
-/// The schema of a record. A name that ends with `?` is optional.
+/// Builds the schema of a record. A field whose name ends with `?` is optional.
 fn record(fields: &[(&str, Value)]) -> Value {
     let required: Vec<_> = fields.iter().map(|(name, _)| name).filter(|name| !name.ends_with('?')).collect();
     let properties: Map<_, _> =

@@ -1,3 +1,5 @@
+//! Tests of building requests from command-line arguments.
+
 use super::*;
 use crate::request::{find_method, from_json, from_pairs, routing_key};
 

@@ -13,26 +13,29 @@ use quorate_schema::{DESCRIBE_QUERY, Description, request::routing_key};
 use quorate_types::{Bounds, Caller, Partitioning};
 use ranges::WHOLE_STATE_BYTES;
 
-/// How often a case runs for each partitioning.
+/// The number of runs of a case for each partitioning, each with a different seed.
 const SEEDS: u64 = 2;
 const RANGES_MAX: usize = 4;
-/// Requests for one position, a few, and all.
+/// The slice sizes to request, which release one position, a few positions, and all of them.
 const SLICE_BYTES: [u32; 3] = [1, 64, WHOLE_STATE_BYTES];
-/// How many positions the final check moves one by one.
+/// The maximum number of positions that the final check moves one at a time.
 const FINAL_SLICES_MAX: usize = 16;
-/// How often the final check fires timers, which may set themselves again forever.
+/// The maximum number of timer rounds in the final check, because timers may set themselves again forever.
 const FINAL_TIMER_ROUNDS_MAX: usize = 16;
 
-/// Runs the cases with random splits and merges, which are the same in every run. Returns the number of moved slices.
+/// Runs the cases with pseudo-random splits and merges, which are the same in every run. Returns the number
+/// of moved slices.
 ///
 /// # Errors
-/// Each case in which a move failed, or changed an outcome or an event.
+/// Returns a failure for each case in which a slice could not be moved, or resharding changed an outcome or
+/// an event.
 pub fn run_resharding(
     subject: &Subject,
     script: &Script,
     partitionings: &[Partitioning],
 ) -> Result<usize, Vec<CaseFailure>> {
-    // A correct `adopt` would otherwise postpone a timer that is almost due, and restart a timer's backoff.
+    // Disable timer delays. A correct `adopt` would otherwise postpone a timer that is almost due, and
+    // restart a timer's backoff.
     let limits = GroupLimits { timer_delay_ms_min: 0, timer_retry_ms_max: 0, ..subject.limits.clone() };
     let subject = Subject { limits, ..subject.clone() };
     let (mut slices, mut failures) = (0, Vec::new());
@@ -87,16 +90,16 @@ impl Request {
     }
 }
 
-/// One run of a case.
+/// One run of a case, on both a reference range and a sharded group.
 struct Comparison {
     /// A range that owns all positions, and never reshards.
     reference: ScriptReplica,
     sharded: ScriptRanges,
     random: Random,
-    /// The description of a typed plugin.
+    /// The plugin's description, if it is a typed plugin.
     description: Option<Description>,
     caller: Option<Caller>,
-    /// The distinct requests so far.
+    /// The distinct requests sent so far.
     requests: Vec<Request>,
 }
 
@@ -127,7 +130,7 @@ impl Comparison {
             Step::Pass(milliseconds) => self.pass(*milliseconds)?,
             Step::Caller(caller) => self.caller = Some(caller.clone()),
             Step::Checkpoint | Step::Restart => self.restart()?,
-            // These do not change the case's state.
+            // These steps do not change the replica's state.
             Step::Tell(_) | Step::Load { .. } | Step::Migrate { .. } => {}
         }
         Ok(())
@@ -202,15 +205,16 @@ impl Comparison {
         all.iter_mut().try_for_each(|range| range.skip_to(index + 1, time_ms))
     }
 
-    /// The time until the next timer is due, in milliseconds.
+    /// Returns the milliseconds until the next timer is due.
     fn next_timer_ms(&self) -> Option<u64> {
         let point = self.reference.replica().applied();
         Some(point.timers.next_ms()?.saturating_sub(point.time_ms))
     }
 
-    /// Splits, merges or shifts a border at the key of an earlier request, or by size.
+    /// Performs a random split, merge or border shift, at the key of an earlier request or by size.
     fn move_at_random(&mut self) -> Result<(), MoveError> {
-        // A scheduled call that moves just after its dispatch correctly waits for its retry.
+        // Skip resharding while a timer is due: a scheduled call that moves just after its dispatch waits for
+        // its retry, which is correct but differs from the reference.
         if self.next_timer_ms() == Some(0) {
             return Ok(());
         }
@@ -269,7 +273,7 @@ fn has_trapped(call: &Call) -> bool {
     matches!(call.outcome, Outcome::Trapped(_))
 }
 
-/// Ignores the order, because different ranges have none.
+/// Compares the emitted events, ignoring their order, because events of different ranges are unordered.
 fn compare_events(source: &str, expected: &[Call], found: &[Call]) -> Result<(), MoveError> {
     let sorted = [expected, found].map(|calls| {
         let events = calls.iter().flat_map(|call| &call.events);

@@ -1,3 +1,5 @@
+//! Tests of converting modules to components, and of detecting unexported functions in C and Go.
+
 use super::*;
 use crate::{c, go};
 use std::path::Path;
@@ -31,7 +33,7 @@ fn a_machine_that_does_not_describe_its_types_cannot_be_encoded() {
     assert!(error.to_string().contains("component-type section is missing"), "{error}");
 }
 
-/// Timers and migrations as the examples write them.
+/// Uses the timer and migration functions of the example plugins.
 #[test]
 fn a_function_in_c_or_go_that_is_not_exported_is_named_with_what_exports_it() {
     let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/plugins");
@@ -54,7 +56,7 @@ fn a_function_in_c_or_go_that_is_not_exported_is_named_with_what_exports_it() {
     }
 }
 
-/// Those of these parts whose functions a source defines.
+/// Returns the names of the optional functions that `source` defines.
 fn found(parts: &[Part], source: &str) -> Vec<&'static str> {
     parts.iter().filter(|part| part.is_defined_in(source)).map(|part| part.function).collect()
 }
@@ -97,7 +99,7 @@ fn what_only_looks_like_a_function_to_export_is_passed_over() {
         "const char *help = \"quorate_answer migrate(uint32_t from) {\";",
         "#if 0\n#ifdef A\n#endif\nquorate_answer migrate(uint32_t from) {\n}\n#endif",
         "quorate_answer other(void) { return migrate(1); }",
-        // Helpers and commands of these names.
+        // Unrelated functions with the same or similar names.
         "quorate_answer other(void);\nstatic void migrate(uint32_t from) {",
         "static quorate_answer migrate(quorate_bytes command) {",
         "static quorate_answer fired(quorate_position position, quorate_bytes command) {",

@@ -1,4 +1,4 @@
-//! Node.js, and the packages that npm installs in the cache.
+//! Finds Node.js, and installs npm packages into the cache.
 
 use super::DEBIAN_PACKAGES;
 use crate::cache::{Cache, create_folder, write_whole};
@@ -23,7 +23,7 @@ macro_rules! embedded {
     ($($name:literal,)*) => { &[$(($name, include_str!(concat!("../../../js/toolchain/", $name)))),*] };
 }
 
-/// The names and texts of the toolchain's own files.
+/// The name and contents of each file of the JavaScript build tools.
 pub(super) const TOOLCHAIN: &[(&str, &str)] = embedded![
     "build.js",
     "bundle.js",
@@ -80,7 +80,7 @@ impl Node {
         clean(&self.node)
     }
 
-    /// Returns the directory with [`TOOLCHAIN`] and its packages, which the first call installs.
+    /// Returns the directory with [`TOOLCHAIN_FILES`] and their packages, which the first call installs.
     pub(super) fn toolchain(
         &self,
         cache: &Cache,
@@ -109,7 +109,7 @@ impl Node {
         let registries = fs::read_to_string(&settings).unwrap_or_default();
         installed(cache, "dependencies", &texts, &registries, progress, |folder| {
             files.iter().try_for_each(|(name, text)| write(&folder.join(name), text))?;
-            // Linked, because a copy would leave the project's registry tokens in the cache.
+            // Use a symlink, because a copy would leave the project's registry tokens in the cache.
             let path = folder.join(NPM_SETTINGS);
             symlink(&settings, &path).map_err(|source| BuildError::Io { what: "create", path, source })?;
             let what = "the dependencies in package.json";
@@ -118,7 +118,8 @@ impl Node {
     }
 
     fn install(&self, folder: &Path) -> Result<(), String> {
-        // Not `npm ci`: it wants a version of every optional package, and some platforms' were never published.
+        // `npm ci` would require a version of every optional package, and those for some platforms were never
+        // published.
         let arguments = ["install", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"];
         said(clean(&self.npm).current_dir(folder).args(arguments), "")
     }
@@ -130,7 +131,7 @@ fn write(path: &Path, text: &str) -> Result<(), BuildError> {
     write_whole(path, text.as_bytes())
 }
 
-/// `v20.1.2` is of version 20.
+/// Parses the major version: 20 for `v20.1.2`.
 fn major(version: &str) -> Option<u32> {
     version.strip_prefix('v')?.split('.').next()?.parse().ok()
 }

@@ -1,4 +1,4 @@
-//! Runs cargo, follows what it builds, and keeps all it says.
+//! Runs cargo, tracks the artifacts that it builds, and captures its output.
 
 use super::configuration::own_flags;
 use super::dependencies::direct_dependency;
@@ -18,26 +18,26 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread;
 
-/// A crate that cargo finished.
+/// A crate that cargo has built.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Artifact {
     pub(crate) name: String,
-    /// The Cargo.toml of its package.
+    /// The path of the package's Cargo.toml.
     pub(crate) manifest: PathBuf,
     pub(crate) files: Vec<PathBuf>,
-    /// Whether it was there already.
+    /// Whether the artifact was up to date, and so was not rebuilt.
     pub(crate) fresh: bool,
 }
 
-/// How a run of cargo ended.
+/// The result of running cargo.
 #[derive(Clone, Debug)]
 pub(crate) struct Outcome {
     pub(crate) success: bool,
-    /// All it printed for people.
+    /// The human-readable output.
     pub(crate) output: String,
 }
 
-/// Builds the package and gives the module's path.
+/// Builds the package, and returns the path of its WebAssembly module.
 pub(crate) fn build(
     manifest: &Manifest,
     toolchain: &ReadyToolchain,
@@ -80,7 +80,7 @@ pub(crate) fn build(
     flags.extend(own_flags(&manifest.folder, cargo_home().as_deref()));
     command
         .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f"))
-        // Names of functions are a third of a module, and nobody reads them in a cluster.
+        // Function names make up a third of a module, and are not used in a cluster.
         .env("CARGO_PROFILE_RELEASE_STRIP", "symbols");
     if let Some(linker) = &toolchain.linker {
         command.env("CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_LINKER", linker);
@@ -105,7 +105,7 @@ pub(crate) fn build(
     module.ok_or(BuildError::NoModule { package: manifest.package.clone(), output: outcome.output })
 }
 
-/// Where all that is compiled for this plugin is kept.
+/// Returns cargo's target directory for this plugin.
 fn target(manifest: &Manifest, toolchain: &ReadyToolchain) -> PathBuf {
     toolchain.builds.join(folder_key(&manifest.package, &manifest.folder))
 }
@@ -122,7 +122,7 @@ fn cargo(manifest: &Manifest, toolchain: &ReadyToolchain, arguments: &[&str]) ->
     command
 }
 
-/// The package that the plugin's Cargo.toml names and that brings this one, by whatever way.
+/// Returns the plugin's direct dependency that is, or transitively depends on, `package`.
 pub(crate) fn brought_by(manifest: &Manifest, toolchain: &ReadyToolchain, package: &str) -> Option<String> {
     let filter = format!("--filter-platform={TARGET}");
     let output = cargo(manifest, toolchain, &["metadata", "--format-version=1", &filter]).output().ok()?;
@@ -130,21 +130,21 @@ pub(crate) fn brought_by(manifest: &Manifest, toolchain: &ReadyToolchain, packag
     direct_dependency(&metadata, &manifest.path, package)
 }
 
-/// The compiler's flags that do not come from the plugin: all of them, so that no configuration of cargo on
-/// this machine adds others.
+/// Returns the compiler flags other than the plugin's own. They replace any flags from this machine's cargo
+/// configuration.
 fn flags(toolchain: &ReadyToolchain, metadata: &Value, target: &Path) -> Vec<String> {
     let mut flags = Vec::new();
     if let Some(sysroot) = &toolchain.sysroot {
         flags.push(format!("--sysroot={}", sysroot.display()));
     }
-    // Panic messages name files. What they name must not depend on whose machine built the plugin.
+    // Panic messages contain file paths, which must not depend on the machine that built the plugin.
     let mut remap = |from: &str, to: &str| flags.push(format!("--remap-path-prefix={from}={to}"));
     if let Some(home) = cargo_home() {
         remap(&home.display().to_string(), "/cargo");
     }
     remap(&target.display().to_string(), "/target");
     for package in metadata["packages"].as_array().into_iter().flatten() {
-        // Packages without a source are folders of this machine.
+        // Packages without a source are local directories.
         if let (true, Some(path), Some(name)) =
             (package["source"].is_null(), package["manifest_path"].as_str(), package["name"].as_str())
             && let Some(folder) = Path::new(path).parent()
@@ -155,29 +155,30 @@ fn flags(toolchain: &ReadyToolchain, metadata: &Value, target: &Path) -> Vec<Str
     flags
 }
 
-/// Where cargo keeps the sources of packages from registries.
+/// Returns cargo's home directory, which holds the sources of registry packages.
 pub(crate) fn cargo_home() -> Option<PathBuf> {
     env::var_os("CARGO_HOME")
         .map(PathBuf::from)
         .or_else(|| env::var_os("HOME").map(|home| PathBuf::from(home).join(".cargo")))
 }
 
-/// A name for all that is compiled for this folder: two folders with packages of one name must not meet.
+/// Returns the name of the package's target directory. It includes a hash of the path, so that packages with
+/// the same name do not collide.
 fn folder_key(package: &str, folder: &Path) -> String {
     let digest = Sha256::digest(folder.as_os_str().as_encoded_bytes());
     let short: String = digest.iter().take(6).map(|byte| format!("{byte:02x}")).collect();
     format!("{package}-{short}")
 }
 
-/// Runs cargo to its end. It must have been asked for messages in JSON. Of what the compiler says only errors
-/// are kept: what it warns of in other packages would stand before them.
+/// Runs cargo to completion. `command` must request JSON messages. Only the compiler's errors are retained,
+/// because warnings about other packages would bury them.
 pub(crate) fn run(command: &mut Command, done: &mut dyn FnMut(&Artifact)) -> io::Result<Outcome> {
     let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let mut stderr =
         child.stderr.take().ok_or_else(|| io::Error::other("failed to capture cargo's standard error"))?;
     let stdout =
         child.stdout.take().ok_or_else(|| io::Error::other("failed to capture cargo's standard output"))?;
-    // Both are read at once: a full pipe would stop cargo.
+    // Read both streams concurrently, because a full pipe would block cargo.
     let errors = thread::spawn(move || {
         let mut bytes = Vec::new();
         stderr.read_to_end(&mut bytes).map(|_| bytes)
@@ -203,7 +204,7 @@ pub(crate) fn run(command: &mut Command, done: &mut dyn FnMut(&Artifact)) -> io:
     output.push_str(&String::from_utf8_lossy(&errors));
     output.push_str(&other);
     if !status.success() {
-        // A compiler that was killed says nothing itself.
+        // A compiler that was killed prints nothing itself.
         output.push_str(&format!("cargo failed with {status}"));
     }
     Ok(Outcome { success: status.success(), output })
@@ -221,11 +222,11 @@ fn artifact(message: &Value) -> Option<Artifact> {
     })
 }
 
-/// What the compiler says is wrong, as it shows it to people.
+/// Returns the rendered text of a compiler message if it is an error.
 fn compiler_error(message: &Value) -> Option<&str> {
     let said = &message["message"];
     let rendered = said["rendered"].as_str()?;
-    // Cargo says how many there were as well.
+    // Skip the error count, which cargo also prints.
     (said["level"] == "error" && !rendered.starts_with("error: aborting due to")).then_some(rendered)
 }
 

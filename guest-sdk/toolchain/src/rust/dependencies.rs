@@ -1,16 +1,16 @@
-//! Which packages need which, by what `cargo metadata` says.
+//! Walks the dependency graph that `cargo metadata` reports.
 
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// The package with this manifest and all that it needs, by their ids.
+/// Returns the IDs of the package with this manifest and of all its transitive dependencies.
 pub(super) fn needed<'a>(metadata: &'a Value, manifest: &Path) -> BTreeSet<&'a str> {
     with_dependencies(metadata, package(metadata, manifest).collect())
 }
 
-/// The name of the package that the one with this manifest needs itself and that is, or needs, the package of
-/// this name.
+/// Returns the direct dependency of the package with this manifest that is, or transitively depends on, the
+/// package `name`.
 pub(super) fn direct_dependency(metadata: &Value, manifest: &Path, name: &str) -> Option<String> {
     let names = |id: &str| list(&metadata["packages"]).find(|package| package["id"] == *id)?["name"].as_str();
     let direct = package(metadata, manifest).flat_map(|id| dependencies(metadata, id));

@@ -1,4 +1,4 @@
-//! Plugins in Rust: a cargo package, compiled for [`crate::TARGET`].
+//! Builds Rust plugins, which are cargo packages compiled for [`crate::TARGET`].
 
 mod cargo;
 mod configuration;
@@ -19,10 +19,10 @@ use crate::timer_retries;
 use std::fs;
 use std::path::Path;
 
-/// The file that tells a Rust plugin.
+/// The manifest file that identifies a Rust plugin.
 pub(crate) const MANIFEST: &str = "Cargo.toml";
 
-/// Builds the package in `folder`.
+/// Builds the package in `directory`.
 pub(crate) fn build(
     folder: &Path,
     cache: &Cache,
@@ -48,8 +48,8 @@ pub(crate) fn build(
     Ok(Built { package: manifest.package, component, compiler: ready.compiler })
 }
 
-/// Names the package by which a plugin came to import what only browsers have, as chrono does with its
-/// default features.
+/// If the unsupported imports are browser APIs, adds the responsible direct dependency to the error. chrono
+/// with its default features is a common cause.
 fn name_dependency(
     error: ComponentError,
     manifest: &manifest::Manifest,

@@ -1,8 +1,8 @@
 //! Builds the standard library for WebAssembly from its sources, once for each compiler.
 //!
-//! Debian packages the compiler and the sources of its library, but not the library built for this target. A
-//! sysroot is made in a temporary folder and renamed into place whole, under a lock: a folder that is there
-//! is complete.
+//! Debian packages the compiler and the library's sources, but no build of the library for this target. A
+//! sysroot is built under a lock in a temporary directory, and then renamed into place, so an existing
+//! sysroot is always complete.
 
 use super::cargo::{cargo_home, run};
 use super::toolchain::has_standard_library;
@@ -16,23 +16,23 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Counted up when the recipe changes, so that what an older one built is not used.
+/// Part of the cache key. Increment it when the build procedure changes, to invalidate cached sysroots.
 const RECIPE: u32 = 2;
 
-/// What a sysroot is built with and from.
+/// The tools and sources from which a sysroot is built.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Source<'a> {
     pub(crate) rustc: &'a Path,
     pub(crate) cargo: &'a Path,
-    /// What `rustc -vV` prints.
+    /// The output of `rustc -vV`.
     pub(crate) version: &'a str,
-    /// The `library` folder of the sources.
+    /// The `library` directory of the Rust sources.
     pub(crate) library: &'a Path,
     /// The compiler's own sysroot.
     pub(crate) sysroot: &'a Path,
 }
 
-/// The private sysroot of this compiler, built if it is not there.
+/// Returns the path of this compiler's private sysroot, and builds it if necessary.
 pub(crate) fn prepare(
     source: &Source<'_>,
     cache: &Cache,
@@ -45,7 +45,7 @@ pub(crate) fn prepare(
         return Ok(ready);
     }
     let _lock = Cache::lock(&folder.join(format!("{name}.lock")), progress)?;
-    // Whoever had the lock may have built it.
+    // The previous holder of the lock may have built the sysroot.
     if is_complete(&ready) {
         return Ok(ready);
     }
@@ -64,8 +64,8 @@ fn is_complete(sysroot: &Path) -> bool {
     has_standard_library(&sysroot.join("lib/rustlib").join(TARGET))
 }
 
-/// Which compiler a sysroot is of: another compiler of the same version must not meet it, so the commit and
-/// the package's version are both in the name.
+/// Returns the directory name of a compiler's sysroot. It includes the commit and the package version,
+/// because different builds of the same release cannot share a sysroot.
 fn key(version: &str, package: Option<&str>) -> String {
     let line = |name: &str| {
         version.lines().find_map(|line| line.strip_prefix(name)).map_or("unknown", str::trim).to_owned()
@@ -77,14 +77,14 @@ fn key(version: &str, package: Option<&str>) -> String {
     format!("{commit}-{}-r{RECIPE}", release.chars().map(plain).collect::<String>())
 }
 
-/// The version of the Debian package that the compiler came with.
+/// Returns the version of the Debian package that contains `rustc`.
 fn package_version(rustc: &Path) -> Option<String> {
     let owner = answer(Command::new("dpkg-query").arg("--search").arg(rustc)).ok()?;
     let package = owner.split([':', ',']).next()?;
     answer(Command::new("dpkg-query").args(["--show", "--showformat=${Version}", package])).ok()
 }
 
-/// Leaves a sysroot in `building/sysroot`.
+/// Builds a sysroot in the subdirectory `sysroot` of `build_directory`.
 fn build(
     source: &Source<'_>,
     building: &Path,
@@ -93,7 +93,7 @@ fn build(
     let library = building.join("library");
     copy_folder(source.library, &library)?;
     let target = building.join("target");
-    // The sources are wherever the cache is; panic messages must not say where.
+    // Keep the cache's location out of panic messages.
     let mut flags = vec![
         "-Zforce-unstable-if-unmarked".to_owned(),
         "-Cembed-bitcode=yes".to_owned(),
@@ -108,7 +108,7 @@ fn build(
         .args(["--features", "panic-unwind,compiler-builtins-mem", "--message-format=json"])
         .arg("--manifest-path")
         .arg(library.join("sysroot/Cargo.toml"))
-        // The library may use what is not stable; only this compiler's own ever does.
+        // The standard library uses unstable features, which is safe with its own compiler.
         .env("RUSTC_BOOTSTRAP", "1")
         .env("RUSTC", source.rustc)
         .env("CARGO_TARGET_DIR", &target)
@@ -133,7 +133,8 @@ fn build(
     link_host_libraries(source, &libraries)
 }
 
-/// What a build runs itself (build scripts, procedural macros) is compiled for this machine.
+/// Links the host's libraries into the sysroot, because build scripts and procedural macros are compiled for
+/// this machine.
 fn link_host_libraries(source: &Source<'_>, libraries: &Path) -> Result<(), BuildError> {
     let Some(host) = source.version.lines().find_map(|line| line.strip_prefix("host: ")) else {
         return Ok(());

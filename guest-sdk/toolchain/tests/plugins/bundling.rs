@@ -1,4 +1,4 @@
-//! Errors and dependencies of TypeScript builds.
+//! Tests of error messages and dependency resolution in TypeScript builds.
 
 use crate::exports::built;
 use quorate_toolchain::javascript;

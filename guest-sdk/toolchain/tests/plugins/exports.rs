@@ -1,4 +1,4 @@
-//! What a plugin has and what it exports are the same, or it is not built: in every language.
+//! Tests that, in every language, a build fails if a plugin's functions and its exports do not match.
 
 use crate::failures::built_with;
 use crate::repository;
@@ -9,8 +9,8 @@ use quorate_toolchain::{
 use std::fs;
 use std::os::unix::fs::symlink;
 
-/// The component of a plugin with this quorate.toml and these files, or why there is none; nothing where its
-/// language cannot be built.
+/// Builds a plugin from `files`, with `extra_settings` appended to its quorate.toml. Returns `None`, and
+/// reports a skipped test, if the language's toolchain is missing.
 pub(crate) fn built(
     language: &str,
     ready: fn() -> Result<(), ToolchainError>,
@@ -36,7 +36,8 @@ pub(crate) fn built(
     Some(build_plugin(&plugin, &out, &mut |_| {}).map(|_| fs::read(&out).unwrap()))
 }
 
-/// What is said of a plugin that is not built.
+/// Returns the message of the export mismatch that fails a plugin's build, or `None` if the toolchain is
+/// missing.
 fn refused(
     language: &str,
     ready: fn() -> Result<(), ToolchainError>,
@@ -96,8 +97,8 @@ fn a_timer_in_go_that_is_not_exported_is_found() {
     assert_says(problem, &["machine.go has `fired`", "timers.Export(fired)"]);
 }
 
-// Building a component takes these two languages long. `src/javascript.rs` and `src/python.rs` have tests for what can be
-// told without one.
+// JavaScript and Python components are slow to build. `src/javascript.rs` and `src/python.rs` test the cases
+// that need no component.
 
 #[test]
 fn a_migration_and_a_waiting_timer_in_javascript_are_found() {

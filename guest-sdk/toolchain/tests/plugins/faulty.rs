@@ -1,4 +1,4 @@
-//! Plugins that misbehave, and what an author or operator gets to see of it.
+//! Tests of misbehaving plugins, and of the diagnostics that authors and operators see.
 
 use crate::replica::{Running, rejection, reply, trap};
 use quorate_replica::CheckpointResult;

@@ -1,5 +1,5 @@
-//! Builds the repository's plugins for real, and runs them on the real engine in a real replica: what the
-//! guest SDK says, the toolchain makes and the host does must fit together.
+//! Builds the repository's plugins, and runs them on the real engine and replica, to check that the guest
+//! SDK, the toolchain and the host work together.
 
 #![allow(clippy::unwrap_used, reason = "tests, and what helps them")]
 
@@ -22,7 +22,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::{env, fs};
 use tempfile::TempDir;
 
-/// A plugin that was built once for all tests of this run.
+/// A plugin that is built and compiled once, and shared by all tests in the process.
 #[derive(Clone)]
 struct Plugin {
     bytes: Vec<u8>,
@@ -38,13 +38,14 @@ fn repository() -> PathBuf {
 fn engine() -> &'static Engine {
     static ENGINE: OnceLock<Engine> = OnceLock::new();
     ENGINE.get_or_init(|| {
-        // Run-times of Go and JavaScript take longer to compile than their plugins to build.
+        // Cache native code, because compiling the Go and JavaScript runtimes takes longer than building
+        // their plugins.
         let code_cache = env::var_os("QUORATE_COMPILED").map(CodeCacheConfig::shared);
         Engine::new(&EngineConfig { instances_max: 64, code_cache, ..EngineConfig::default() }).unwrap()
     })
 }
 
-/// The component of the package in this folder of the repository.
+/// Builds and compiles the plugin in this directory of the repository, or returns the cached result.
 fn plugin(folder: &str) -> Plugin {
     static BUILT: Mutex<BTreeMap<String, Plugin>> = Mutex::new(BTreeMap::new());
     static OUT: OnceLock<TempDir> = OnceLock::new();
@@ -90,7 +91,7 @@ fn plugins_are_small_and_name_no_folder_of_this_machine() {
         ("plugins/counter", 100_000),
         ("tests/plugins/faulty", 100_000),
         ("examples/plugins/greeter", 100_000),
-        // These include the code for resharding.
+        // These plugins include the code for resharding.
         ("plugins/kv", 175_000),
         ("plugins/lock", 175_000),
         ("plugins/queue", 175_000),

@@ -1,4 +1,4 @@
-//! Timers of both kinds of plugin, on the real engine.
+//! Tests of timers in store and memory machines, on the real engine.
 
 use crate::replica::{Running, rejection, reply, trap};
 use quorate_replica::CheckpointResult;
@@ -52,7 +52,7 @@ fn messages_come_back_by_a_timer_and_as_many_as_may_at_once_fit_the_default_limi
 #[test]
 fn the_largest_messages_come_back_within_the_default_limits() {
     let mut queue = Running::start("plugins/queue");
-    // Together they exceed `changed_bytes_per_command_max`.
+    // Together, the messages exceed `changed_bytes_per_command_max`.
     let command = format!("enqueue jobs {} 5000", "x".repeat(256 * 1024));
     queue.entry(vec![command; 70]);
     let events: Vec<_> =
@@ -75,7 +75,7 @@ fn as_many_leases_as_may_end_at_once_fit_the_default_limits() {
         assert!(calls.iter().all(|call| matches!(call.outcome, Outcome::Reply(_))));
         granted_or_gave_up += events(&calls);
     }
-    // First those who give up, some by the commands that put in the others.
+    // First let the short waits time out. Some already did during the commands above.
     while granted_or_gave_up < 220 {
         granted_or_gave_up += events(&lock.pass(150));
     }

@@ -8,7 +8,8 @@ use quorate_guest::{
 const KEY_BYTES_MAX: usize = 1024;
 /// The ID of the only timer.
 const EXPIRY: u64 = 0;
-/// One firing must stay within the limits of a command. The next firing continues.
+/// The maximum number of keys that expire in one timer call, which must stay within the limits of a command.
+/// The next call continues.
 const KEYS_PER_FIRING_MAX: usize = 100;
 /// Store layout: `k` + key holds a value, and `e` + time + key is an entry in the expiry index.
 const ENTRY: &[u8] = b"k";

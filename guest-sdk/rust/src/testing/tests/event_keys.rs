@@ -1,9 +1,9 @@
-//! The routing keys of events in a harness.
+//! Tests of the routing keys that a harness assigns to events.
 
 use crate::testing::StoreHarness;
 use crate::{Context, Host, Rejection, Reply, Store, StoreMachine, StoreView};
 
-/// Emits an event, and then sets each word of the command as its key.
+/// A machine that emits an event, and then sets each word of the command in turn as the event's routing key.
 #[derive(Default)]
 struct Keyed;
 

@@ -1,4 +1,4 @@
-//! Timers in both harnesses.
+//! Tests of timers in the store and memory harnesses.
 
 use super::super::*;
 use crate::{
@@ -7,7 +7,7 @@ use crate::{
 };
 use std::io::{self, Read, Write};
 
-/// Sets, cancels, and counts what fired.
+/// Runs a test command that sets or cancels timers. Both test machines share it.
 fn command(context: &Context, command: &[u8]) -> Result<Reply, Rejection> {
     match command {
         b"two" => {
@@ -31,7 +31,7 @@ fn command(context: &Context, command: &[u8]) -> Result<Reply, Rejection> {
     Ok(Reply::empty())
 }
 
-/// 3 rejects, 4 panics, 5 sets itself again.
+/// Emits a `fired` event for timer `id`. Timer 3 then rejects, and timer 4 panics.
 fn after(context: &Context, id: u64) -> Result<(), Rejection> {
     context.emit("fired", id.to_string());
     match id {
