@@ -73,8 +73,8 @@ fn the_bindings_are_those_of_the_contract() {
         let found = fs::read_to_string(path(name)).unwrap_or_default();
         assert!(
             found == generated,
-            "src/bindings/{name}.rs is not what wit/machine.wit says; run\n\
-             QUORATE_UPDATE_BINDINGS=1 cargo test -p quorate-guest --test bindings"
+            "src/bindings/{name}.rs does not match wit/machine.wit; run\nQUORATE_UPDATE_BINDINGS=1 \
+                 cargo test -p quorate-guest --test bindings"
         );
     }
 }

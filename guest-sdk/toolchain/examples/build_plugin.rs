@@ -10,7 +10,7 @@ use std::process::ExitCode;
 fn main() -> ExitCode {
     let arguments: Vec<_> = env::args_os().skip(1).collect();
     let [folder, out] = arguments.as_slice() else {
-        eprintln!("usage: build_plugin FOLDER OUT.wasm");
+        eprintln!("usage: build_plugin DIRECTORY OUT.wasm");
         return ExitCode::from(2);
     };
     match build_plugin(Path::new(folder), Path::new(out), &mut |step| eprintln!("{step}")) {

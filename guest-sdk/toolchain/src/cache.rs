@@ -110,7 +110,7 @@ mod tests {
     fn a_second_taker_of_a_lock_waits_and_says_so() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("deep/lock");
-        let held = Cache::lock(&path, &mut |_| panic!("nobody else holds it")).unwrap();
+        let held = Cache::lock(&path, &mut |_| panic!("the lock is uncontended")).unwrap();
         let (told, heard) = std::sync::mpsc::channel();
         std::thread::scope(|scope| {
             let second = scope.spawn(|| {
@@ -139,11 +139,11 @@ mod tests {
         write_whole(&path, b"one").unwrap();
         write_whole(&path, b"two").unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"two");
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1, "no part is left");
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1, "no temporary file is left");
         // A directory cannot be replaced by a file.
         let taken = folder.path().join("folder");
         fs::create_dir(&taken).unwrap();
         assert!(matches!(write_whole(&taken, b"x"), Err(BuildError::Io { .. })));
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2, "no part is left");
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2, "no temporary file is left");
     }
 }

@@ -56,7 +56,7 @@ mod tests {
             let mut ran = false;
             let outcome = installed(&cache, "t", lock, "", &mut |_| {}, |folder| {
                 ran = true;
-                assert_eq!(fs::read_dir(folder).unwrap().count(), 0, "nothing is left of an earlier attempt");
+                assert_eq!(fs::read_dir(folder).unwrap().count(), 0, "an earlier attempt leaves no files");
                 fs::write(folder.join("package"), lock).unwrap();
                 if fails { Err(BuildError::NoCacheFolder) } else { Ok(()) }
             });
@@ -68,6 +68,6 @@ mod tests {
         let (ran, again) = run("1", false);
         assert!(!ran);
         assert_eq!(one.unwrap(), again.unwrap());
-        assert!(run("2", false).0, "another lock file is another folder");
+        assert!(run("2", false).0, "a different lock file gets a different directory");
     }
 }

@@ -121,6 +121,6 @@ mod tests {
         );
         assert!(problem("[dependencies]\n").contains("no [package]"));
         assert!(problem("[package]\n").contains("no package.name"));
-        assert!(problem("[package\nname").contains("line 1"), "the parser's place is kept");
+        assert!(problem("[package\nname").contains("line 1"), "the error includes the parser's line number");
     }
 }

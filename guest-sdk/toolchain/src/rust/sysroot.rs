@@ -187,7 +187,7 @@ mod tests {
         assert_ne!(one, key(VERSION, Some("1.96.0+dfsg1-1~deb12u3")));
         assert_ne!(one, key(&VERSION.replace("ac68", "bd79"), Some("1.96.0+dfsg1-1~deb12u2")));
         assert_eq!(key(VERSION, None), format!("ac68faa20c58-1.96.0-r{RECIPE}"));
-        assert!(!key(VERSION, Some("1:2/../3")).contains('/'), "a version names no folder");
+        assert!(!key(VERSION, Some("1:2/../3")).contains('/'), "the key contains no path separator");
     }
 
     #[test]
@@ -207,7 +207,7 @@ mod tests {
         };
         let error = prepare(&source, &cache, &mut |_| {}).unwrap_err();
         assert!(matches!(error, BuildError::Sysroot(SysrootError::Compile { .. })), "{error}");
-        assert!(error.to_string().contains("[nonsense"), "cargo's own words are kept: {error}");
+        assert!(error.to_string().contains("[nonsense"), "the error includes cargo's output: {error}");
         let made: Vec<_> =
             fs::read_dir(cache.folder("wasm-sysroot")).unwrap().map(|entry| entry.unwrap().path()).collect();
         assert!(!made.iter().any(|path| is_complete(path)), "{made:?}");

@@ -263,7 +263,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         assert!(!has_standard_library(folder.path()));
         fs::create_dir(folder.path().join("lib")).unwrap();
-        assert!(!has_standard_library(folder.path()), "an empty folder, as rustup leaves behind");
+        assert!(!has_standard_library(folder.path()), "rustup can leave an empty directory behind");
         fs::write(folder.path().join("lib/libcore-0.rlib"), b"").unwrap();
         assert!(has_standard_library(folder.path()));
     }

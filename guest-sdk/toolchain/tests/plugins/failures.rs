@@ -13,7 +13,7 @@ pub(crate) fn built_with(source: &str) -> Result<(), BuildError> {
     fs::write(package.join("src/lib.rs"), source).unwrap();
     let out = folder.path().join("broken.wasm");
     let outcome = build_plugin(&package, &out, &mut |_| {}).map(|_| ());
-    assert!(outcome.is_ok() || !out.exists(), "nothing is left of a build that failed");
+    assert!(outcome.is_ok() || !out.exists(), "a failed build leaves no output file");
     outcome
 }
 
@@ -23,7 +23,7 @@ fn the_compilers_words_are_kept() {
     assert!(matches!(error, BuildError::Compile { .. }));
     let text = error.to_string();
     assert!(text.contains("mismatched types") && text.contains("src/lib.rs:1:22"), "{text}");
-    assert!(text.lines().nth(1).unwrap().starts_with("error"), "nothing stands before them: {text}");
+    assert!(text.lines().nth(1).unwrap().starts_with("error"), "the compiler's error comes first: {text}");
 }
 
 #[test]

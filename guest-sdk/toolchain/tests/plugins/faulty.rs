@@ -87,7 +87,7 @@ fn a_checkpoint_that_fails_says_why_and_the_group_goes_on() {
     let mut faulty = Running::start(FAULTY);
     faulty.apply("set text");
     faulty.apply("on-save reject no room");
-    let CheckpointResult::Failed(failure) = faulty.checkpoint() else { panic!("it cannot save") };
+    let CheckpointResult::Failed(failure) = faulty.checkpoint() else { panic!("the checkpoint should fail") };
     assert!(failure.to_string().contains("no room"), "{failure}");
     assert_eq!(reply(&faulty.query("get")), "text");
     assert!(rejection(&faulty.apply("dance")).starts_with("unknown `dance`"));

@@ -100,7 +100,7 @@ fn plugins_are_small_and_name_no_folder_of_this_machine() {
         assert!(bytes.len() < bytes_max, "{folder} has {} bytes", bytes.len());
         let text = String::from_utf8_lossy(&bytes);
         for path in [home.as_str(), repository.to_str().unwrap()] {
-            assert!(!text.contains(path), "{folder} names {path}");
+            assert!(!text.contains(path), "{folder} contains the local path {path}");
         }
     }
 }

@@ -59,7 +59,7 @@ impl Running {
 
     /// Restarts the replica, and asserts that replay reaches the same state.
     pub(crate) fn restart(mut self) -> Self {
-        assert!(self.0.restart().unwrap(), "what was replayed came to the same");
+        assert!(self.0.restart().unwrap(), "replay reaches the same state");
         self
     }
 }

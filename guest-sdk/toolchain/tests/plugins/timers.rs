@@ -25,7 +25,7 @@ fn a_lease_ends_by_a_timer_and_the_lock_goes_to_the_next() {
     assert_eq!(reply(&lock.query("holder a")), "ben 2001000 3001");
     assert_eq!(timers(&lock), [(0, 3001)]);
     assert_eq!(reply(&lock.apply("release a 2001000")), "ok");
-    assert_eq!(timers(&lock), [(0, 3001)], "a timer that is set is left alone");
+    assert_eq!(timers(&lock), [(0, 3001)], "the pending timer is unchanged");
     assert!(lock.pass(1000).iter().all(|call| call.events.is_empty()));
     assert!(timers(&lock).is_empty());
 }
@@ -41,7 +41,7 @@ fn messages_come_back_by_a_timer_and_as_many_as_may_at_once_fit_the_default_limi
     let calls = queue.pass(5000);
     assert_eq!(calls[0].events.len(), 100);
     let share = GroupLimits::default().fuel_per_command / calls[0].fuel;
-    assert!(share > 4, "{} of fuel", calls[0].fuel);
+    assert!(share > 4, "the timer used {} fuel", calls[0].fuel);
     assert_eq!(queue.pass(9).len(), 0);
     assert_eq!(queue.pass(1).len(), 1);
     assert_eq!(reply(&queue.query("depth jobs")), "ready 150 hidden 0 dead 0");
@@ -80,9 +80,9 @@ fn as_many_leases_as_may_end_at_once_fit_the_default_limits() {
         granted_or_gave_up += events(&lock.pass(150));
     }
     let calls = lock.pass(50_000);
-    assert_eq!(calls[0].events.len(), 200, "each lease that ends gives the lock to the next");
+    assert_eq!(calls[0].events.len(), 200, "each expired lease passes the lock to the next waiter");
     let share = GroupLimits::default().fuel_per_command / calls[0].fuel;
-    assert!(share > 4, "{} of fuel", calls[0].fuel);
+    assert!(share > 4, "the timer used {} fuel", calls[0].fuel);
 }
 
 #[test]

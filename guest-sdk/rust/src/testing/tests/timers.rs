@@ -127,7 +127,7 @@ fn timers_fire_when_time_has_come_in_the_order_of_their_times() {
     assert_eq!(stored.query("").reply_text(), "1");
     assert_eq!(remembered.query("").reply_text(), "21");
     let positions: Vec<_> = stored.events().iter().map(|event| event.position.index).collect();
-    assert_eq!(positions, [3, 4], "timers that fire have an entry of their own");
+    assert_eq!(positions, [3, 4], "each firing has its own log entry");
     assert!(stored.timers().is_empty());
 }
 
@@ -154,7 +154,7 @@ fn a_timer_is_gone_once_it_fired_whatever_came_of_it() {
     assert!(matches!(fired[1], (4, Outcome::Trapped(_))));
     assert!(matches!(fired[2], (5, Outcome::Reply(_))));
     assert_eq!(stored.events().len(), 1);
-    assert_eq!(stored.timers(), [(5, stored.position().time_ms + 10)], "set again, and due a little later");
+    assert_eq!(stored.timers(), [(5, stored.position().time_ms + 10)], "timer 5 set itself again, and is due after the minimum delay");
 }
 
 #[test]
