@@ -10,7 +10,7 @@
 
 /* The memory layouts of results that do not fit in the single return value of a core function. */
 typedef struct {
-    uint8_t is_there;
+    uint8_t is_some;
     quorate_bytes bytes;
 } optional_bytes;
 typedef struct {
@@ -22,7 +22,7 @@ typedef struct {
     size_t count;
 } pair_list;
 typedef struct {
-    uint8_t is_there;
+    uint8_t is_some;
     optional_bytes tenant;
     quorate_bytes name, role;
 } optional_identity;
@@ -53,36 +53,37 @@ IMPORT("snapshot-stream", "read") void stream_read(uint32_t limit, quorate_bytes
 /* ---- per-call memory ---- */
 
 /* Precedes each allocation, and links all allocations of the call. Padded to the strictest alignment. */
-typedef struct piece {
-    _Alignas(16) struct piece *before;
-} piece;
+typedef struct allocation_header {
+    _Alignas(16) struct allocation_header *previous;
+} allocation_header;
 
-static piece *newest_piece;
+static allocation_header *last_allocation;
 
 void *quorate_allocate(size_t length) {
-    piece *made = length <= SIZE_MAX - sizeof(piece) ? malloc(sizeof(piece) + length) : NULL;
-    if (!made) abort();
-    made->before = newest_piece;
-    newest_piece = made;
-    return made + 1;
+    allocation_header *allocation =
+        length <= SIZE_MAX - sizeof(allocation_header) ? malloc(sizeof(allocation_header) + length) : NULL;
+    if (!allocation) abort();
+    allocation->previous = last_allocation;
+    last_allocation = allocation;
+    return allocation + 1;
 }
 
 /* The host calls this to allocate the arguments and results that it passes in. */
 __attribute__((export_name("cabi_realloc"))) void *cabi_realloc(void *old, size_t old_length,
                                                                 size_t alignment, size_t length) {
     (void)alignment;
-    void *made = quorate_allocate(length);
-    if (old_length) memcpy(made, old, old_length < length ? old_length : length);
-    return made;
+    void *allocation = quorate_allocate(length);
+    if (old_length) memcpy(allocation, old, old_length < length ? old_length : length);
+    return allocation;
 }
 
 /* The WASI adapter allocates its memory at the first WASI call and keeps it, so this must not be per-call memory. */
 __attribute__((export_name("cabi_realloc_adapter"))) void *
 cabi_realloc_adapter(void *old, size_t old_length, size_t alignment, size_t length) {
     (void)old_length, (void)alignment;
-    void *made = realloc(old, length);
-    if (!made) abort();
-    return made;
+    void *allocation = realloc(old, length);
+    if (!allocation) abort();
+    return allocation;
 }
 
 /* ---- standard output ---- */
@@ -91,18 +92,18 @@ cabi_realloc_adapter(void *old, size_t old_length, size_t alignment, size_t leng
 extern FILE *const stdout __attribute__((weak));
 
 /* By default, the C library buffers every line after the first, and a trap would lose them. */
-__attribute__((constructor)) static void print_by_line(void) {
+__attribute__((constructor)) static void enable_line_buffering(void) {
     if (&stdout) setvbuf(stdout, NULL, _IOLBF, 0);
 }
 
-static void print_rest(void) {
+static void flush_stdout(void) {
     if (&stdout) fflush(stdout);
 }
 
 /* ---- ending a call ---- */
 
 void *quorate_lower_(quorate_answer answer) {
-    print_rest();
+    flush_stdout();
     result_bytes *result = quorate_allocate(sizeof(result_bytes));
     *result = (result_bytes){answer.rejected, answer.bytes};
     return result;
@@ -110,11 +111,11 @@ void *quorate_lower_(quorate_answer answer) {
 
 void quorate_end_(void *result) {
     /* A callback has no result, so quorate_lower_ has not flushed its output. */
-    if (!result) print_rest();
-    while (newest_piece) {
-        piece *before = newest_piece->before;
-        free(newest_piece);
-        newest_piece = before;
+    if (!result) flush_stdout();
+    while (last_allocation) {
+        allocation_header *previous = last_allocation->previous;
+        free(last_allocation);
+        last_allocation = previous;
     }
 }
 
@@ -125,13 +126,13 @@ quorate_bytes quorate_text(const char *text) {
 }
 
 static quorate_bytes formatted(const char *format, va_list values) {
-    va_list again;
-    va_copy(again, values);
+    va_list values_copy;
+    va_copy(values_copy, values);
     int length = vsnprintf(NULL, 0, format, values);
     if (length < 0) abort();
     char *text = quorate_allocate((size_t)length + 1);
-    vsnprintf(text, (size_t)length + 1, format, again);
-    va_end(again);
+    vsnprintf(text, (size_t)length + 1, format, values_copy);
+    va_end(values_copy);
     return (quorate_bytes){(uint8_t *)text, (size_t)length};
 }
 
@@ -177,15 +178,15 @@ bool quorate_starts_with(quorate_bytes bytes, quorate_bytes prefix) {
 static size_t character_length(const uint8_t *at, const uint8_t *end) {
     uint8_t first = *at++;
     if (first < 0x80) return 1;
-    size_t more = first >= 0xf0 ? 3 : first >= 0xe0 ? 2 : 1;
-    if (first < 0xc2 || first > 0xf4 || (size_t)(end - at) < more) return 0;
+    size_t continuation_bytes = first >= 0xf0 ? 3 : first >= 0xe0 ? 2 : 1;
+    if (first < 0xc2 || first > 0xf4 || (size_t)(end - at) < continuation_bytes) return 0;
     /* Reject overlong encodings, surrogates, and code points above U+10FFFF. */
     if ((first == 0xe0 && *at < 0xa0) || (first == 0xed && *at > 0x9f) ||
         (first == 0xf0 && *at < 0x90) || (first == 0xf4 && *at > 0x8f))
         return 0;
-    for (size_t i = 0; i < more; i++)
+    for (size_t i = 0; i < continuation_bytes; i++)
         if ((at[i] & 0xc0) != 0x80) return 0;
-    return 1 + more;
+    return 1 + continuation_bytes;
 }
 
 bool quorate_is_text(quorate_bytes bytes) {
@@ -199,14 +200,14 @@ bool quorate_is_text(quorate_bytes bytes) {
 }
 
 /* Replaces each invalid byte with U+FFFD, because log messages and error strings must be valid UTF-8. */
-static quorate_bytes readable(quorate_bytes bytes) {
-    static const uint8_t unknown[] = {0xef, 0xbf, 0xbd};
+static quorate_bytes to_valid_utf8(quorate_bytes bytes) {
+    static const uint8_t replacement[] = {0xef, 0xbf, 0xbd};
     if (quorate_is_text(bytes)) return bytes;
-    uint8_t *text = quorate_allocate(sizeof(unknown) * bytes.length), *to = text;
+    uint8_t *text = quorate_allocate(sizeof(replacement) * bytes.length), *to = text;
     for (const uint8_t *at = bytes.data, *end = at + bytes.length; at < end;) {
         size_t length = character_length(at, end);
-        size_t written = length ? length : sizeof(unknown);
-        memcpy(to, length ? at : unknown, written);
+        size_t written = length ? length : sizeof(replacement);
+        memcpy(to, length ? at : replacement, written);
         to += written;
         at += length ? length : 1;
     }
@@ -257,7 +258,7 @@ uint64_t quorate_from_ordered(const uint8_t bytes[8]) {
 /* ---- replies and rejections ---- */
 
 void *quorate_lower_text_(quorate_answer answer) {
-    if (answer.rejected) answer.bytes = readable(answer.bytes);
+    if (answer.rejected) answer.bytes = to_valid_utf8(answer.bytes);
     return quorate_lower_(answer);
 }
 
@@ -292,7 +293,7 @@ quorate_group quorate_this_group(void) {
 void quorate_log(quorate_level level, const char *format, ...) {
     va_list values;
     va_start(values, format);
-    quorate_bytes line = readable(formatted(format, values));
+    quorate_bytes line = to_valid_utf8(formatted(format, values));
     va_end(values);
     host_log((int)level, line.data, line.length);
 }
@@ -308,8 +309,8 @@ void quorate_set_event_key(quorate_bytes key) {
 bool quorate_caller(quorate_identity *caller) {
     optional_identity found;
     caller_get(&found);
-    if (!found.is_there) return false;
-    quorate_bytes tenant = found.tenant.is_there ? found.tenant.bytes : quorate_text("");
+    if (!found.is_some) return false;
+    quorate_bytes tenant = found.tenant.is_some ? found.tenant.bytes : quorate_text("");
     *caller = (quorate_identity){tenant, found.name, found.role};
     return true;
 }
@@ -330,8 +331,8 @@ void quorate_cancel_timer(uint64_t id) { host_cancel_timer(id); }
 bool quorate_get(quorate_bytes key, quorate_bytes *value) {
     optional_bytes found;
     store_get(key.data, key.length, &found);
-    if (found.is_there && value) *value = found.bytes;
-    return found.is_there;
+    if (found.is_some && value) *value = found.bytes;
+    return found.is_some;
 }
 
 void quorate_put(quorate_bytes key, quorate_bytes value) {
@@ -436,13 +437,13 @@ quorate_bytes quorate_read(uint32_t limit) {
 
 quorate_bytes quorate_read_all(void) {
     uint8_t *all = NULL;
-    size_t length = 0, room = 0;
+    size_t length = 0, capacity = 0;
     for (;;) {
         quorate_bytes chunk = quorate_read(CHUNK_BYTES_MAX);
         if (!chunk.length) return (quorate_bytes){all, length};
-        if (room - length < chunk.length) {
-            room = 2 * room + chunk.length;
-            uint8_t *larger = quorate_allocate(room);
+        if (capacity - length < chunk.length) {
+            capacity = 2 * capacity + chunk.length;
+            uint8_t *larger = quorate_allocate(capacity);
             if (length) memcpy(larger, all, length);
             all = larger;
         }

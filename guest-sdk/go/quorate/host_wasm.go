@@ -37,17 +37,17 @@ func cancelTimer(id uint64)
 var early struct {
 	memory [192 << 10]byte
 	used   uint32
-	over   bool
+	closed bool
 }
 
 func init() {
-	early.over = true
+	early.closed = true
 }
 
 //go:nosplit
 //go:wasmexport cabi_realloc
 func cabiRealloc(old unsafe.Pointer, oldLength, alignment, length uint32) unsafe.Pointer {
-	if early.over {
+	if early.closed {
 		return abi.Allocate(old, oldLength, alignment, length)
 	}
 	address := uint32(uintptr(unsafe.Pointer(&early.memory))) + early.used

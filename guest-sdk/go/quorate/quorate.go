@@ -86,7 +86,7 @@ func (Host) Random() uint64 {
 
 // Log writes a message to the node's log. Invalid UTF-8 is replaced with U+FFFD.
 func (Host) Log(level Level, format string, values ...any) {
-	log(level, readable(fmt.Appendf(nil, format, values...)))
+	log(level, toValidUTF8(fmt.Appendf(nil, format, values...)))
 }
 
 // A Context provides the log position and host functions to a command or timer.
@@ -138,7 +138,7 @@ func (*Callback) Propose(command []byte) {
 }
 
 // toValidUTF8 replaces invalid bytes with U+FFFD, because log messages and error strings must be valid UTF-8.
-func readable(text []byte) []byte {
+func toValidUTF8(text []byte) []byte {
 	if utf8.Valid(text) {
 		return text
 	}
@@ -149,7 +149,7 @@ func readable(text []byte) []byte {
 func Outcome(err error) abi.Lowered {
 	var rejection *Rejection
 	if errors.As(err, &rejection) {
-		err = &Rejection{readable(rejection.Answer)}
+		err = &Rejection{toValidUTF8(rejection.Answer)}
 	}
 	return Answer(nil, err)
 }
@@ -163,7 +163,7 @@ func Answer(reply []byte, err error) abi.Lowered {
 	case errors.As(err, &rejection):
 		return abi.Answer(rejection.Answer, true)
 	default:
-		log(Error, readable([]byte(err.Error())))
+		log(Error, toValidUTF8([]byte(err.Error())))
 		panic(err)
 	}
 }

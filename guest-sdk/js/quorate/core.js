@@ -93,13 +93,13 @@ export function fromOrdered(encoded) {
 }
 
 /** Formats a value for the log. */
-function shown(value) {
+function formatValue(value) {
   if (value instanceof Uint8Array) return text(value) ?? String(value);
   if (typeof value !== "object" || value instanceof Error) return String(value);
   try {
     return JSON.stringify(value, (_, part) => {
       // JSON cannot represent these types, and a BigInt would make `stringify` throw.
-      if (typeof part === "bigint" || part instanceof Uint8Array || part instanceof Error) return shown(part);
+      if (typeof part === "bigint" || part instanceof Uint8Array || part instanceof Error) return formatValue(part);
       return part instanceof Map || part instanceof Set ? [...part] : part;
     });
   } catch {
@@ -110,7 +110,7 @@ function shown(value) {
 
 /** Writes values to the node's log as one line. */
 export function log(level, ...values) {
-  host.log(level, values.map(shown).join(" ").toWellFormed());
+  host.log(level, values.map(formatValue).join(" ").toWellFormed());
 }
 
 /** Host functions that are available in every call. */
@@ -118,7 +118,7 @@ export class Host {
   /** Returns the group as `{ id, name }`. The name has the form TENANT/NAME. */
   group() {
     const { id, name } = host.group();
-    return { id: exact(id), name };
+    return { id: fromU64(id), name };
   }
 
   /** Returns the token that sent the request as `{ tenant, name, role }`, or undefined if there is none. A token of the
@@ -132,8 +132,8 @@ export class Host {
 
   /** Returns the next pseudorandom 64-bit BigInt. It is the same on every replica, so do not use it for secrets. */
   random() {
-    const drawn = getRandomBytes(8);
-    return new DataView(drawn.buffer, drawn.byteOffset, 8).getBigUint64(0, true);
+    const randomBytes = getRandomBytes(8);
+    return new DataView(randomBytes.buffer, randomBytes.byteOffset, 8).getBigUint64(0, true);
   }
 
   /** Writes a line to the node's log. */
@@ -159,11 +159,11 @@ export class Context extends Host {
   constructor(index, ordinal, timeMs) {
     super();
     /** The index of the log entry. */
-    this.index = exact(index);
+    this.index = fromU64(index);
     /** The command's zero-based position in the entry. */
     this.ordinal = ordinal >>> 0;
     /** The log time in milliseconds since the Unix epoch. It is the same on every replica and never decreases. */
-    this.timeMs = exact(timeMs);
+    this.timeMs = fromU64(timeMs);
   }
 
   /** Emits an event to the group's watchers. It is discarded if the command is rejected or traps. */
@@ -181,12 +181,12 @@ export class Context extends Host {
   setTimer(id, atMs) {
     const at = Number(atMs);
     if (!(at >= 0 && at <= 2 ** 64)) throw new RangeError(`invalid timer time ${atMs}: expected Unix milliseconds`);
-    host.setTimer(small(id), at);
+    host.setTimer(toTimerId(id), at);
   }
 
   /** Cancels a timer. Does nothing if the timer is not set. */
   cancelTimer(id) {
-    host.cancelTimer(small(id));
+    host.cancelTimer(toTimerId(id));
   }
 }
 
@@ -199,11 +199,11 @@ export class Callback extends Host {
 }
 
 /** Converts a u64 from the host to a number, or to a BigInt if a number cannot represent it exactly. */
-function exact(number) {
+function fromU64(number) {
   return Number.isSafeInteger(number) && number >= 0 ? number : BigInt.asUintN(64, BigInt(number));
 }
 
-function small(id) {
+function toTimerId(id) {
   const number = Number(id);
   if (!Number.isSafeInteger(number) || number < 0) throw new RangeError(`invalid timer ID ${id}: expected 0 to 2^53 - 1`);
   return number;
@@ -228,14 +228,14 @@ export function answer(call, failed = rejectionBytes) {
 /** Returns what an export must throw for an exception: the error of its result, or after logging, a value that traps. */
 export function failure(thrown, failed = rejectionBytes) {
   if (thrown instanceof Rejection) return failed(thrown);
-  const words = thrown instanceof Error ? `${thrown}\n${thrown.stack}` : `thrown: ${shown(thrown)}`;
-  for (const line of words.split("\n")) if (line.trim()) log("error", line);
+  const report = thrown instanceof Error ? `${thrown}\n${thrown.stack}` : `thrown: ${formatValue(thrown)}`;
+  for (const line of report.split("\n")) if (line.trim()) log("error", line);
   // The engine converts text, bytes and errors to the error of a result. A number traps.
   return 0;
 }
 
 /** The functions of a definition that the host calls. */
-const CALLED = [
+const ENTRY_POINTS = [
   "apply", "query", "save", "load", "fired", "migrate", "leaderStart", "leaderStop", "startFollowing", "stopFollowing",
   "configurationCommitted", "error", "shutdown",
 ];
@@ -247,11 +247,11 @@ export function defined(machine, definition, needed) {
   // The toolchain recognizes these errors by the prefix `quorate:`.
   const missing = needed.find((name) => typeof definition[name] !== "function");
   if (missing) throw new Error(`quorate: the machine in machine.js has no function \`${missing}\`; define it`);
-  const waiting = CALLED.find((name) => definition[name] instanceof AsyncFunction);
-  if (waiting) {
-    throw new Error(`quorate: \`${waiting}\` is async, so code after an \`await\` would never run; make it synchronous`);
+  const asyncName = ENTRY_POINTS.find((name) => definition[name] instanceof AsyncFunction);
+  if (asyncName) {
+    throw new Error(`quorate: \`${asyncName}\` is async, so code after an \`await\` would never run; make it synchronous`);
   }
-  const generator = CALLED.find((name) => kind(definition[name]).endsWith("GeneratorFunction"));
+  const generator = ENTRY_POINTS.find((name) => kind(definition[name]).endsWith("GeneratorFunction"));
   if (generator) throw new Error(`quorate: \`${generator}\` is a generator, so its body would never run; remove the \`*\``);
   return Object.defineProperty(machine, Symbol.for("quorate.definition"), { value: definition });
 }
@@ -259,16 +259,16 @@ export function defined(machine, definition, needed) {
 /** Adapts a definition's callbacks to the `lifecycle` interface. */
 export function lifecycle(definition, state) {
   const call = (name, ...values) => {
-    const told = definition[name];
-    if (told) answer(() => told.call(definition, new Callback(), ...state(), ...values));
+    const callback = definition[name];
+    if (callback) answer(() => callback.call(definition, new Callback(), ...state(), ...values));
   };
   return {
-    leaderStart: (term) => call("leaderStart", exact(term)),
-    leaderStop: (term) => call("leaderStop", exact(term)),
-    startFollowing: (leader, term) => call("startFollowing", exact(leader), exact(term)),
-    stopFollowing: (leader, term) => call("stopFollowing", exact(leader), exact(term)),
+    leaderStart: (term) => call("leaderStart", fromU64(term)),
+    leaderStop: (term) => call("leaderStop", fromU64(term)),
+    startFollowing: (leader, term) => call("startFollowing", fromU64(leader), fromU64(term)),
+    stopFollowing: (leader, term) => call("stopFollowing", fromU64(leader), fromU64(term)),
     configurationCommitted: (index, voters, learners) =>
-      call("configurationCommitted", exact(index), Array.from(voters, exact), Array.from(learners, exact)),
+      call("configurationCommitted", fromU64(index), Array.from(voters, fromU64), Array.from(learners, fromU64)),
     error: (message) => call("error", message),
     shutdown: () => call("shutdown"),
   };
@@ -278,7 +278,7 @@ export function lifecycle(definition, state) {
 export function timers(definition, state) {
   return {
     fired: (index, ordinal, timeMs, id) =>
-      void answer(() => definition.fired(new Context(index, ordinal, timeMs), ...state(), exact(id))),
+      void answer(() => definition.fired(new Context(index, ordinal, timeMs), ...state(), fromU64(id))),
   };
 }
 

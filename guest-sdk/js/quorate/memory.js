@@ -46,7 +46,7 @@ export { bytes, compare, fromOrdered, join, ordered, Rejection, text } from "./c
 /** Creates the exports of a memory machine. See the example at the top of this file. */
 export function memoryMachine(definition) {
   // The errors of `save` and `load` are strings.
-  const words = (rejection) => rejection.message;
+  const message = (rejection) => rejection.message;
   return {
     machine: defined({
       apply: (index, ordinal, timeMs, command) =>
@@ -54,8 +54,8 @@ export function memoryMachine(definition) {
       query: (request) => answer(() => bytes(definition.query(new Host(), request))),
     }, definition, ["apply", "query", "save", "load"]),
     snapshot: {
-      save: () => answer(() => writeAll(stream, bytes(definition.save())), words),
-      load: () => answer(() => definition.load(readAll(stream)), words),
+      save: () => answer(() => writeAll(stream, bytes(definition.save())), message),
+      load: () => answer(() => definition.load(readAll(stream)), message),
     },
     lifecycle: lifecycle(definition, () => []),
     resharding: resharding(definition, () => [], stream),

@@ -41,7 +41,7 @@ const PAGE_PAIRS = 100;
 const KEY_BYTES_MAX = 4096;
 
 /** Encodes a key. Throws for null and undefined, so that a misspelled property does not address the empty key. */
-function keyed(key) {
+function keyBytes(key) {
   if (key === undefined || key === null) throw new TypeError(`a key cannot be ${key}`);
   return bytes(key);
 }
@@ -57,7 +57,7 @@ function successor(key) {
 class StoreView {
   /** Returns the value of a key, or undefined if the key does not exist. */
   get(key) {
-    return space.get(keyed(key)) ?? undefined;
+    return space.get(keyBytes(key)) ?? undefined;
   }
 
   has(key) {
@@ -90,11 +90,11 @@ class StoreView {
 /** Read-write access to the store. A command reads its own writes, which are discarded if it is rejected or traps. */
 class Store extends StoreView {
   put(key, value) {
-    space.put(keyed(key), bytes(value));
+    space.put(keyBytes(key), bytes(value));
   }
 
   delete(key) {
-    space["delete"](keyed(key));
+    space["delete"](keyBytes(key));
   }
 
   /** Deletes the keys from `start` (inclusive) to `end` (exclusive, or unbounded if omitted). */

@@ -19,7 +19,7 @@ _range, _event_key = _interface("range"), _interface("event_key")
 CHUNK_BYTES_MAX = 1 << 20
 
 
-def _there(interface: Any) -> Any:
+def _require(interface: Any) -> Any:
     if interface is None:
         raise RuntimeError("the host is available only in a component; run the plugin with `quorate plugin test`")
     return interface
@@ -27,17 +27,17 @@ def _there(interface: Any) -> Any:
 
 # `host` and `store` call `_require` only to fail, because every call costs fuel.
 def host() -> Any:
-    return _there(_host) if _host is None else _host
+    return _require(_host) if _host is None else _host
 
 
 def store() -> Any:
-    return _there(_store) if _store is None else _store
+    return _require(_store) if _store is None else _store
 
 
 def caller() -> Any:
     if _host is not None and _caller is None:
         raise RuntimeError('caller() requires imports = ["caller"] under [plugin] in quorate.toml')
-    return _there(_caller)
+    return _require(_caller)
 
 
 def key_range() -> Any:
@@ -45,19 +45,19 @@ def key_range() -> Any:
         return _range
     if _host is not None:
         raise RuntimeError('quorate.ranges requires imports = ["range"] under [plugin] in quorate.toml')
-    return _there(_range)
+    return _require(_range)
 
 
 def event_key() -> Any:
     if _host is not None and _event_key is None:
         raise RuntimeError('set_event_key() requires imports = ["event-key"] under [plugin] in quorate.toml')
-    return _there(_event_key)
+    return _require(_event_key)
 
 
 def write_stream(data: bytes) -> None:
     for start in range(0, len(data), CHUNK_BYTES_MAX):
-        _there(_stream).write(data[start : start + CHUNK_BYTES_MAX])
+        _require(_stream).write(data[start : start + CHUNK_BYTES_MAX])
 
 
 def read_stream() -> bytes:
-    return b"".join(iter(lambda: _there(_stream).read(CHUNK_BYTES_MAX), b""))
+    return b"".join(iter(lambda: _require(_stream).read(CHUNK_BYTES_MAX), b""))

@@ -30,9 +30,9 @@ _COMMON = ("error", "shutdown", "release", "adopt")
 _DEFERRED_FLAGS = 0x20 | 0x80 | 0x200
 
 
-def _refuse(why):
+def _refuse(reason):
     # The toolchain recognizes the error by the prefix `quorate:`.
-    raise TypeError(f"quorate: {why}")
+    raise TypeError(f"quorate: {reason}")
 
 
 def _is_machine(value):
@@ -58,16 +58,16 @@ def _check(machines):
         if code and code.co_flags & _DEFERRED_FLAGS:
             _refuse(f"`{method}` is async or a generator, so its body would never run; remove `async` and `yield`")
     for name, methods in _PARTS.items():
-        has = [method for method in methods if any(method in vars(value) for value in own)]
+        defined = [method for method in methods if any(method in vars(value) for value in own)]
         if name in LISTED:
-            missing = [method for method in methods if method not in has]
-            if not has or (name == "resharding" and missing):
+            missing = [method for method in methods if method not in defined]
+            if not defined or (name == "resharding" and missing):
                 _refuse(
                     f'quorate.toml lists "{name}", but {machine.__name__} in machine.py defines no `{missing[0]}`; define it, '
                     f'or remove "{name}"'
                 )
             continue
-        for method in has:
+        for method in defined:
             if method not in _COMMON:
                 listed = ", ".join(f'"{part}"' for part in [*LISTED, name])
                 _refuse(

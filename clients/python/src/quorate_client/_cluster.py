@@ -102,11 +102,11 @@ class Call(Generic[T]):
     async def run(self) -> T:
         loop = asyncio.get_running_loop()
         now = loop.time()
-        patience = min(SILENCE_S, (self._deadline - now) / _ATTEMPTS_MIN)
+        silence_s = min(SILENCE_S, (self._deadline - now) / _ATTEMPTS_MIN)
         # The waiter comes first, because with eager tasks an attempt can finish as it starts.
         self._waiter = loop.create_future()
         try:
-            due = self._advance(now, patience) if now < self._deadline else now
+            due = self._advance(now, silence_s) if now < self._deadline else now
             while now < self._deadline:
                 slot = self._cluster.alarms.add(min(due, self._deadline), self._wake)
                 try:
@@ -120,7 +120,7 @@ class Call(Generic[T]):
                 for connection in [key for key, attempt in self._in_flight.items() if attempt.done]:
                     due = now + self._retry_delay(connection, now)
                 if now >= due or self._cluster.closed:
-                    due = self._advance(now, patience) if self._deadline - now > RETRY_MIN_S else math.inf
+                    due = self._advance(now, silence_s) if self._deadline - now > RETRY_MIN_S else math.inf
             raise self._give_up(self.route.timeout_error())
         finally:
             for connection in list(self._in_flight):
@@ -135,7 +135,7 @@ class Call(Generic[T]):
         if not self._waiter.done():
             self._waiter.set_result(None)
 
-    def _advance(self, now: float, patience: float) -> float:
+    def _advance(self, now: float, silence_s: float) -> float:
         """Starts the next attempt if that is safe. Returns the time at which to advance again."""
         if self._cluster.closed:
             raise self._give_up(closed())
@@ -156,7 +156,7 @@ class Call(Generic[T]):
         attempt = self._in_flight[connection] = Attempt(self._request, now, deadline, self._wake)
         self._newest = connection
         connection.start(attempt)
-        return now + patience
+        return now + silence_s
 
     def _retry_delay(self, connection: Connection, now: float) -> float:
         """Handles a failed attempt. Raises the call's result if it must not be retried."""

@@ -77,8 +77,8 @@ class Connection:
             for task in self._tasks:
                 task.cancel()
             await asyncio.gather(*self._tasks, return_exceptions=True)
-            # This returns immediately, but after gRPC's completions of the cancelled calls. If the
-            # event loop closed before those arrived, gRPC would log errors.
+            # This returns immediately, but after gRPC's completions of the cancelled calls. If the event loop
+            # closed before those arrived, gRPC would log errors.
             await self._channel.wait_for_state_change(grpc.ChannelConnectivity.SHUTDOWN)
             await self._channel.close(None)
 

@@ -23,7 +23,7 @@ static size_t leader_count;
 
 static bool is(quorate_bytes word, const char *text) { return quorate_equal(word, quorate_text(text)); }
 
-static quorate_answer no_number(quorate_bytes word) {
+static quorate_answer reject_number(quorate_bytes word) {
     return quorate_rejectf("not a whole number from 0 to %llu: %s", UINT64_MAX, quorate_string(word));
 }
 
@@ -100,7 +100,7 @@ static quorate_answer apply(quorate_position position, quorate_bytes command) {
             }
         } else if (is(verb, "add") || is(verb, "subtract") || is(verb, "note-leader") ||
                    is(verb, "reset-at")) {
-            if (!quorate_number(word, &number)) return no_number(word);
+            if (!quorate_number(word, &number)) return reject_number(word);
             if (is(verb, "add"))
                 return change(!__builtin_add_overflow(value, number, &changed), changed, "add", number);
             if (is(verb, "subtract"))

@@ -20,7 +20,7 @@ static quorate_bytes entry(quorate_bytes key) { return quorate_join(quorate_text
 
 /* A parsed request: the verb, its arguments, and everything after the first argument. */
 typedef struct {
-    quorate_bytes verb, words[3], behind_first;
+    quorate_bytes verb, words[3], after_first;
     size_t count;
 } request;
 
@@ -38,7 +38,7 @@ static request parse(quorate_bytes text) {
     parsed.verb = cut(&text);
     while (text.length && parsed.count < 3) {
         parsed.words[parsed.count] = cut(&text);
-        if (parsed.count++ == 0) parsed.behind_first = text;
+        if (parsed.count++ == 0) parsed.after_first = text;
     }
     if (text.length) parsed.count++;
     return parsed;
@@ -83,36 +83,36 @@ static quorate_answer expire(uint64_t now_ms, quorate_bytes key, quorate_bytes w
 }
 
 static quorate_answer apply(quorate_position position, quorate_bytes command) {
-    request asked = parse(command);
-    quorate_bytes key = asked.words[0];
-    if (is(asked.verb, "trap") && !asked.count) {
+    request parsed = parse(command);
+    quorate_bytes key = parsed.words[0];
+    if (is(parsed.verb, "trap") && !parsed.count) {
         quorate_log(QUORATE_ERROR, "the command `trap` always ends so");
         abort();
     }
-    if (is(asked.verb, "delete-range") && asked.count == 2) {
-        quorate_bytes end = end_of(asked.words[1]);
+    if (is(parsed.verb, "delete-range") && parsed.count == 2) {
+        quorate_bytes end = end_of(parsed.words[1]);
         quorate_delete_range(entry(key), &end);
         return quorate_replyf("ok");
     }
-    if (!asked.count || !is_key(key)) return quorate_rejectf("a key has 1 to %d bytes", KEY_BYTES_MAX);
-    if (is(asked.verb, "put")) return put(key, asked.behind_first);
-    if (is(asked.verb, "create")) {
+    if (!parsed.count || !is_key(key)) return quorate_rejectf("a key has 1 to %d bytes", KEY_BYTES_MAX);
+    if (is(parsed.verb, "put")) return put(key, parsed.after_first);
+    if (is(parsed.verb, "create")) {
         if (quorate_get(entry(key), NULL)) return reject_with(key, " has a value");
-        return put(key, asked.behind_first);
+        return put(key, parsed.after_first);
     }
-    if (is(asked.verb, "swap")) {
+    if (is(parsed.verb, "swap")) {
         quorate_bytes before = {0};
         quorate_get(entry(key), &before);
-        put(key, asked.behind_first);
+        put(key, parsed.after_first);
         return quorate_reply(before);
     }
-    if (is(asked.verb, "delete") && asked.count == 1) {
+    if (is(parsed.verb, "delete") && parsed.count == 1) {
         quorate_delete(entry(key));
         quorate_emit("delete", key);
         return quorate_replyf("ok");
     }
-    if (is(asked.verb, "expire") && asked.count == 2) return expire(position.time_ms, key, asked.words[1]);
-    return quorate_reject(quorate_join(quorate_text("unknown command "), asked.verb));
+    if (is(parsed.verb, "expire") && parsed.count == 2) return expire(position.time_ms, key, parsed.words[1]);
+    return quorate_reject(quorate_join(quorate_text("unknown command "), parsed.verb));
 }
 
 static quorate_answer fired(quorate_position position, uint64_t id) {
@@ -130,12 +130,12 @@ static quorate_answer fired(quorate_position position, uint64_t id) {
     return quorate_replyf("");
 }
 
-static quorate_answer scan(request asked, bool reverse) {
+static quorate_answer scan(request parsed, bool reverse) {
     uint64_t limit;
-    if (!quorate_number(asked.words[2], &limit))
-        return quorate_reject(quorate_join(quorate_text("not a number: "), asked.words[2]));
-    quorate_bytes end = end_of(asked.words[1]), text = {0};
-    quorate_scan pairs = quorate_range(entry(asked.words[0]), &end);
+    if (!quorate_number(parsed.words[2], &limit))
+        return quorate_reject(quorate_join(quorate_text("not a number: "), parsed.words[2]));
+    quorate_bytes end = end_of(parsed.words[1]), text = {0};
+    quorate_scan pairs = quorate_range(entry(parsed.words[0]), &end);
     if (reverse) pairs = quorate_reversed(pairs);
     quorate_pair pair;
     for (; limit && quorate_next(&pairs, &pair); limit--) {
@@ -147,21 +147,21 @@ static quorate_answer scan(request asked, bool reverse) {
 }
 
 static quorate_answer query(quorate_bytes text) {
-    request asked = parse(text);
-    if (is(asked.verb, "get") && asked.count == 1) {
+    request parsed = parse(text);
+    if (is(parsed.verb, "get") && parsed.count == 1) {
         quorate_bytes value;
-        if (quorate_get(entry(asked.words[0]), &value)) return quorate_reply(value);
-        return reject_with(asked.words[0], " has no value");
+        if (quorate_get(entry(parsed.words[0]), &value)) return quorate_reply(value);
+        return reject_with(parsed.words[0], " has no value");
     }
-    if (is(asked.verb, "scan") && asked.count == 3) return scan(asked, false);
-    if (is(asked.verb, "reverse-scan") && asked.count == 3) return scan(asked, true);
-    if (is(asked.verb, "count") && !asked.count) {
+    if (is(parsed.verb, "scan") && parsed.count == 3) return scan(parsed, false);
+    if (is(parsed.verb, "reverse-scan") && parsed.count == 3) return scan(parsed, true);
+    if (is(parsed.verb, "count") && !parsed.count) {
         quorate_scan pairs = quorate_prefix(quorate_text(ENTRY));
         uint64_t count = 0;
         for (quorate_pair pair; quorate_next(&pairs, &pair);) count++;
         return quorate_replyf("%llu", count);
     }
-    return quorate_reject(quorate_join(quorate_text("unknown query "), asked.verb));
+    return quorate_reject(quorate_join(quorate_text("unknown query "), parsed.verb));
 }
 
 static quorate_answer migrate(uint32_t from_version) {

@@ -39,11 +39,11 @@ type balance struct {
 	leaders []leader
 }
 
-func text(asked []byte) (string, error) {
-	if !utf8.Valid(asked) {
+func text(input []byte) (string, error) {
+	if !utf8.Valid(input) {
 		return "", quorate.Reject("commands and queries are UTF-8 text")
 	}
-	return string(asked), nil
+	return string(input), nil
 }
 
 func number(word string) (uint64, error) {

@@ -9,18 +9,18 @@ const LEADERS_MAX = 100;
 const RESET = 0;
 const LEVELS = ["trace", "debug", "info", "warn", "error"];
 
-function asked(bytes) {
+function decode(bytes) {
   const found = text(bytes);
   if (found === null) throw new Rejection("commands and queries are UTF-8 text");
   return found;
 }
 
-function whole(word) {
+function parseU64(word) {
   return /^[0-9]+$/.test(word) && BigInt(word) <= LARGEST ? BigInt(word) : null;
 }
 
 function number(word) {
-  const found = whole(word);
+  const found = parseU64(word);
   if (found === null) throw new Rejection(`not a whole number from 0 to ${LARGEST}: ${word}`);
   return found;
 }
@@ -31,10 +31,10 @@ export const { machine, snapshot, lifecycle, timers, upgrade } = memoryMachine({
   leaders: [],
 
   apply(context, command) {
-    const line = asked(command);
-    const said = /^say ([^ ]+) (.*)$/s.exec(line);
-    if (said) {
-      const [, level, words] = said;
+    const line = decode(command);
+    const sayMatch = /^say ([^ ]+) (.*)$/s.exec(line);
+    if (sayMatch) {
+      const [, level, words] = sayMatch;
       if (!LEVELS.includes(level)) throw new Rejection(`unknown level \`${level}\``);
       context[level](words);
       return "ok";
@@ -48,16 +48,16 @@ export const { machine, snapshot, lifecycle, timers, upgrade } = memoryMachine({
       return "ok";
     }
     const [verb, word, ...more] = line.split(/[ \t\n\r\f]+/).filter((word) => word);
-    const one = word !== undefined && !more.length;
+    const hasOneArgument = word !== undefined && !more.length;
     switch (true) {
-      case verb === "add" && one:
+      case verb === "add" && hasOneArgument:
         return this.change(context, verb, this.value + number(word), number(word));
-      case verb === "subtract" && one:
+      case verb === "subtract" && hasOneArgument:
         return this.change(context, verb, this.value - number(word), number(word));
-      case verb === "note-leader" && one:
+      case verb === "note-leader" && hasOneArgument:
         this.note(number(word), context.index);
         return "ok";
-      case verb === "reset-at" && one:
+      case verb === "reset-at" && hasOneArgument:
         context.setTimer(RESET, number(word));
         return "ok";
       case verb === "keep" && !word:
@@ -79,7 +79,7 @@ export const { machine, snapshot, lifecycle, timers, upgrade } = memoryMachine({
   },
 
   query(host, request) {
-    const line = asked(request);
+    const line = decode(request);
     switch (line) {
       case "get":
         return this.value;
@@ -136,7 +136,7 @@ export const { machine, snapshot, lifecycle, timers, upgrade } = memoryMachine({
   // State version 0 contained only the value.
   migrate(saved, from) {
     if (from !== 0) throw new Rejection(`no balance of version ${from} is known`);
-    const value = whole(text(saved) ?? "");
+    const value = parseU64(text(saved) ?? "");
     if (value === null) throw new Rejection("not a balance of version 0");
     this.value = value;
   },

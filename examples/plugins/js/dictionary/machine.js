@@ -28,9 +28,9 @@ function cut(line) {
 function words(line) {
   const found = [];
   for (let rest = line; rest.length; ) {
-    const [word, behind] = cut(rest);
+    const [word, after] = cut(rest);
     found.push(word);
-    rest = behind;
+    rest = after;
   }
   return found;
 }
@@ -55,12 +55,12 @@ function put(context, store, key, value) {
 }
 
 function scan(store, [start, end, limit], reverse) {
-  const most = number(limit);
-  if (most === null) throw new Rejection(join("not a number: ", limit));
+  const maxCount = number(limit);
+  if (maxCount === null) throw new Rejection(join("not a number: ", limit));
   const parts = [];
   let count = 0n;
   for (const { key, value } of store.range(entry(start), endOf(end), { reverse })) {
-    if (count++ >= most) break;
+    if (count++ >= maxCount) break;
     if (parts.length) parts.push("\n");
     parts.push(key.subarray(1), " ", value);
   }
@@ -71,10 +71,10 @@ export const { machine, lifecycle, timers, upgrade } = storeMachine({
   apply(context, store, command) {
     const [first, rest] = cut(command);
     const verb = text(first);
-    const given = words(rest);
-    if (verb === "trap" && !given.length) throw new Error("the command `trap` always ends so");
-    if (verb === "delete-range" && given.length === 2) {
-      store.deleteRange(entry(given[0]), endOf(given[1]));
+    const args = words(rest);
+    if (verb === "trap" && !args.length) throw new Error("the command `trap` always ends so");
+    if (verb === "delete-range" && args.length === 2) {
+      store.deleteRange(entry(args[0]), endOf(args[1]));
       return "ok";
     }
     const [key, value] = cut(rest);
@@ -113,15 +113,15 @@ export const { machine, lifecycle, timers, upgrade } = storeMachine({
   query(host, store, request) {
     const [first, rest] = cut(request);
     const verb = text(first);
-    const given = words(rest);
-    if (verb === "get" && given.length === 1) {
-      const value = store.get(entry(given[0]));
-      if (!value) throw new Rejection(join(given[0], " has no value"));
+    const args = words(rest);
+    if (verb === "get" && args.length === 1) {
+      const value = store.get(entry(args[0]));
+      if (!value) throw new Rejection(join(args[0], " has no value"));
       return value;
     }
-    if (verb === "scan" && given.length === 3) return scan(store, given, false);
-    if (verb === "reverse-scan" && given.length === 3) return scan(store, given, true);
-    if (verb === "count" && !given.length) {
+    if (verb === "scan" && args.length === 3) return scan(store, args, false);
+    if (verb === "reverse-scan" && args.length === 3) return scan(store, args, true);
+    if (verb === "count" && !args.length) {
       let count = 0;
       for (const _ of store.prefix(ENTRY)) count++;
       return count;

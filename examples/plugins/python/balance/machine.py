@@ -14,14 +14,14 @@ RESET = 0
 LEVELS = ("trace", "debug", "info", "warn", "error")
 
 
-def text(asked):
+def text(data):
     try:
-        return asked.decode()
+        return data.decode()
     except UnicodeDecodeError:
         raise Rejection("commands and queries are UTF-8 text")
 
 
-def whole(word):
+def parse_u64(word):
     """Parses an unsigned 64-bit decimal integer. Returns None if it is invalid."""
     if word.isascii() and word.isdigit() and int(word) <= LARGEST:
         return int(word)
@@ -29,7 +29,7 @@ def whole(word):
 
 
 def number(word):
-    found = whole(word)
+    found = parse_u64(word)
     if found is None:
         raise Rejection(f"not a whole number from 0 to {LARGEST}: {word}")
     return found
@@ -119,14 +119,14 @@ class Balance(MemoryMachine):
 
     def load(self, saved):
         match [line.split(" ") for line in text(saved).splitlines()]:
-            case [["balance", "1"], ["value", value], *leaders] if whole(value) is not None:
-                self.value = whole(value)
+            case [["balance", "1"], ["value", value], *leaders] if parse_u64(value) is not None:
+                self.value = parse_u64(value)
             case _:
                 raise Rejection("not a balance of format 1")
         for leader in leaders:
             match leader:
-                case ["leader", term, index] if None not in (whole(term), whole(index)):
-                    self.leaders.append((whole(term), whole(index)))
+                case ["leader", term, index] if None not in (parse_u64(term), parse_u64(index)):
+                    self.leaders.append((parse_u64(term), parse_u64(index)))
                 case _:
                     raise Rejection("not a change of leader")
 
@@ -136,7 +136,7 @@ class Balance(MemoryMachine):
         """State version 0 contained only the value."""
         if from_version != 0:
             raise Rejection(f"no balance of version {from_version} is known")
-        value = whole(text(saved))
+        value = parse_u64(text(saved))
         if value is None:
             raise Rejection("not a balance of version 0")
         self.value = value

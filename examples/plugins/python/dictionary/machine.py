@@ -55,12 +55,12 @@ def expire(context, store, key, word):
 
 
 def scan(store, start, end, limit, reverse):
-    most = number(limit)
-    if most is None:
+    max_count = number(limit)
+    if max_count is None:
         raise Rejection(b"not a number: " + limit)
     lines = []
     for key, value in store.range(ENTRY + start, end_of(end), reverse=reverse):
-        if len(lines) >= most:
+        if len(lines) >= max_count:
             break
         lines.append(key[1:] + b" " + value)
     return b"\n".join(lines)

@@ -48,8 +48,8 @@ func exportQueryPost(unsafe.Pointer) {
 // The results are global because the stack may move while the host allocates.
 var (
 	getResult struct {
-		isThere uint8
-		bytes   abi.Bytes
+		isSome uint8
+		bytes  abi.Bytes
 	}
 	scanResult abi.Bytes
 )
@@ -57,7 +57,7 @@ var (
 func get(key []byte) ([]byte, bool) {
 	bytes := abi.Keep(key)
 	storeGet(bytes.Pointer(), bytes.Length(), unsafe.Pointer(&getResult))
-	if getResult.isThere == 0 {
+	if getResult.isSome == 0 {
 		return nil, false
 	}
 	return getResult.bytes.Take(), true
@@ -73,8 +73,8 @@ func remove(key []byte) {
 	storeDelete(bytes.Pointer(), bytes.Length())
 }
 
-func flag(is bool) uint32 {
-	if is {
+func flag(value bool) uint32 {
+	if value {
 		return 1
 	}
 	return 0

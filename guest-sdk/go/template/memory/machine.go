@@ -16,10 +16,10 @@ type sum struct {
 	sum uint64
 }
 
-func number(text []byte, otherwise string) (uint64, error) {
+func number(text []byte, errorMessage string) (uint64, error) {
 	number, err := strconv.ParseUint(string(bytes.TrimSpace(text)), 10, 64)
 	if err != nil {
-		return 0, quorate.Reject("%s", otherwise)
+		return 0, quorate.Reject("%s", errorMessage)
 	}
 	return number, nil
 }

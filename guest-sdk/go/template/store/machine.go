@@ -31,23 +31,23 @@ func count(store store.View, word []byte) uint64 {
 
 // Apply counts a word and replies with its new count. Every replica applies every command, in the same order.
 func (words) Apply(context *quorate.Context, store store.Store, command []byte) ([]byte, error) {
-	asked, err := word(command)
+	key, err := word(command)
 	if err != nil {
 		return nil, err
 	}
-	times := count(store.View, asked) + 1
-	store.Put(asked, quorate.Ordered(times))
-	context.Emit("counted", asked)
+	times := count(store.View, key) + 1
+	store.Put(key, quorate.Ordered(times))
+	context.Emit("counted", key)
 	return fmt.Append(nil, times), nil
 }
 
 // Query replies with the count of a word. Queries are read-only.
 func (words) Query(host quorate.Host, store store.View, request []byte) ([]byte, error) {
-	asked, err := word(request)
+	key, err := word(request)
 	if err != nil {
 		return nil, err
 	}
-	return fmt.Append(nil, count(store, asked)), nil
+	return fmt.Append(nil, count(store, key)), nil
 }
 
 func init() {

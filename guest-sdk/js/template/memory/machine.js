@@ -4,9 +4,9 @@ import { memoryMachine, Rejection, text } from "./quorate/memory.js";
 
 const LARGEST = 2n ** 64n - 1n;
 
-function number(bytes, otherwise) {
+function number(bytes, errorMessage) {
   const digits = text(bytes)?.trim() ?? "";
-  if (!/^[0-9]+$/.test(digits)) throw new Rejection(otherwise);
+  if (!/^[0-9]+$/.test(digits)) throw new Rejection(errorMessage);
   return BigInt(digits);
 }
 

@@ -17,10 +17,10 @@ function count(store, word) {
 export const { machine } = storeMachine({
   // Counts a word and replies with its new count. Every replica applies every command, in the same order.
   apply(context, store, command) {
-    const asked = word(command);
-    const times = count(store, asked) + 1n;
-    store.put(asked, ordered(times));
-    context.emit("counted", asked);
+    const key = word(command);
+    const times = count(store, key) + 1n;
+    store.put(key, ordered(times));
+    context.emit("counted", key);
     return times;
   },
 

@@ -5,11 +5,11 @@ from quorate.memory import MemoryMachine, Rejection
 LARGEST = 2**64 - 1
 
 
-def number(text, otherwise):
+def number(text, error_message):
     digits = text.strip()
     # bytes.isdigit accepts only ASCII digits.
     if not digits.isdigit():
-        raise Rejection(otherwise)
+        raise Rejection(error_message)
     return int(digits)
 
 

@@ -82,8 +82,8 @@ var collector struct {
 
 const (
 	// The heap size is checked once per checkIntervalBytes. Each call counts as callBytes plus its payload.
-	askedBytes = 1 << 20
-	callBytes  = 4 << 10
+	checkIntervalBytes = 1 << 20
+	callBytes          = 4 << 10
 	// A collection runs when the heap exceeds twice its live size plus spareBytes.
 	spareBytes = 8 << 20
 )
@@ -95,7 +95,7 @@ func init() {
 // Collect counts a finished call with a payload of the given size, and collects garbage if the heap has grown enough.
 func Collect(bytes int) {
 	collector.bytes += uint64(bytes) + callBytes
-	if collector.bytes < askedBytes {
+	if collector.bytes < checkIntervalBytes {
 		return
 	}
 	collector.bytes = 0
