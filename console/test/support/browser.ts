@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { type Browser, type BrowserContextOptions, chromium, type Locator, type Page } from "playwright-core";
 import { bundle } from "../../scripts/bundle";
-import { BINARY, HOST, PATIENCE_MS } from "./cluster";
+import { BINARY, HOST, TIMEOUT_MS } from "./cluster";
 
 const executablePath =
   process.env.QUORATE_CHROMIUM ??
@@ -45,7 +45,7 @@ export async function visit(
 ) {
   const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, locale: "en-US", ...options });
   const faults: string[] = [];
-  page.setDefaultTimeout(PATIENCE_MS);
+  page.setDefaultTimeout(TIMEOUT_MS);
   page.on("pageerror", (error) => faults.push(`script error: ${error.stack}`));
   page.on("request", (request) => {
     if (!request.url().startsWith(`${url}/`)) faults.push(`foreign request: ${request.url()}`);

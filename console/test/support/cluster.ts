@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Methods, TokenRole } from "../../src/api/types";
 
 /** Bounds every wait. It is generous, so that no test depends on the machine's speed. */
-export const PATIENCE_MS = Number(process.env.QUORATE_PATIENCE_MS ?? 120_000);
+export const TIMEOUT_MS = Number(process.env.QUORATE_PATIENCE_MS ?? 120_000);
 export const BINARY = process.env.QUORATE_BINARY ?? "";
 /** A loopback address that is unique to this process, so that fixed ports cannot collide. */
 export const HOST = `127.${128 + (process.pid >> 16)}.${(process.pid >> 8) & 255}.${process.pid & 255}`;
@@ -15,7 +15,7 @@ export const component = (name: string) => `${process.env.QUORATE_PLUGINS}/${nam
 
 /** Repeats `attempt` until it does not throw. */
 export async function eventually<T>(attempt: () => Promise<T>): Promise<T> {
-  for (const deadline = Date.now() + PATIENCE_MS; ; await sleep(100)) {
+  for (const deadline = Date.now() + TIMEOUT_MS; ; await sleep(100)) {
     try {
       return await attempt();
     } catch (error) {
@@ -90,7 +90,7 @@ export class Cluster {
   /** Sends a request as the cluster admin, and returns the body of the result or of the plugin's outcome. */
   async send(path: string, body: BodyInit, method = "POST", headers = {}) {
     const authorization = this.root && { authorization: `Bearer ${this.root}` };
-    headers = { ...headers, ...authorization, "connect-timeout-ms": `${PATIENCE_MS}` };
+    headers = { ...headers, ...authorization, "connect-timeout-ms": `${TIMEOUT_MS}` };
     const response = await fetch(`${this.url()}/${path}`, { method, body, headers });
     if (response.ok || response.headers.has("quorate-outcome")) return response.text();
     throw new Error(`${path}: ${await response.text()}`);

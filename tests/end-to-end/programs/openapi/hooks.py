@@ -13,15 +13,15 @@ KNOWN = json.loads(os.environ["QUORATE_KNOWN"])
 GROUP, PLUGIN, NODE, SESSION = (KNOWN[name] for name in ["group", "plugin", "node", "session"])
 TENANT = GROUP.split("/")[0]
 # No token, node or session has this ID.
-NOBODY = "1000000"
+UNUSED_ID = "1000000"
 
 
 @schemathesis.serializer("application/wasm", "application/octet-stream")
-def as_it_is(ctx, value):
+def serialize_raw(ctx, value):
     return value if isinstance(value, bytes) else json.dumps(value).encode()
 
 
-def fit(operation, body):
+def use_existing_resources(operation, body):
     """Changes a valid request so that it refers to existing resources."""
     if operation not in ["Groups.Create", "Groups.Delete", "Groups.Recover", "Access.PauseGroup"]:
         if "/" in (body.get("name") or ""):
@@ -33,7 +33,7 @@ def fit(operation, body):
         body["tenant"] = TENANT
 
 
-def fit_together(operation, body):
+def make_consistent(operation, body):
     """Enforces constraints between fields, which the schema cannot express."""
     match operation:
         case "Commands.Submit" if body.get("ticket"):
@@ -74,7 +74,7 @@ def fit_together(operation, body):
         case "Commands.KeepSession":
             body["answeredBelow"] = 0
         case "Commands.CloseSession":
-            body["session"] = {"term": 1, "number": NOBODY}
+            body["session"] = {"term": 1, "number": UNUSED_ID}
         case "Commands.OpenSession":
             body["timeoutMs"] = 5000
         case "Access.ChangeTenant":
@@ -82,11 +82,11 @@ def fit_together(operation, body):
                 # Each limit has its own minimum.
                 limit["max"] = "1000000000"
         case "Access.ChangeToken" | "Access.RevokeToken":
-            body["id"] = NOBODY
+            body["id"] = UNUSED_ID
         case "Access.SetSecurity":
             body["step"] = "SECURITY_STEP_REQUIRED"
         case "Nodes.Remove" | "Nodes.Drain":
-            body["node"] = NOBODY
+            body["node"] = UNUSED_ID
         case "Nodes.SetLabels":
             # A node has a limited number of labels, and no key can be both set and removed.
             body["set"] = {"zone": value for value in (body.get("set") or {}).values()}
@@ -106,14 +106,14 @@ def before_call(context, case, **kwargs):
         return
     operation = case.operation.definition.raw["operationId"]
     if isinstance(case.body, dict):
-        fit(operation, case.body)
-        fit_together(operation, case.body)
+        use_existing_resources(operation, case.body)
+        make_consistent(operation, case.body)
     if "group" in case.path_parameters:
         tenant, group = GROUP.split("/")
         case.path_parameters |= {"tenant": tenant, "group": group}
     if "session" in case.path_parameters:
         # The pattern cannot exclude 20-digit numbers that exceed 64 bits.
-        case.path_parameters["session"] = f"1.{NOBODY}"
+        case.path_parameters["session"] = f"1.{UNUSED_ID}"
     if "key" in case.query:
         case.query |= {"key": case.query["key"][:100]}
         case.query.pop("key_hex", None)

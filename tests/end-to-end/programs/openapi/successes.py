@@ -12,10 +12,10 @@ from json import dumps
 
 import schemathesis
 
-ADDRESS, GONE, PLUGIN, SECOND = sys.argv[1:]
+ADDRESS, LOST_NODE, PLUGIN, NEXT_PLUGIN = sys.argv[1:]
 # These operations never finish, so they are not called.
 STREAMS = {"watch", "watchAudit"}
-PATIENCE_SECONDS = 60
+TIMEOUT_SECONDS = 60
 
 schema = schemathesis.openapi.from_url(f"{ADDRESS}/openapi.json")
 succeeded = set()
@@ -23,15 +23,15 @@ headers = {}
 
 
 @schemathesis.serializer("application/wasm", "application/octet-stream")
-def as_it_is(ctx, value):
+def serialize_raw(ctx, value):
     return value
 
 
 def call(operation, body=None, path=None, query=None, **more):
     """Sends a request that must succeed, and returns the response."""
     known = schema.find_operation_by_id(operation)
-    of_body = {} if body is None else {"body": body}
-    case = known.Case(path_parameters=path or {}, query=query or {}, headers={**headers, **more}, **of_body)
+    body_argument = {} if body is None else {"body": body}
+    case = known.Case(path_parameters=path or {}, query=query or {}, headers={**headers, **more}, **body_argument)
     answer = case.call_and_validate(headers={**headers, **more})
     assert 200 <= answer.status_code < 300, f"{operation}: {answer.status_code} {answer.text}"
     succeeded.add(operation)
@@ -42,10 +42,10 @@ def json(operation, /, **fields):
     return call(operation, body=fields).json()
 
 
-def until(what, holds):
-    end = time.monotonic() + PATIENCE_SECONDS
-    while not holds():
-        assert time.monotonic() < end, f"it does not come to pass that {what}"
+def wait_until(description, condition):
+    end = time.monotonic() + TIMEOUT_SECONDS
+    while not condition():
+        assert time.monotonic() < end, f"timed out waiting until {description}"
         time.sleep(0.1)
 
 
@@ -59,7 +59,7 @@ for probe in ["alive", "ready", "description"]:
 # From here on the cluster requires tokens, so schemathesis also tries every operation without a token.
 root = json("Access.CreateToken", name="root", role="TOKEN_ROLE_ADMIN")
 headers["Authorization"] = f"Bearer {root['text']}"
-json("Access.SetSecurity", step="SECURITY_STEP_REQUIRED", withoutNodes=[GONE])
+json("Access.SetSecurity", step="SECURITY_STEP_REQUIRED", withoutNodes=[LOST_NODE])
 assert json("Access.GetSecurity")["step"] == "SECURITY_STEP_REQUIRED"
 assert json("Access.GetCaller")["token"]["role"] == "TOKEN_ROLE_ADMIN"
 schema = schemathesis.openapi.from_url(f"{ADDRESS}/openapi.json")
@@ -77,7 +77,7 @@ json("Access.DeleteTenant", name="acme")
 assert json("Access.ListAudit", count=1)["records"]
 json("Access.ListRefusals", count=1)
 
-for version, file in [("test", PLUGIN), ("next", SECOND), ("unused", PLUGIN)]:
+for version, file in [("test", PLUGIN), ("next", NEXT_PLUGIN), ("unused", PLUGIN)]:
     component = pathlib.Path(file).read_bytes()
     call("uploadPlugin", component, {"tenant": "test", "plugin": f"counter@{version}"})
 json("Plugins.Remove", reference="test/counter@unused")
@@ -87,12 +87,12 @@ group = "test/count"
 json("Groups.Create", name=group, plugin="test/counter@test", nodes=[1], limits={"eventRetentionMs": "3600000"})
 assert json("Groups.List", tenant="test")["groups"]
 
-place = {"tenant": "test", "group": "count"}
-assert call("submit", b"add 2", place, **{"Idempotency-Key": "first"}).content == b"2"
-assert call("query", b"get", place, {"consistency": "local"}).content == b"2"
-session = call("openSession", path=place, query={"timeout_ms": 5000}).text.strip()
-assert call("submit", b"add 3", place, **{"Quorate-Ticket": f"{session}.1"}).content == b"5"
-call("closeSession", path={**place, "session": session})
+group_path = {"tenant": "test", "group": "count"}
+assert call("submit", b"add 2", group_path, **{"Idempotency-Key": "first"}).content == b"2"
+assert call("query", b"get", group_path, {"consistency": "local"}).content == b"2"
+session = call("openSession", path=group_path, query={"timeout_ms": 5000}).text.strip()
+assert call("submit", b"add 3", group_path, **{"Quorate-Ticket": f"{session}.1"}).content == b"5"
+call("closeSession", path={**group_path, "session": session})
 opened = json("Commands.OpenSession", group=group)["session"]
 ticket = {"session": opened, "sequence": 1}
 assert json("Commands.Submit", group=group, command="YWRkIDE=", ticket=ticket)["outcome"]["reply"] == "Ng=="
@@ -110,9 +110,9 @@ node = json("Groups.Describe", name=group)["group"]["members"][0]["node"]
 json("Groups.Snapshot", name=group)
 json("Groups.VerifyUpgrade", name=group, plugin="test/counter@next")
 json("Groups.Upgrade", name=group, plugin="test/counter@next")
-until("the group is upgraded", lambda: all("outcome" in upgrade for upgrade in upgrades(group)))
+wait_until("the group is upgraded", lambda: all("outcome" in upgrade for upgrade in upgrades(group)))
 json("Groups.Rollback", name=group)
-until("the group is rolled back", lambda: all("outcome" in upgrade for upgrade in upgrades(group)))
+wait_until("the group is rolled back", lambda: all("outcome" in upgrade for upgrade in upgrades(group)))
 assert json("Groups.Reconfigure", name=group, limits={"timersMax": "7"})["number"] == "3"
 json("Groups.SetPoisonPolicy", name=group, freezeAfterTraps=9)
 json("Groups.SetCheckpoints", name=group, checkpoints="CHECKPOINT_MODE_BACKGROUND")
@@ -126,7 +126,7 @@ assert json("Nodes.SetLabels", node=node, set={"zone": "a"})["labels"] == {"zone
 assert json("Groups.SetPlacement", name=group, spread={"keys": ["zone"]}, lead="zone=b")["warnings"]
 assert json("Placement.Set", settings={"movesMax": 5})["status"]["settings"]["movesMax"] == 5
 assert json("Placement.Plan")["cluster"]["nodes"]
-assert json("Placement.Plan", drainNode=GONE)["drain"]["moves"]
+assert json("Placement.Plan", drainNode=LOST_NODE)["drain"]["moves"]
 assert "rebalance" in json("Placement.Plan", rebalance={"tenant": "test"})
 assert json("Placement.Explain", name=group)["placement"]["lead"] == "zone=b"
 json("Placement.History", group=group, count=1)
@@ -140,7 +140,7 @@ for method in ["Replicas", "GroupMetrics", "Logs"]:
     json(f"Monitor.{method}", name=group)
 fork = {"source": group, "name": "test/copy"}
 fork["operation"] = json("Forks.Fork", **fork)["operation"]
-until("the fork is complete", lambda: "group" in json("Forks.Fork", **fork))
+wait_until("the fork is complete", lambda: "group" in json("Forks.Fork", **fork))
 json("Groups.Delete", name="test/copy", purge=True)
 
 sharded = "test/lost-range"
@@ -148,7 +148,7 @@ json("Groups.ReplaceRange", name=json("Groups.Ranges", name=sharded)["ranges"][0
 assert json("Groups.Shard", name=sharded, policy={"fixed": True})["sharding"]["policy"]["fixed"]
 for method in ["Groups.Split", "Groups.Merge"]:
     json(method, name=sharded, at="bQ==")
-    until("the keys have moved", lambda: "reshardings" not in json("Groups.Ranges", name=sharded, statistics=True))
+    wait_until("the keys have moved", lambda: "reshardings" not in json("Groups.Ranges", name=sharded, statistics=True))
 json("Groups.StopResharding", name=sharded)
 
 # The lost node can never prepare this upgrade, so it stays pending.
@@ -160,29 +160,29 @@ status = json("Nodes.Status")
 assert json("Nodes.ClusterVersion")["finalized"]
 assert json("Nodes.Finalize")["level"] == status["level"]
 json("Nodes.CatchUp")
-left = [node["id"] for node in json("Nodes.List")["nodes"] if node["id"] != GONE]
+remaining = [node["id"] for node in json("Nodes.List")["nodes"] if node["id"] != LOST_NODE]
 json("Groups.Recover", name="test/lost", survivorNodes=[status["id"]], acceptLoss=True)
 for wide in ["test/wide", "quorate/catalog"]:
-    json("Groups.ChangeMembers", name=wide, set={"voters": left})
-json("Nodes.SetUse", node=GONE, use="NODE_USE_DRAINING")
-json("Nodes.Drain", node=GONE, atOnce=2)
+    json("Groups.ChangeMembers", name=wide, set={"voters": remaining})
+json("Nodes.SetUse", node=LOST_NODE, use="NODE_USE_DRAINING")
+json("Nodes.Drain", node=LOST_NODE, atOnce=2)
 
 
 def is_removed():
     known = schema.find_operation_by_id("Nodes.Remove")
-    answer = known.Case(body={"node": GONE}, headers=headers).call(headers=headers)
+    answer = known.Case(body={"node": LOST_NODE}, headers=headers).call(headers=headers)
     return answer.status_code == 200
 
 
-until("nothing is left on the node", is_removed)
-json("Nodes.Remove", node=GONE)
+wait_until("nothing is left on the node", is_removed)
+json("Nodes.Remove", node=LOST_NODE)
 assert json("Groups.DeleteRetention", retentionMs="3600000")["retentionMs"] == "3600000"
 assert json("Groups.Delete", name="test/lost")["retainedUntilMs"] != "0"
 assert json("Groups.Undelete", name="test/lost")["group"]["name"] == "test/lost"
 json("Groups.Delete", name="test/lost", purge=True)
 
 known = {operation.ok().definition.raw["operationId"] for operation in schema.get_all_operations()}
-assert known - succeeded == STREAMS, f"without a success: {known - succeeded}"
+assert known - succeeded == STREAMS, f"operations that never succeeded: {known - succeeded}"
 session = json("Commands.OpenSession", group=group, timeoutMs=600_000)["session"]
 known = {"group": group, "plugin": "test/counter@test", "node": status["id"], "session": session, "cursor": cursor}
 print(dumps({"token": root["text"], "known": known}))

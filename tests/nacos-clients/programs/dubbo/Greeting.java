@@ -24,17 +24,17 @@ import org.apache.dubbo.rpc.model.ApplicationModel;
  * Arguments: the servers, a directory.
  */
 public class Greeting {
-    static final long PATIENCE_S = 120;
+    static final long TIMEOUT_S = 120;
 
-    static void check(String what, boolean holds) {
-        if (!holds) {
-            throw new AssertionError(what);
+    static void check(String description, boolean condition) {
+        if (!condition) {
+            throw new AssertionError(description);
         }
     }
 
     /** Waits for an instance of a service to be registered, and returns it. */
     static ServiceInstance find(String service) throws InterruptedException {
-        long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(PATIENCE_S);
+        long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(TIMEOUT_S);
         while (true) {
             for (ServiceDiscovery discovery : RegistryManager.getInstance(ApplicationModel.defaultModel()).getServiceDiscoveries()) {
                 List<ServiceInstance> found = discovery.getInstances(service);
@@ -42,14 +42,14 @@ public class Greeting {
                     return found.get(0);
                 }
             }
-            check("it waited in vain for " + service, System.nanoTime() < end);
+            check("timed out waiting for " + service, System.nanoTime() < end);
             Thread.sleep(300);
         }
     }
 
     /** Calls the service, and retries until Nacos has supplied its address. */
     static String greet(Greeter greeter) throws InterruptedException {
-        long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(PATIENCE_S);
+        long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(TIMEOUT_S);
         while (true) {
             try {
                 return greeter.greet("you");
@@ -63,11 +63,11 @@ public class Greeting {
     }
 
     /** Waits for the Spring application to exit, which it does once it has discovered this application. */
-    static void awaitEnd(HttpClient client, HttpRequest question) throws InterruptedException {
-        long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(PATIENCE_S);
+    static void awaitExit(HttpClient client, HttpRequest request) throws InterruptedException {
+        long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(TIMEOUT_S);
         while (System.nanoTime() < end) {
             try {
-                client.send(question, HttpResponse.BodyHandlers.discarding());
+                client.send(request, HttpResponse.BodyHandlers.discarding());
             } catch (IOException gone) {
                 return;
             }
@@ -96,14 +96,15 @@ public class Greeting {
             .service(service)
             .reference(reference)
             .start();
-        check("it was registered for this machine alone", find("greeter").getHost().equals("127.0.0.1"));
-        check("it greets", "hello you".equals(greet(reference.get())));
+        check("the service is registered with the loopback address", find("greeter").getHost().equals("127.0.0.1"));
+        check("the service returns a greeting", "hello you".equals(greet(reference.get())));
         ServiceInstance shop = find("shop");
         URI price = URI.create("http://" + shop.getHost() + ":" + shop.getPort() + "/price");
         HttpClient client = HttpClient.newHttpClient();
-        HttpRequest question = HttpRequest.newBuilder(price).build();
-        check("the price", "5".equals(client.send(question, HttpResponse.BodyHandlers.ofString()).body()));
-        awaitEnd(client, question);
+        HttpRequest request = HttpRequest.newBuilder(price).build();
+        check("the shop returns the configured price",
+                "5".equals(client.send(request, HttpResponse.BodyHandlers.ofString()).body()));
+        awaitExit(client, request);
         System.out.println("accepted");
         System.exit(0);
     }

@@ -16,25 +16,25 @@ import (
 	"github.com/nacos-group/nacos-sdk-go/v2/vo"
 )
 
-const patience = 120 * time.Second
+const timeout = 120 * time.Second
 
-func check(what string, ok bool, err error) {
+func check(description string, ok bool, err error) {
 	if err != nil || !ok {
-		panic(fmt.Sprintf("%s: %v %v", what, ok, err))
+		panic(fmt.Sprintf("%s: %v %v", description, ok, err))
 	}
 }
 
 // until polls a condition until it holds. The timeout only stops a test that would hang.
-func until(what string, ask func() bool) {
-	for end := time.Now().Add(patience); !ask(); time.Sleep(300 * time.Millisecond) {
+func until(description string, condition func() bool) {
+	for end := time.Now().Add(timeout); !condition(); time.Sleep(300 * time.Millisecond) {
 		if time.Now().After(end) {
-			panic("waited in vain until " + what)
+			panic("timed out waiting until " + description)
 		}
 	}
 }
 
 func main() {
-	folder := os.Args[2]
+	directory := os.Args[2]
 	var servers []constant.ServerConfig
 	for _, server := range strings.Split(os.Args[1], ",") {
 		host, port, err := net.SplitHostPort(server)
@@ -45,11 +45,11 @@ func main() {
 	}
 	config := constant.NewClientConfig(
 		constant.WithTimeoutMs(60_000), constant.WithNotLoadCacheAtStart(true), constant.WithUpdateCacheWhenEmpty(true),
-		constant.WithLogDir(folder), constant.WithCacheDir(folder), constant.WithLogLevel("warn"))
+		constant.WithLogDir(directory), constant.WithCacheDir(directory), constant.WithLogLevel("warn"))
 	param := vo.NacosClientParam{ClientConfig: config, ServerConfigs: servers}
 	configs(param)
 	naming(param)
-	stay(param)
+	surviveRestarts(param)
 	fmt.Println("accepted")
 }
 
@@ -62,21 +62,21 @@ func configs(param vo.NacosClientParam) {
 		ok, err := client.PublishConfig(app)
 		return err == nil && ok
 	}
-	until("it is published", published)
+	until("the config is published", published)
 	content, err := client.GetConfig(vo.ConfigParam{DataId: "go.json", Group: "clients"})
 	check("get "+content, content == app.Content, err)
 	content, err = client.GetConfig(vo.ConfigParam{DataId: "unknown", Group: "clients"})
-	check("get an unknown one", content == "", err)
-	var heard atomic.Bool
+	check("get an unknown config", content == "", err)
+	var received atomic.Bool
 	err = client.ListenConfig(vo.ConfigParam{DataId: "go.json", Group: "clients",
-		OnChange: func(_, _, _, data string) { heard.CompareAndSwap(false, data == "2") }})
+		OnChange: func(_, _, _, data string) { received.CompareAndSwap(false, data == "2") }})
 	check("listen", true, err)
 	app.Content = "2"
-	until("it is published again", published)
-	until("the listener has heard of it", heard.Load)
+	until("the config is published again", published)
+	until("the listener is notified", received.Load)
 	page, err := client.SearchConfig(vo.SearchConfigParam{Search: "accurate", DataId: "go.json", Group: "clients", PageNo: 1, PageSize: 10})
 	check("search", err == nil && page.TotalCount == 1 && page.PageItems[0].Content == "2", err)
-	until("it is deleted", func() bool {
+	until("the config is deleted", func() bool {
 		ok, err := client.DeleteConfig(vo.ConfigParam{DataId: "go.json", Group: "clients"})
 		return err == nil && ok
 	})
@@ -112,12 +112,12 @@ func naming(param vo.NacosClientParam) {
 	check("deregister", ok, err)
 	register("go-persistent", 80, false)
 	instances, err = client.SelectAllInstances(vo.SelectAllInstancesParam{ServiceName: "go-persistent", GroupName: "clients"})
-	check("the persistent one", len(instances) == 1 && !instances[0].Ephemeral, err)
+	check("the persistent instance", len(instances) == 1 && !instances[0].Ephemeral, err)
 	client.CloseClient()
 }
 
 // surviveRestarts stays connected while the test restarts each server in turn, and publishes after each restart.
-func stay(param vo.NacosClientParam) {
+func surviveRestarts(param vo.NacosClientParam) {
 	naming, err := clients.NewNamingClient(param)
 	check("a naming client", true, err)
 	ok, err := naming.RegisterInstance(vo.RegisterInstanceParam{Ip: "127.0.0.1", Port: 80, ServiceName: "go-stays",
@@ -125,16 +125,16 @@ func stay(param vo.NacosClientParam) {
 	check("register", ok, err)
 	configs, err := clients.NewConfigClient(param)
 	check("a config client", true, err)
-	var heard atomic.Bool
+	var received atomic.Bool
 	err = configs.ListenConfig(vo.ConfigParam{DataId: "go-stays", Group: "clients",
 		OnChange: func(_, _, _, data string) {
 			fmt.Println("hears", data)
-			heard.CompareAndSwap(false, data == "on")
+			received.CompareAndSwap(false, data == "on")
 		}})
 	check("listen", true, err)
 	fmt.Println("stays")
-	until("it hears of what is published now", heard.Load)
-	until("it is listed", func() bool {
+	until("the listener receives the final update", received.Load)
+	until("the instance is listed", func() bool {
 		instances, err := naming.SelectAllInstances(vo.SelectAllInstancesParam{ServiceName: "go-stays", GroupName: "clients"})
 		return err == nil && len(instances) == 1
 	})

@@ -12,19 +12,19 @@ import java.util.concurrent.ConcurrentHashMap;
 
 /** Acceptance test with nacos-client. Arguments: the servers. */
 class Accept {
-    static final long PATIENCE_MS = 120_000;
+    static final long TIMEOUT_MS = 120_000;
 
-    static void check(String what, boolean holds) {
-        if (!holds) {
-            throw new AssertionError(what);
+    static void check(String description, boolean condition) {
+        if (!condition) {
+            throw new AssertionError(description);
         }
     }
 
     /** Polls a condition until it holds. The timeout only stops a test that would hang. */
-    static void until(String what, Callable<Boolean> ask) throws Exception {
-        long end = System.currentTimeMillis() + PATIENCE_MS;
-        while (!ask.call()) {
-            check("waited in vain until " + what, System.currentTimeMillis() < end);
+    static void until(String description, Callable<Boolean> condition) throws Exception {
+        long end = System.currentTimeMillis() + TIMEOUT_MS;
+        while (!condition.call()) {
+            check("timed out waiting until " + description, System.currentTimeMillis() < end);
             Thread.sleep(300);
         }
     }
@@ -46,7 +46,7 @@ class Accept {
         properties.setProperty("password", "secret");
         configs(properties);
         naming(properties);
-        stay(properties);
+        surviveRestarts(properties);
         System.out.println("accepted");
         System.exit(0);
     }
@@ -55,20 +55,20 @@ class Accept {
         ConfigService service = NacosFactory.createConfigService(properties);
         until("the server is up", () -> service.getServerStatus().equals("UP"));
         check("publish", service.publishConfig("java.txt", "clients", "a"));
-        until("it is read", () -> "a".equals(service.getConfig("java.txt", "clients", 60_000)));
+        until("the config is read", () -> "a".equals(service.getConfig("java.txt", "clients", 60_000)));
         check("unknown", service.getConfig("unknown", "clients", 60_000) == null);
-        Set<String> heard = ConcurrentHashMap.newKeySet();
+        Set<String> received = ConcurrentHashMap.newKeySet();
         service.addListener("java.txt", "clients", new AbstractListener() {
             @Override
             public void receiveConfigInfo(String content) {
-                heard.add(content);
+                received.add(content);
             }
         });
         check("publish again", service.publishConfig("java.txt", "clients", "b"));
-        until("the listener has heard of it", () -> heard.contains("b"));
+        until("the listener is notified", () -> received.contains("b"));
         check("compare and set", !service.publishConfigCas("java.txt", "clients", "c", "0cc175b9c0f1b6a831c399e269772661"));
         check("remove", service.removeConfig("java.txt", "clients"));
-        until("it is gone", () -> service.getConfig("java.txt", "clients", 60_000) == null);
+        until("the config is gone", () -> service.getConfig("java.txt", "clients", 60_000) == null);
         service.shutDown();
     }
 
@@ -91,27 +91,29 @@ class Accept {
         persistent.setEphemeral(false);
         service.registerInstance("java-persistent", "clients", persistent);
         service.shutDown();
-        until("what it published is gone", () -> other.getAllInstances("java", "clients", false).size() == 1);
-        check("the persistent one stays", other.getAllInstances("java-persistent", "clients", false).size() == 1);
+        until("the closed client's instance is gone",
+                () -> other.getAllInstances("java", "clients", false).size() == 1);
+        check("the persistent instance remains",
+                other.getAllInstances("java-persistent", "clients", false).size() == 1);
         other.shutDown();
     }
 
     /** Stays connected while the test restarts each server in turn, and publishes after each restart. */
-    static void stay(Properties properties) throws Exception {
+    static void surviveRestarts(Properties properties) throws Exception {
         NamingService naming = NacosFactory.createNamingService(properties);
         naming.registerInstance("java-stays", "clients", instance(80));
         ConfigService configs = NacosFactory.createConfigService(properties);
-        Set<String> heard = ConcurrentHashMap.newKeySet();
+        Set<String> received = ConcurrentHashMap.newKeySet();
         configs.addListener("java-stays", "clients", new AbstractListener() {
             @Override
             public void receiveConfigInfo(String content) {
                 System.out.println("hears " + content);
-                heard.add(content);
+                received.add(content);
             }
         });
         System.out.println("stays");
-        until("it hears of what is published now", () -> heard.contains("on"));
-        until("it is listed", () -> naming.getAllInstances("java-stays", "clients", false).size() == 1);
+        until("the listener receives the final update", () -> received.contains("on"));
+        until("the instance is listed", () -> naming.getAllInstances("java-stays", "clients", false).size() == 1);
         naming.shutDown();
         configs.shutDown();
     }

@@ -10,13 +10,13 @@ import java.util.concurrent.Callable;
  * token.
  */
 class Users {
-    static void check(String what, boolean holds) {
-        if (!holds) {
-            throw new AssertionError(what);
+    static void check(String description, boolean condition) {
+        if (!condition) {
+            throw new AssertionError(description);
         }
     }
 
-    static Properties of(String servers, String user, String password) {
+    static Properties clientProperties(String servers, String user, String password) {
         Properties properties = new Properties();
         properties.setProperty("serverAddr", servers);
         // Long timeouts, because the machine may be heavily loaded.
@@ -27,14 +27,14 @@ class Users {
         return properties;
     }
 
-    static void refused(String what, Callable<?> call) throws Exception {
+    static void assertRefused(String description, Callable<?> call) throws Exception {
         try {
             call.call();
         } catch (NacosException error) {
-            check(what + ": " + error, error.getErrCode() == NacosException.NO_RIGHT);
+            check(description + ": " + error, error.getErrCode() == NacosException.NO_RIGHT);
             return;
         }
-        throw new AssertionError(what + " is not refused");
+        throw new AssertionError(description + " is not refused");
     }
 
     static Object register(NamingService service) throws NacosException {
@@ -43,19 +43,20 @@ class Users {
     }
 
     public static void main(String[] arguments) throws Exception {
-        Properties ada = of(arguments[0], "ada", arguments[1]);
+        Properties ada = clientProperties(arguments[0], "ada", arguments[1]);
         ConfigService configs = NacosFactory.createConfigService(ada);
         check("ada publishes", configs.publishConfig("java-users", "clients", "a"));
         check("ada reads", "a".equals(configs.getConfig("java-users", "clients", 60_000)));
         register(NacosFactory.createNamingService(ada));
-        Properties eve = of(arguments[0], "eve", arguments[2]);
+        Properties eve = clientProperties(arguments[0], "eve", arguments[2]);
         ConfigService reading = NacosFactory.createConfigService(eve);
         check("eve reads", "a".equals(reading.getConfig("java-users", "clients", 60_000)));
         check("eve does not publish", !reading.publishConfig("java-users", "clients", "b"));
         NamingService watching = NacosFactory.createNamingService(eve);
-        refused("eve registers", () -> register(watching));
-        ConfigService nobody = NacosFactory.createConfigService(of(arguments[0], "mallory", "secret"));
-        refused("mallory reads", () -> nobody.getConfig("java-users", "clients", 60_000));
+        assertRefused("eve registers", () -> register(watching));
+        ConfigService unauthenticated =
+                NacosFactory.createConfigService(clientProperties(arguments[0], "mallory", "secret"));
+        assertRefused("mallory reads", () -> unauthenticated.getConfig("java-users", "clients", 60_000));
         System.out.println("accepted");
         System.exit(0);
     }

@@ -6,36 +6,36 @@ import time
 
 import nacos
 
-SERVER, FOLDER = sys.argv[1:3]
-PATIENCE_S = 120
+SERVER, DIRECTORY = sys.argv[1:3]
+TIMEOUT_S = 120
 # Long, because the machine may be heavily loaded.
 REQUEST_TIMEOUT_S = 60
 
 
-def until(what, ask):
+def until(description, predicate):
     """Polls a condition until it holds. The timeout only stops a test that would hang."""
-    for _ in range(PATIENCE_S * 2):
-        if ask():
+    for _ in range(TIMEOUT_S * 2):
+        if predicate():
             return
         time.sleep(0.5)
-    raise AssertionError(f"waited in vain until {what}")
+    raise AssertionError(f"timed out waiting until {description}")
 
 
 def main():
-    client = nacos.NacosClient(SERVER, namespace="", username="ada", password="secret", logDir=FOLDER)
-    client.set_options(snapshot_base=FOLDER, default_timeout=REQUEST_TIMEOUT_S)
-    heard = []
+    client = nacos.NacosClient(SERVER, namespace="", username="ada", password="secret", logDir=DIRECTORY)
+    client.set_options(snapshot_base=DIRECTORY, default_timeout=REQUEST_TIMEOUT_S)
+    received = []
     assert client.publish_config("old.txt", "clients", "a=1 & b=ü")
     assert client.get_config("old.txt", "clients", no_snapshot=True) == "a=1 & b=ü"
-    client.add_config_watcher("old.txt", "clients", lambda event: heard.append(event["content"]))
+    client.add_config_watcher("old.txt", "clients", lambda event: received.append(event["content"]))
     time.sleep(1)
     assert client.publish_config("old.txt", "clients", "a=2")
-    until("the watcher has heard of it", lambda: "a=2" in heard)
+    until("the watcher is notified", lambda: "a=2" in received)
     assert client.remove_config("old.txt", "clients")
     assert client.get_config("old.txt", "clients", no_snapshot=True) is None
 
-    def hosts(**more):
-        listed = client.list_naming_instance("old", group_name="clients", **more)
+    def hosts(**options):
+        listed = client.list_naming_instance("old", group_name="clients", **options)
         return {host["port"]: host["healthy"] for host in listed["hosts"]}
 
     assert client.add_naming_instance("old", "127.0.0.1", 80, group_name="clients")
@@ -49,8 +49,8 @@ def main():
         client.send_heartbeat("old", "127.0.0.1", 80, group_name="clients")
         return condition()
 
-    until("only the other is healthy", lambda: after_beat(lambda: hosts(healthy_only=True) == {80: True}))
-    until("the silent one is gone", lambda: after_beat(lambda: hosts() == {80: True}))
+    until("only port 80 is healthy", lambda: after_beat(lambda: hosts(healthy_only=True) == {80: True}))
+    until("the silent instance expires", lambda: after_beat(lambda: hosts() == {80: True}))
     assert client.remove_naming_instance("old", "127.0.0.1", 80, group_name="clients")
     assert hosts() == {}, hosts()
     print("accepted", flush=True)

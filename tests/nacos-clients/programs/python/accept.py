@@ -9,15 +9,15 @@ from v2.nacos import (
     ListInstanceParam, ListServiceParam, NacosConfigService, NacosNamingService, RegisterInstanceParam, SubscribeServiceParam,
 )
 
-SERVERS, FOLDER = sys.argv[1:3]
-PATIENCE_S = 120
+SERVERS, DIRECTORY = sys.argv[1:3]
+TIMEOUT_S = 120
 # Long, because the machine may be heavily loaded.
 REQUEST_TIMEOUT_MS = 60_000
 
 
 def client_config(name):
-    folder = f"{FOLDER}/{name}"
-    builder = ClientConfigBuilder().server_address(SERVERS).log_dir(folder).cache_dir(folder)
+    directory = f"{DIRECTORY}/{name}"
+    builder = ClientConfigBuilder().server_address(SERVERS).log_dir(directory).cache_dir(directory)
     builder.grpc_config(GRPCConfig(grpc_timeout=REQUEST_TIMEOUT_MS))
     config = builder.username("ada").password("secret").log_level(logging.WARNING).build()
     # Otherwise the client ignores the removal of a service's last instance.
@@ -25,13 +25,13 @@ def client_config(name):
     return config
 
 
-async def until(what, ask):
+async def until(description, condition):
     """Polls a condition until it holds. The timeout only stops a test that would hang."""
-    for _ in range(PATIENCE_S * 2):
-        if await ask():
+    for _ in range(TIMEOUT_S * 2):
+        if await condition():
             return
         await asyncio.sleep(0.5)
-    raise AssertionError(f"waited in vain until {what}")
+    raise AssertionError(f"timed out waiting until {description}")
 
 
 async def configs():
@@ -42,21 +42,21 @@ async def configs():
         return ConfigParam(data_id=app.data_id, group=app.group, type="yaml", content=content)
 
     assert await service.publish_config(with_content("a: 1\nb: \u00fc"))
-    await until("it is read", lambda: reads(service, app, "a: 1\nb: \u00fc"))
-    heard = []
+    await until("the config is read", lambda: reads(service, app, "a: 1\nb: \u00fc"))
+    received = []
 
     async def listener(namespace, group, data_id, content):
-        heard.append((group, data_id, content))
+        received.append((group, data_id, content))
 
     await service.add_listener(app.data_id, app.group, listener)
     assert await service.publish_config(with_content("a: 2"))
 
-    async def is_heard():
-        return ("clients", "python.yaml", "a: 2") in heard
+    async def is_notified():
+        return ("clients", "python.yaml", "a: 2") in received
 
-    await until("the listener has heard of it", is_heard)
+    await until("the listener is notified", is_notified)
     assert await service.remove_config(app)
-    await until("it is gone", lambda: reads(service, app, ""))
+    await until("the config is gone", lambda: reads(service, app, ""))
     await service.shutdown()
 
 
@@ -69,13 +69,13 @@ async def naming():
     other = await NacosNamingService.create_naming_service(client_config("other"))
     assert await service.server_health()
 
-    def instance(port, **more):
-        return RegisterInstanceParam(service_name="python", group_name="clients", ip="127.0.0.1", port=port, **more)
+    def instance(port, **options):
+        return RegisterInstanceParam(service_name="python", group_name="clients", ip="127.0.0.1", port=port, **options)
 
     seen = []
 
     async def callback(instances):
-        seen.append(sorted(one.port for one in instances))
+        seen.append(sorted(item.port for item in instances))
 
     assert await service.register_instance(instance(80, metadata={"version": "1"}))
     subscription = SubscribeServiceParam(service_name="python", group_name="clients", subscribe_callback=callback)
@@ -86,13 +86,13 @@ async def naming():
         return [80, 81] in seen
 
     await until("the subscriber sees both", sees_both)
-    asked = ListInstanceParam(service_name="python", group_name="clients", subscribe=False, healthy_only=True)
-    listed = await other.list_instances(asked)
-    assert sorted(one.port for one in listed) == [80, 81], listed
-    assert [one.metadata for one in listed if one.port == 80] == [{"version": "1"}], listed
+    query = ListInstanceParam(service_name="python", group_name="clients", subscribe=False, healthy_only=True)
+    listed = await other.list_instances(query)
+    assert sorted(item.port for item in listed) == [80, 81], listed
+    assert [item.metadata for item in listed if item.port == 80] == [{"version": "1"}], listed
     batch = [instance(port) for port in (1, 2, 3)]
-    for one in batch:
-        one.service_name = "python-batch"
+    for item in batch:
+        item.service_name = "python-batch"
     assert await service.batch_register_instances(
         BatchRegisterInstanceParam(service_name="python-batch", group_name="clients", instances=batch))
     services = await service.list_services(ListServiceParam(group_name="clients", page_no=1, page_size=100))
@@ -101,44 +101,44 @@ async def naming():
     assert await other.deregister_instance(gone)
 
     async def sees_one():
-        return [one.port for one in await other.list_instances(asked)] == [80]
+        return [item.port for item in await other.list_instances(query)] == [80]
 
     await until("the instance is gone", sees_one)
     # A client's instances are removed when it disconnects.
     await service.shutdown()
 
     async def is_gone():
-        return not await other.list_instances(asked)
+        return not await other.list_instances(query)
 
     await until("the other client's instance is gone", is_gone)
     await other.shutdown()
 
 
-async def stay():
+async def survive_restarts():
     """Stays connected while the test restarts each server in turn, and publishes after each restart."""
     naming = await NacosNamingService.create_naming_service(client_config("naming"))
     registered = RegisterInstanceParam(service_name="python-stays", group_name="clients", ip="127.0.0.1", port=80)
     assert await naming.register_instance(registered)
     service = await NacosConfigService.create_config_service(client_config("config"))
-    heard = []
+    received = []
 
     async def listener(namespace, group, data_id, content):
         print(f"hears {content}", flush=True)
-        heard.append(content)
+        received.append(content)
 
     await service.add_listener("python-stays", "clients", listener)
     print("stays", flush=True)
 
-    async def is_heard():
-        return "on" in heard
+    async def is_notified():
+        return "on" in received
 
-    await until("it hears of what is published now", is_heard)
-    asked = ListInstanceParam(service_name="python-stays", group_name="clients", subscribe=False, healthy_only=True)
+    await until("the listener receives the final update", is_notified)
+    query = ListInstanceParam(service_name="python-stays", group_name="clients", subscribe=False, healthy_only=True)
 
     async def is_listed():
-        return len(await naming.list_instances(asked)) == 1
+        return len(await naming.list_instances(query)) == 1
 
-    await until("it is listed", is_listed)
+    await until("the instance is listed", is_listed)
     await naming.shutdown()
     await service.shutdown()
 
@@ -146,7 +146,7 @@ async def stay():
 async def main():
     await configs()
     await naming()
-    await stay()
+    await survive_restarts()
 
 
 asyncio.run(main())

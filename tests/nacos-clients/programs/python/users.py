@@ -12,8 +12,8 @@ from v2.nacos import (
 )
 from v2.nacos.common.nacos_exception import NacosException
 
-SERVERS, WRITER, READER, FOLDER = sys.argv[1:5]
-NO_RIGHT = 403
+SERVERS, WRITER, READER, DIRECTORY = sys.argv[1:5]
+FORBIDDEN = 403
 # Long, because the machine may be heavily loaded.
 REQUEST_TIMEOUT_MS = 60_000
 
@@ -23,19 +23,19 @@ INSTANCE = RegisterInstanceParam(service_name="python-users", group_name="client
 
 
 async def services(user, password):
-    folder = f"{FOLDER}/{user}"
-    builder = ClientConfigBuilder().server_address(SERVERS).log_dir(folder).cache_dir(folder)
+    directory = f"{DIRECTORY}/{user}"
+    builder = ClientConfigBuilder().server_address(SERVERS).log_dir(directory).cache_dir(directory)
     builder.grpc_config(GRPCConfig(grpc_timeout=REQUEST_TIMEOUT_MS))
     config = builder.username(user).password(password).log_level(logging.WARNING).build()
     return await NacosConfigService.create_config_service(config), await NacosNamingService.create_naming_service(config)
 
 
-async def refused(call):
+async def refusal_code(call):
     try:
         await call
     except NacosException as error:
         return error.error_code
-    raise AssertionError("it is not refused")
+    raise AssertionError("the call was not refused")
 
 
 async def main():
@@ -45,10 +45,10 @@ async def main():
     assert await naming.register_instance(INSTANCE)
     reading, watching = await services("eve", READER)
     assert await reading.get_config(APP) == "a"
-    assert await refused(reading.publish_config(CHANGED)) == NO_RIGHT
-    assert await refused(watching.register_instance(INSTANCE)) == NO_RIGHT
-    nobody, _ = await services("mallory", "secret")
-    await refused(nobody.get_config(APP))
+    assert await refusal_code(reading.publish_config(CHANGED)) == FORBIDDEN
+    assert await refusal_code(watching.register_instance(INSTANCE)) == FORBIDDEN
+    unauthenticated, _ = await services("mallory", "secret")
+    await refusal_code(unauthenticated.get_config(APP))
 
 
 asyncio.run(asyncio.wait_for(main(), timeout=300))

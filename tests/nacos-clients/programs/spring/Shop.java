@@ -21,21 +21,21 @@ import org.springframework.web.bind.annotation.RestController;
 @EnableAutoConfiguration
 @RestController
 public class Shop {
-    static final long PATIENCE_S = 120;
-    static final CountDownLatch WAS_ASKED = new CountDownLatch(1);
+    static final long TIMEOUT_S = 120;
+    static final CountDownLatch PRICE_REQUESTED = new CountDownLatch(1);
 
     @Value("${price}")
     String price;
 
     @GetMapping("/price")
     String price() {
-        WAS_ASKED.countDown();
+        PRICE_REQUESTED.countDown();
         return price;
     }
 
-    static void check(String what, boolean holds) {
-        if (!holds) {
-            throw new AssertionError(what);
+    static void check(String description, boolean condition) {
+        if (!condition) {
+            throw new AssertionError(description);
         }
     }
 
@@ -45,15 +45,15 @@ public class Shop {
             "--spring.cloud.nacos.server-addr=" + arguments[0], "--spring.cloud.nacos.discovery.ip=127.0.0.1",
             "--spring.config.import=nacos:shop.properties");
         DiscoveryClient discovery = context.getBean(DiscoveryClient.class);
-        long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(PATIENCE_S);
+        long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(TIMEOUT_S);
         List<ServiceInstance> found = List.of();
         while (found.isEmpty()) {
-            check("it waited in vain for the program with Dubbo", System.nanoTime() < end);
+            check("timed out waiting for the Dubbo application", System.nanoTime() < end);
             Thread.sleep(300);
             found = discovery.getInstances("greeter");
         }
         System.out.println("found " + found.get(0).getUri());
-        check("nobody has found it", WAS_ASKED.await(PATIENCE_S, TimeUnit.SECONDS));
+        check("no client requested the price", PRICE_REQUESTED.await(TIMEOUT_S, TimeUnit.SECONDS));
         // Close gracefully, so that the response is sent before the process exits.
         context.close();
         System.out.println("accepted");

@@ -14,16 +14,16 @@ import (
 
 const (
 	// How long to wait until every shard has a leader.
-	patience = time.Minute
-	pause    = 200 * time.Millisecond
+	leaderTimeout = time.Minute
+	retryDelay    = 200 * time.Millisecond
 )
 
 // runAtLeaders divides a load among the nodes in proportion to the shards that they lead, so that no proposal
 // is forwarded. It returns operations per second, p50 and p99 in microseconds, and failures.
 func runAtLeaders(nodes []string, shards int, data dataset, l load) (string, error) {
 	led, err := leaders(nodes, shards)
-	for begun := time.Now(); err != nil && time.Since(begun) < patience; {
-		time.Sleep(pause)
+	for start := time.Now(); err != nil && time.Since(start) < leaderTimeout; {
+		time.Sleep(retryDelay)
 		led, err = leaders(nodes, shards)
 	}
 	if err != nil {

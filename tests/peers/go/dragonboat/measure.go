@@ -66,7 +66,7 @@ func (m *measurement) put(number int) []byte {
 func fill(host *dragonboat.NodeHost, t task) {
 	t.Operation = "put"
 	m := measurement{task: t, host: host, value: []byte(strings.Repeat("v", t.ValueBytes))}
-	forEach(keys, func(number int) { m.ask(number) })
+	forEach(keys, func(number int) { m.execute(number) })
 }
 
 func measure(host *dragonboat.NodeHost, t task) result {
@@ -78,12 +78,12 @@ func measure(host *dragonboat.NodeHost, t task) result {
 	case "pipeline":
 		m.pipeline()
 	case "rate":
-		m.open()
+		m.runOpenLoop()
 	}
 	return result{m.micros.Export(), m.failed}
 }
 
-func (m *measurement) note(begun time.Time, done bool) {
+func (m *measurement) record(start time.Time, done bool) {
 	now := time.Now()
 	if now.Before(m.begin) || !now.Before(m.end) {
 		return
@@ -91,24 +91,24 @@ func (m *measurement) note(begun time.Time, done bool) {
 	m.lock.Lock()
 	defer m.lock.Unlock()
 	if done {
-		_ = m.micros.RecordValue(min(now.Sub(begun).Microseconds(), microsMax))
+		_ = m.micros.RecordValue(min(now.Sub(start).Microseconds(), microsMax))
 	} else {
 		m.failed++
 	}
 }
 
 // execute runs one operation, and reports whether it succeeded. Lease reads are unsupported, and run as linearizable.
-func (m *measurement) ask(number int) bool {
-	patience, cancel := context.WithTimeout(context.Background(), timeout)
+func (m *measurement) execute(number int) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	var err error
 	switch m.Operation {
 	case "put":
-		_, err = m.host.SyncPropose(patience, m.host.GetNoOPSession(m.shard()), m.put(number))
+		_, err = m.host.SyncPropose(ctx, m.host.GetNoOPSession(m.shard()), m.put(number))
 	case "local":
 		_, err = m.host.StaleRead(m.shard(), m.key(number))
 	default:
-		_, err = m.host.SyncRead(patience, m.shard(), m.key(number))
+		_, err = m.host.SyncRead(ctx, m.shard(), m.key(number))
 	}
 	return err == nil
 }
@@ -116,16 +116,16 @@ func (m *measurement) ask(number int) bool {
 // call runs one closed-loop caller, which waits for each response before its next request.
 func (m *measurement) call(caller int) {
 	for number := caller * stride; ; number++ {
-		begun := time.Now()
-		if !begun.Before(m.end) {
+		start := time.Now()
+		if !start.Before(m.end) {
 			return
 		}
-		m.note(begun, m.ask(number))
+		m.record(start, m.execute(number))
 	}
 }
 
 // runOpenLoop sends at a fixed rate. Latency counts from the scheduled time, which avoids coordinated omission.
-func (m *measurement) open() {
+func (m *measurement) runOpenLoop() {
 	var running sync.WaitGroup
 	first := m.begin.Add(-time.Second)
 	for number := 0; ; number++ {
@@ -137,7 +137,7 @@ func (m *measurement) open() {
 		running.Add(1)
 		go func() {
 			defer running.Done()
-			m.note(due, m.ask(number))
+			m.record(due, m.execute(number))
 		}()
 	}
 	running.Wait()
@@ -146,7 +146,7 @@ func (m *measurement) open() {
 // pipeline keeps a fixed number of puts in flight.
 func (m *measurement) pipeline() {
 	type proposal struct {
-		begun time.Time
+		start time.Time
 		state *dragonboat.RequestState
 	}
 	session := m.host.GetNoOPSession(m.shard())
@@ -156,21 +156,21 @@ func (m *measurement) pipeline() {
 		defer close(done)
 		for p := range sent {
 			result := <-p.state.ResultC()
-			m.note(p.begun, result.Completed())
+			m.record(p.start, result.Completed())
 			p.state.Release()
 		}
 	}()
 	for number := 0; ; number++ {
-		begun := time.Now()
-		if !begun.Before(m.end) {
+		start := time.Now()
+		if !start.Before(m.end) {
 			break
 		}
 		state, err := m.host.Propose(session, m.put(number), timeout)
 		if err != nil {
-			m.note(begun, false)
+			m.record(start, false)
 			continue
 		}
-		sent <- proposal{begun, state}
+		sent <- proposal{start, state}
 	}
 	close(sent)
 	<-done

@@ -14,13 +14,13 @@ import (
 )
 
 // serve runs a node until its standard input ends.
-func serve(folder string, number uint64, raftAddresses, loadAddresses []string, shards uint64) {
+func serve(directory string, nodeID uint64, raftAddresses, loadAddresses []string, shards uint64) {
 	for _, name := range []string{"dragonboat", "config", "logdb", "raft", "rsm", "transport", "grpc", "settings"} {
 		logger.GetLogger(name).SetLevel(logger.ERROR)
 	}
-	address := raftAddresses[number-1]
+	address := raftAddresses[nodeID-1]
 	// The timing settings have no defaults. The rest are dragonboat's defaults, including a synced log.
-	settings := config.NodeHostConfig{NodeHostDir: folder, RTTMillisecond: 100, RaftAddress: address}
+	settings := config.NodeHostConfig{NodeHostDir: directory, RTTMillisecond: 100, RaftAddress: address}
 	if shards > 1 {
 		// Many shards use all 16 log databases, whose default write buffers preallocate over 10 GB per node.
 		settings.Expert.LogDB = config.GetSmallMemLogDBConfig()
@@ -34,7 +34,7 @@ func serve(folder string, number uint64, raftAddresses, loadAddresses []string, 
 		members[uint64(i)+1] = address
 	}
 	for shard := uint64(1); shard <= shards; shard++ {
-		replica := config.Config{ReplicaID: number, ShardID: shard, ElectionRTT: 10, HeartbeatRTT: 1, CheckQuorum: true}
+		replica := config.Config{ReplicaID: nodeID, ShardID: shard, ElectionRTT: 10, HeartbeatRTT: 1, CheckQuorum: true}
 		if err := host.StartReplica(members, false, newPairs, replica); err != nil {
 			log.Fatal(err)
 		}
@@ -42,7 +42,7 @@ func serve(folder string, number uint64, raftAddresses, loadAddresses []string, 
 	http.HandleFunc("POST /led", func(w http.ResponseWriter, _ *http.Request) {
 		var led []uint64
 		for shard := uint64(1); shard <= shards; shard++ {
-			if leader, _, known, _ := host.GetLeaderID(shard); known && leader == number {
+			if leader, _, known, _ := host.GetLeaderID(shard); known && leader == nodeID {
 				led = append(led, shard)
 			}
 		}
@@ -58,7 +58,7 @@ func serve(folder string, number uint64, raftAddresses, loadAddresses []string, 
 		filled.Do(func() { fill(host, t) })
 		_ = json.NewEncoder(w).Encode(measure(host, t))
 	})
-	go func() { log.Fatal(http.ListenAndServe(loadAddresses[number-1], nil)) }()
+	go func() { log.Fatal(http.ListenAndServe(loadAddresses[nodeID-1], nil)) }()
 	_, _ = io.Copy(io.Discard, os.Stdin)
 	os.Exit(0)
 }

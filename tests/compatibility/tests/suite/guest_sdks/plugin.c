@@ -75,12 +75,12 @@ static quorate_answer release(quorate_release request) {
     return quorate_release_pairs(&space, 1, request, NULL);
 }
 static quorate_answer adopt(uint64_t time_ms, quorate_bytes slice) { return quorate_adopt_pairs(slice, NULL); }
-static void leads(uint64_t term) {}
-static void follows(uint64_t leader, uint64_t term) {}
-static void members(uint64_t index, const uint64_t *voters, size_t voter_count, const uint64_t *learners,
+static void on_leader(uint64_t term) {}
+static void on_following(uint64_t leader, uint64_t term) {}
+static void on_configuration(uint64_t index, const uint64_t *voters, size_t voter_count, const uint64_t *learners,
                     size_t learner_count) {}
-static void failed(quorate_bytes message) {}
-static void ends(void) {}
+static void on_error(quorate_bytes message) {}
+static void on_shutdown(void) {}
 
 #ifdef STORE
 QUORATE_STORE_MACHINE(apply, query)
@@ -90,5 +90,6 @@ QUORATE_MEMORY_MACHINE(apply, query, save, save)
 QUORATE_TIMERS(fired)
 QUORATE_RESHARDING(release, adopt)
 QUORATE_UPGRADE(2, migrate)
-QUORATE_LIFECYCLE(.leader_start = leads, .leader_stop = leads, .start_following = follows, .stop_following = follows,
-                  .configuration_committed = members, .error = failed, .shutdown = ends)
+QUORATE_LIFECYCLE(.leader_start = on_leader, .leader_stop = on_leader, .start_following = on_following,
+                  .stop_following = on_following, .configuration_committed = on_configuration, .error = on_error,
+                  .shutdown = on_shutdown)

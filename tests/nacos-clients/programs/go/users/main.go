@@ -18,20 +18,20 @@ import (
 	"github.com/nacos-group/nacos-sdk-go/v2/vo"
 )
 
-const patience = 120 * time.Second
+const timeout = 120 * time.Second
 
-func check(what string, holds bool, more ...any) {
-	if !holds {
-		panic(fmt.Sprint(append([]any{what, ": "}, more...)...))
+func check(description string, condition bool, details ...any) {
+	if !condition {
+		panic(fmt.Sprint(append([]any{description, ": "}, details...)...))
 	}
 }
 
 func services(user, password string) (config_client.IConfigClient, naming_client.INamingClient) {
-	folder := filepath.Join(os.Args[4], user)
+	directory := filepath.Join(os.Args[4], user)
 	config := constant.NewClientConfig(
 		constant.WithTimeoutMs(60_000), constant.WithNotLoadCacheAtStart(true), constant.WithDisableUseSnapShot(true),
 		constant.WithUsername(user), constant.WithPassword(password),
-		constant.WithLogDir(folder), constant.WithCacheDir(folder), constant.WithLogLevel("warn"))
+		constant.WithLogDir(directory), constant.WithCacheDir(directory), constant.WithLogLevel("warn"))
 	var servers []constant.ServerConfig
 	for _, server := range strings.Split(os.Args[1], ",") {
 		host, port, err := net.SplitHostPort(server)
@@ -57,7 +57,7 @@ func main() {
 	configs, naming := services("ada", os.Args[2])
 	done, err := configs.PublishConfig(app)
 	// Retry, because the client times out after 3 seconds and the machine may be heavily loaded.
-	for end := time.Now().Add(patience); !done && time.Now().Before(end); done, err = configs.PublishConfig(app) {
+	for end := time.Now().Add(timeout); !done && time.Now().Before(end); done, err = configs.PublishConfig(app) {
 		time.Sleep(300 * time.Millisecond)
 	}
 	check("ada publishes", done, err)

@@ -14,11 +14,11 @@ record Load(String operation, String arrival, int number, int seconds) {
         return new Load(words[0], words[1], Integer.parseInt(words[2]), Integer.parseInt(words[3]));
     }
 
-    boolean isOpen() {
+    boolean isOpenLoop() {
         return arrival.equals("rate");
     }
 
-    CompletableFuture<Boolean> ask(Client client, String key, byte[] value) {
+    CompletableFuture<Boolean> execute(Client client, String key, byte[] value) {
         try {
             if (operation.startsWith(MIXED)) {
                 int readPercent = Integer.parseInt(operation, MIXED.length(), operation.length(), 10);

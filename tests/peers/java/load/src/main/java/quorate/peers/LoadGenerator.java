@@ -18,9 +18,9 @@ import java.util.stream.Stream;
  */
 public final class LoadGenerator {
     static final int KEYS = 1000;
-    private static final long PATIENCE_NANOS = TimeUnit.SECONDS.toNanos(60);
-    private static final long ANSWER_SECONDS = 5;
-    private static final long PAUSE_MS = 200;
+    private static final long RETRY_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(60);
+    private static final long RESPONSE_TIMEOUT_SECONDS = 5;
+    private static final long RETRY_DELAY_MS = 200;
 
     private LoadGenerator() {}
 
@@ -34,7 +34,8 @@ public final class LoadGenerator {
         System.setOut(System.err);
         try {
             int clients = arguments.length > 3 ? Integer.parseInt(arguments[3]) : 1;
-            carryOut(arguments, Stream.generate(() -> connect.apply(arguments[0])).limit(clients).toList(), figures);
+            runWorkloads(arguments, Stream.generate(() -> connect.apply(arguments[0])).limit(clients).toList(),
+                    figures);
             System.exit(0);
         } catch (Exception error) {
             error.printStackTrace();
@@ -42,7 +43,7 @@ public final class LoadGenerator {
         }
     }
 
-    private static void carryOut(String[] arguments, List<Client> clients, PrintStream figures) throws Exception {
+    private static void runWorkloads(String[] arguments, List<Client> clients, PrintStream figures) throws Exception {
         byte[] value = "v".repeat(Integer.parseInt(arguments[1])).getBytes();
         Dataset dataset = new Dataset(arguments.length > 2 ? Integer.parseInt(arguments[2]) : 0, value);
         for (Client client : clients) {
@@ -59,19 +60,20 @@ public final class LoadGenerator {
 
     /** Writes the keys from {@code first} to before {@code end}. Retries, because there may be no leader yet. */
     private static void write(Client client, int first, int end, byte[] value) throws Exception {
-        long begun = System.nanoTime();
+        long start = System.nanoTime();
         Exception last = null;
-        while (System.nanoTime() - begun < PATIENCE_NANOS) {
+        while (System.nanoTime() - start < RETRY_TIMEOUT_NANOS) {
             try {
                 var puts = IntStream.range(first, end).mapToObj(key -> client.put(Dataset.name(key), value)).toList();
-                CompletableFuture.allOf(puts.toArray(CompletableFuture[]::new)).get(ANSWER_SECONDS, TimeUnit.SECONDS);
+                CompletableFuture.allOf(puts.toArray(CompletableFuture[]::new))
+                        .get(RESPONSE_TIMEOUT_SECONDS, TimeUnit.SECONDS);
                 if (puts.stream().allMatch(CompletableFuture::join)) {
                     return;
                 }
             } catch (RuntimeException | ExecutionException | TimeoutException error) {
                 last = error;
             }
-            Thread.sleep(PAUSE_MS);
+            Thread.sleep(RETRY_DELAY_MS);
         }
         throw new TimeoutException("no put succeeded: " + last);
     }

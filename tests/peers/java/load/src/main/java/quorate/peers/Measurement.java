@@ -16,9 +16,9 @@ import org.HdrHistogram.ConcurrentHistogram;
  * from the nodes on the same machine.
  */
 final class Measurement {
-    private static final long LEAD_IN_NANOS = TimeUnit.SECONDS.toNanos(1);
+    private static final long WARM_UP_NANOS = TimeUnit.SECONDS.toNanos(1);
     /** How long a caller waits after a failure. */
-    private static final int PAUSE_MS = 100;
+    private static final int RETRY_DELAY_MS = 100;
     /** The offset between the first keys of consecutive callers. */
     private static final int STRIDE = 31;
 
@@ -29,7 +29,7 @@ final class Measurement {
     private final List<Client> clients;
     private final Load load;
     private final Dataset dataset;
-    private final long begin = System.nanoTime() + LEAD_IN_NANOS;
+    private final long begin = System.nanoTime() + WARM_UP_NANOS;
     private final long end;
 
     Measurement(List<Client> clients, Load load, Dataset dataset) {
@@ -41,13 +41,13 @@ final class Measurement {
 
     /** Returns operations per second, p50 and p99 latency in microseconds, and the number of failures. */
     String run() {
-        ended.acquireUninterruptibly(load.isOpen() ? open() : closed());
+        ended.acquireUninterruptibly(load.isOpenLoop() ? runOpenLoop() : runClosedLoop());
         return "%d %d %d %d".formatted(micros.getTotalCount() / load.seconds(), micros.getValueAtPercentile(50),
             micros.getValueAtPercentile(99), failed.sum());
     }
 
     /** Keeps one operation in flight per caller or pipeline slot. Returns the number of callers. */
-    private int closed() {
+    private int runClosedLoop() {
         for (int caller = 0; caller < load.number(); caller++) {
             next(caller, caller * STRIDE);
         }
@@ -55,18 +55,18 @@ final class Measurement {
     }
 
     private void next(int caller, int number) {
-        long begun = System.nanoTime();
-        if (begun - end >= 0) {
+        long start = System.nanoTime();
+        if (start - end >= 0) {
             ended.release();
             return;
         }
-        ask(caller, number).whenComplete((done, error) -> {
+        execute(caller, number).whenComplete((done, error) -> {
             boolean ok = error == null && done;
-            note(begun, ok);
+            recordResult(start, ok);
             if (ok) {
                 next(caller, number + 1);
             } else {
-                CompletableFuture.delayedExecutor(PAUSE_MS, TimeUnit.MILLISECONDS)
+                CompletableFuture.delayedExecutor(RETRY_DELAY_MS, TimeUnit.MILLISECONDS)
                     .execute(() -> next(caller, number + 1));
             }
         });
@@ -76,8 +76,8 @@ final class Measurement {
      * Sends at a fixed rate, and returns the number of operations. Latency counts from the scheduled time, which avoids
      * coordinated omission.
      */
-    private int open() {
-        long first = begin - LEAD_IN_NANOS;
+    private int runOpenLoop() {
+        long first = begin - WARM_UP_NANOS;
         for (int number = 0;; number++) {
             long due = first + number * TimeUnit.SECONDS.toNanos(1) / load.number();
             if (due - end >= 0) {
@@ -86,24 +86,24 @@ final class Measurement {
             while (due - System.nanoTime() > 0) {
                 LockSupport.parkNanos(due - System.nanoTime());
             }
-            ask(number, number).whenComplete((done, error) -> {
-                note(due, error == null && done);
+            execute(number, number).whenComplete((done, error) -> {
+                recordResult(due, error == null && done);
                 ended.release();
             });
         }
     }
 
-    private CompletableFuture<Boolean> ask(int caller, int number) {
-        return load.ask(clients.get(caller % clients.size()), dataset.key(number), dataset.value());
+    private CompletableFuture<Boolean> execute(int caller, int number) {
+        return load.execute(clients.get(caller % clients.size()), dataset.key(number), dataset.value());
     }
 
-    private void note(long begun, boolean done) {
+    private void recordResult(long start, boolean done) {
         long now = System.nanoTime();
         if (now - begin < 0 || now - end >= 0) {
             return;
         }
         if (done) {
-            micros.recordValue(TimeUnit.NANOSECONDS.toMicros(now - begun));
+            micros.recordValue(TimeUnit.NANOSECONDS.toMicros(now - start));
         } else {
             failed.increment();
         }

@@ -29,15 +29,15 @@ public final class SofaJraftLoad implements Client {
 
     @Override
     public CompletableFuture<Boolean> put(String key, byte[] value) {
-        return ask(new Request.Put(key, value)).thenApply(Request.DONE::equals);
+        return send(new Request.Put(key, value)).thenApply(Request.DONE::equals);
     }
 
     @Override
     public CompletableFuture<Boolean> get(String key, Read read) {
-        return ask(new Request.Get(key, read)).thenApply(byte[].class::isInstance);
+        return send(new Request.Get(key, read)).thenApply(byte[].class::isInstance);
     }
 
-    private CompletableFuture<Object> ask(Object request) {
+    private CompletableFuture<Object> send(Object request) {
         var reply = new CompletableFuture<Object>();
         try {
             connection.getRpcClient().invokeAsync(leader().getEndpoint(), request, (answer, error) -> {

@@ -31,7 +31,7 @@ public final class SofaJraftNode {
         Runtime.getRuntime().halt(0);
     }
 
-    private void start(Path folder, String address, String addresses) {
+    private void start(Path directory, String address, String addresses) {
         PeerId self = PeerId.parsePeer(address);
         Configuration all = new Configuration();
         all.parse(addresses);
@@ -39,8 +39,8 @@ public final class SofaJraftNode {
         NodeOptions options = new NodeOptions();
         options.setInitialConf(all);
         options.setFsm(pairs);
-        options.setLogUri(folder.resolve("log").toString());
-        options.setRaftMetaUri(folder.resolve("meta").toString());
+        options.setLogUri(directory.resolve("log").toString());
+        options.setRaftMetaUri(directory.resolve("meta").toString());
         if (!options.getRaftOptions().isSync()) {
             throw new IllegalStateException("the log is not synced");
         }
@@ -71,14 +71,14 @@ public final class SofaJraftNode {
         });
     }
 
-    private interface Answer<T> {
-        void to(RpcContext context, T request);
+    private interface Handler<T> {
+        void handle(RpcContext context, T request);
     }
 
-    private record Processor<T>(Class<T> type, Answer<T> answer) implements RpcProcessor<T> {
+    private record Processor<T>(Class<T> type, Handler<T> handler) implements RpcProcessor<T> {
         @Override
         public void handleRequest(RpcContext context, T request) {
-            answer.to(context, request);
+            handler.handle(context, request);
         }
 
         @Override
