@@ -1,4 +1,4 @@
-//! `cargo xtask bench`: what a cluster of real processes can do, measured.
+//! `cargo xtask bench`: builds and runs the benchmarks on a cluster of real processes.
 
 use crate::{
     cargo::{self, cargo},
@@ -8,10 +8,10 @@ use crate::{
 use anyhow::Result;
 use std::process::Command;
 
-/// The command that needs Prometheus.
+/// The subcommand that needs Prometheus.
 pub(crate) const DASHBOARD: &str = "dashboard";
 
-/// What is built: nodes, and the program that works with them.
+/// The Cargo arguments that build the server and the benchmark program.
 const BUILT: [&str; 8] = [
     "--locked",
     "--package",
@@ -23,11 +23,12 @@ const BUILT: [&str; 8] = [
     "benchmarks",
 ];
 
-/// Passed on to the program as they are; see its `--help`.
+/// Builds the benchmark program and runs it with `arguments`. See its `--help`.
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     setup::ready()?;
     let components = plugins::prebuilt().map_or_else(plugins::build, Ok)?;
-    // What is measured is what is released. A picture takes no more than the build that tests have, too.
+    // Measurements use the release profile. For the dashboard image, the debug build that tests use is
+    // enough.
     let is_measured = arguments.first().is_none_or(|first| first != DASHBOARD);
     let (profile, binary, program) = if is_measured {
         (

@@ -1,7 +1,9 @@
-//! `cargo xtask components`: the built plugins that are committed, because the binaries embed them.
+//! `cargo xtask components`: rebuilds or checks the plugin components that are committed, because the
+//! binaries embed them.
 //!
-//! Compilers of different versions produce different bytes, so a component cannot be checked by rebuilding it. Instead,
-//! `NAME.stamp` beside it holds a digest of the component and of the sources that it was built from.
+//! Compilers of different versions produce different bytes, so a component cannot be checked by rebuilding
+//! it. Instead, `NAME.stamp` next to it holds a digest of the component and of the sources that it was built
+//! from.
 
 use crate::{
     cargo::{self, plain_cargo},
@@ -63,7 +65,8 @@ fn stale() -> Result<Vec<(&'static str, &'static str)>> {
     Ok(stale)
 }
 
-/// A package and its dependencies, one per line: `NAME vVERSION`, followed by `(DIRECTORY)` for a local package.
+/// Lists a package and its dependencies, one per line: `NAME vVERSION`, followed by `(DIRECTORY)` for a local
+/// package.
 fn dependencies(package: &str) -> Result<String> {
     cargo::output(
         plain_cargo("tree", &["--locked", "--manifest-path", WORKSPACE, "--package", package])?
@@ -72,7 +75,8 @@ fn dependencies(package: &str) -> Result<String> {
     )
 }
 
-/// The digest of a component, its local sources and its dependencies' versions. It does not depend on where `root` is.
+/// Returns the digest of a component, its local sources and its dependencies' versions. It does not depend on
+/// the location of `root`.
 fn stamp(root: &Path, component: &str, dependencies: &str) -> Result<String> {
     let root = root.canonicalize()?;
     let mut files = BTreeSet::new();
@@ -114,7 +118,7 @@ fn collect(path: PathBuf, files: &mut BTreeSet<PathBuf>) -> Result<()> {
 mod tests {
     use super::*;
 
-    /// The stamp in a new checkout, in which one file differs.
+    /// Returns the stamp in a new checkout in which one file differs.
     fn stamp_with(changed: &str, serde: &str) -> String {
         let root = tempfile::tempdir().unwrap();
         for (file, content) in

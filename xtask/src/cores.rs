@@ -1,10 +1,10 @@
-//! The same work with many things, on all cores of the machine.
+//! Processes a list of items in parallel on all cores.
 
 use anyhow::Result;
 use std::{collections::VecDeque, sync::Mutex, thread};
 
-/// Does it with each of them, the first ones first, and with as many at a time as there are cores. After a failure,
-/// none is begun any more.
+/// Runs `work` on each item, starting them in order, with one thread per core. After a failure, no further
+/// item is started.
 pub(crate) fn on_all_cores<T: Send>(things: Vec<T>, work: impl Fn(T) -> Result<()> + Sync) -> Result<()> {
     let waiting = Mutex::new(VecDeque::from(things));
     let queue = || waiting.lock().expect("nothing panics with this lock");

@@ -1,4 +1,4 @@
-//! `cargo xtask fix`: the only command that writes to sources.
+//! `cargo xtask fix`: applies clippy's automatic fixes and formats the source files.
 
 use crate::{
     cargo, setup,

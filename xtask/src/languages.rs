@@ -1,20 +1,20 @@
-//! The languages plugins are written in, and what each needs of the machine.
+//! The plugin languages, and the tools that each requires.
 
 use quorate_toolchain::{ToolchainError, c, go, javascript, python, rust};
 use std::path::Path;
 
 /// A language with an SDK.
 pub(crate) struct Language {
-    /// Its folder in `examples/plugins`, and the beginning of what is built of it.
+    /// The language's directory in `examples/plugins`, and the prefix of its built components.
     pub(crate) name: &'static str,
-    /// For people.
+    /// The name to display.
     pub(crate) title: &'static str,
-    /// Debian's packages that building in it needs.
+    /// The Debian packages that are needed to build plugins in this language.
     pub(crate) packages: &'static [&'static str],
     ready: fn() -> Result<(), ToolchainError>,
 }
 
-/// All of them.
+/// All supported plugin languages.
 pub(crate) const ALL: [Language; 5] = [
     Language {
         name: "rust",
@@ -33,14 +33,14 @@ pub(crate) const ALL: [Language; 5] = [
     Language {
         name: "go",
         title: "Go",
-        // A toolchain is not fetched unasked, and that of many a Debian is too old: see `setup --go`.
+        // Go is installed only on request, with `setup --go`, because Debian's version is often too old.
         packages: &[],
         ready: go::ready,
     },
 ];
 
 impl Language {
-    /// Whether plugins in it can be built here, and else why not, in one line.
+    /// Checks that this machine can build plugins in the language. The error is a one-line reason.
     pub(crate) fn ready(&self) -> Result<(), String> {
         (self.ready)().map_err(|error| error.to_string().replace('\n', " "))
     }

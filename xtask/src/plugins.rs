@@ -1,4 +1,4 @@
-//! Building the plugins of the repository, as `quorate plugin build` does.
+//! Builds the repository's plugins, as `quorate plugin build` does.
 
 use crate::{cargo::say, cores::on_all_cores, languages, place, stamp};
 use anyhow::{Context, Result};
@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The folders of plugins, and the name each built component gets. Those that take longest come first.
+/// The source directory and the component name of each Rust plugin. The slowest builds come first.
 const FOLDERS: [(&str, &str); 14] = [
     ("plugins/naming", "naming"),
     ("plugins/config", "config"),
@@ -25,7 +25,7 @@ const FOLDERS: [(&str, &str); 14] = [
     ("examples/plugins/greeter", "greeter"),
 ];
 
-/// The plugins that are there in every language, in `examples/plugins/LANGUAGE`.
+/// The example plugins that exist for every language, in `examples/plugins/LANGUAGE`.
 const IN_EVERY_LANGUAGE: [&str; 3] = ["balance", "dictionary", "notes"];
 
 /// Typed plugins: the language that builds each, its directory, and the name of its component.
@@ -57,15 +57,15 @@ const RUST_INPUTS: [&str; 6] = [
     "guest-sdk/values",
 ];
 
-/// Builds all, and returns the folder that holds `NAME.wasm` of each, and `LANGUAGE-NAME.wasm` of those that
-/// are there in every language. Where this machine cannot build a language, `LANGUAGE.skipped` holds the
-/// reason instead.
+/// Builds all plugins, and returns the output directory. It contains `NAME.wasm` for each plugin, and
+/// `LANGUAGE-NAME.wasm` for the examples. If this machine cannot build a language, `LANGUAGE.skipped`
+/// contains the reason instead.
 pub(crate) fn build() -> Result<PathBuf> {
     let folder = place::plugins()?;
     fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
     let of_folders = FOLDERS.map(|(source, name)| (source.to_owned(), folder.join(format!("{name}.wasm"))));
     let mut of_languages = Vec::new();
-    // Rust comes last, for the same reason as below.
+    // Reverse the order to put Rust last, because its builds would wait for the standard library (see below).
     for language in languages::ALL.into_iter().rev() {
         let skipped = folder.join(format!("{}.skipped", language.name));
         if let Err(why) = language.ready() {
@@ -73,7 +73,7 @@ pub(crate) fn build() -> Result<PathBuf> {
             fs::write(&skipped, why).with_context(|| format!("cannot write {}", skipped.display()))?;
             continue;
         }
-        // What an earlier run left.
+        // Remove the marker that an earlier run may have left.
         fs::remove_file(&skipped).ok();
         // A Python component is slow to build, so the SDK's own tests run `notes` natively.
         let examples =
@@ -85,27 +85,30 @@ pub(crate) fn build() -> Result<PathBuf> {
         for (_, source, name) in TYPED.into_iter().filter(|(needs, ..)| *needs == language.name) {
             of_languages.push((source.to_owned(), folder.join(format!("{name}.wasm"))));
         }
-        // The corpus has the other languages as committed components. This one is too large for that.
+        // The execution corpus commits its components for the other languages, but the Python one is too
+        // large.
         if language.name == "python" {
             of_languages
                 .push(("tests/execution/programs/python".to_owned(), folder.join("python-corpus.wasm")));
         }
     }
-    // The first in Rust may have to build the standard library, for which all others in Rust would wait.
+    // Start one Rust plugin first and the others last. It may have to build the standard library, which
+    // blocks all other Rust builds.
     let (first, others) = of_folders.split_at(1);
     let waiting = [first, &of_languages[..], others].concat();
     on_all_cores(waiting, |(source, component)| build_if_changed(&source, &component))?;
     Ok(folder)
 }
 
-/// The directory that `QUORATE_PLUGINS` names. A benchmark needs it if its baseline cannot load the current plugins.
+/// Returns the directory that `QUORATE_PLUGINS` names. A benchmark needs it if its baseline cannot load the
+/// current plugins.
 pub(crate) fn prebuilt() -> Option<PathBuf> {
     let directory = PathBuf::from(env::var_os("QUORATE_PLUGINS")?);
     say(&format!("using the plugins in {}, set by QUORATE_PLUGINS", directory.display()));
     Some(directory)
 }
 
-/// Builds only the one of this name, and returns the same folder.
+/// Builds only the named plugin, and returns the output directory.
 pub(crate) fn build_only(name: &str) -> Result<PathBuf> {
     let folder = place::plugins()?;
     fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
@@ -117,12 +120,12 @@ pub(crate) fn build_only(name: &str) -> Result<PathBuf> {
 
 fn build_if_changed(source: &str, component: &Path) -> Result<()> {
     let stamp = component.with_extension("stamp");
-    // The component is missing, or something else has replaced it.
+    // Force a rebuild if the component is missing or was replaced after the stamp was written.
     let modified = |path: &Path| path.metadata().and_then(|metadata| metadata.modified()).ok();
     if modified(component).is_none_or(|built| Some(built) > modified(&stamp)) {
         fs::remove_file(&stamp).ok();
     }
-    // A plugin in another language has a link to its SDK.
+    // A plugin in another language contains a symlink to its SDK, so only Rust needs extra inputs.
     let is_rust = place::checkout().join(source).join("Cargo.toml").exists();
     let inputs =
         [source].into_iter().chain(TOOLCHAIN_INPUTS).chain(RUST_INPUTS.into_iter().filter(|_| is_rust));

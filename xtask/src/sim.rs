@@ -1,4 +1,4 @@
-//! `cargo xtask sim`: whole clusters on one thread each, from seeds.
+//! `cargo xtask sim`: builds and runs the deterministic cluster simulator.
 
 use crate::{
     cargo::{self, plain_cargo},
@@ -7,13 +7,14 @@ use crate::{
 use anyhow::Result;
 use std::process::Command;
 
-/// Passed on to the program as they are; see its `--help`.
+/// Builds the simulator and runs it with `arguments`. See its `--help`.
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     build()?;
     cargo::run(Command::new(place::simulation()?).args(arguments))
 }
 
-/// The crates that simulations spend their time in, compiled anew for them. The others are those of the tests.
+/// The crates in which simulations spend their time, which are rebuilt with optimization. All others are
+/// shared with the test build.
 const OPTIMISED: [&str; 9] = [
     "quorate-catalog",
     "quorate-consensus",
@@ -30,7 +31,7 @@ fn build() -> Result<()> {
     let optimised = OPTIMISED
         .iter()
         .flat_map(|name| ["--config".to_owned(), format!("profile.dev.package.{name}.opt-level=3")]);
-    // Of the whole workspace, since dependencies then have the features that they have in tests.
+    // Select the whole workspace, so that dependencies have the same features as in the test build.
     let example = ["--locked", "--workspace", "--example", "simulation"];
     cargo::run(plain_cargo("build", &example)?.args(optimised))
 }

@@ -1,4 +1,5 @@
-//! Servers that tests need. Their Debian packages are unpacked into the cache, because installing starts a service.
+//! Provides the servers that tests need. Their Debian packages are unpacked into the cache, because
+//! installing them would start a service.
 
 use crate::{
     cargo::{self, succeeds},
@@ -19,7 +20,7 @@ pub(crate) struct Package {
     variable: &'static str,
 }
 
-/// Checks metrics and alerts.
+/// Prometheus, with which tests check metrics and alerts.
 pub(crate) const PROMETHEUS: Package = Package {
     name: "prometheus",
     programs: &["prometheus", "promtool"],
@@ -28,7 +29,7 @@ pub(crate) const PROMETHEUS: Package = Package {
     variable: "QUORATE_PROMETHEUS",
 };
 
-/// Runs the load balancer configuration from the manual.
+/// nginx, with which tests run the load balancer configuration from the manual.
 pub(crate) const NGINX: Package = Package {
     name: "nginx",
     programs: &["nginx"],
@@ -58,7 +59,7 @@ fn unpack(name: &str, folder: &Path) -> Result<()> {
     let work = tempfile::tempdir_in(&cache).context("cannot create a temporary directory")?;
     let download =
         || cargo::run(Command::new("apt-get").args(["download", "--quiet", name]).current_dir(work.path()));
-    // The machine may have no list of packages, or an old one.
+    // The package lists may be missing or outdated.
     download().or_else(|error| {
         if setup::is_root() { setup::update().and_then(|()| download()) } else { Err(error) }
     })?;
@@ -71,6 +72,6 @@ fn unpack(name: &str, folder: &Path) -> Result<()> {
             .arg(package.context("apt-get did not download a package")?)
             .arg(&unpacked),
     )?;
-    // Only a whole one gets the name.
+    // Rename last, so that the cache never contains a partial extraction.
     fs::rename(&unpacked, folder).with_context(|| format!("cannot create {}", folder.display()))
 }

@@ -1,3 +1,5 @@
+//! Starts and controls a local cluster with Nacos gateways, and sends HTTP requests to them.
+
 use quorate_cluster::wait::{self, PATIENCE};
 use quorate_cluster::{Cluster, Settings};
 use std::fs::{self, File};
@@ -8,16 +10,17 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::{env, process};
 
-/// Ports that no cluster of a test has, and that no system gives to connections. Those for gRPC are behind all of them.
+/// The start of the gateways' HTTP port range, which overlaps neither the ports of test clusters nor the
+/// ephemeral ports. The gRPC ports follow this range.
 const FIRST_PORT: u16 = 28_000;
 const PORTS: u16 = 1_000;
 
-/// A cluster with gateways.
+/// A local cluster with Nacos gateways, each in its own process.
 #[derive(Debug)]
 pub struct Running {
-    // Dropped in this order.
+    // Declared before `cluster`, so that the gateways are dropped first.
     gateways: Vec<Gateway>,
-    /// The nodes.
+    /// The Quorate cluster behind the gateways.
     pub cluster: Cluster,
 }
 
@@ -27,22 +30,22 @@ struct Gateway {
     port: u16,
     _claim: UdpSocket,
     log: PathBuf,
-    /// What it is told beside what all are.
+    /// Command-line arguments in addition to the common ones.
     arguments: Vec<String>,
 }
 
-/// A binary that was built for these tests.
+/// Returns the path of the `quorate` binary that was built for these tests.
 pub(crate) fn binary() -> PathBuf {
     env::var_os("QUORATE_BINARY").expect("these tests are run by `cargo xtask test`").into()
 }
 
-/// The gateway, which is built beside it.
+/// Returns the path of `quorate-nacos`, which is in the same directory as `quorate`.
 fn program() -> PathBuf {
     binary().with_file_name("quorate-nacos")
 }
 
-/// A free port whose gRPC port, 1,000 above it, is free too. The UDP socket reserves it against concurrent tests, also while
-/// the gateway is down.
+/// Returns a free port whose gRPC port, 1,000 above it, is free too. The UDP socket reserves it against
+/// concurrent tests, even while the gateway is down.
 fn claim_port() -> (u16, UdpSocket) {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let begin = u16::try_from(process::id() * 7 % u32::from(PORTS)).expect("it is less than a port");
@@ -59,25 +62,25 @@ fn claim_port() -> (u16, UdpSocket) {
 }
 
 impl Running {
-    /// Three nodes, and so many gateways.
+    /// Starts three nodes and the given number of gateways.
     ///
     /// # Panics
-    /// When they do not come to serve.
+    /// If they do not become ready.
     pub async fn start(gateways: usize) -> Self {
         let mut running = Self::start_nodes().await;
         running.add_gateways(&vec![&[][..]; gateways]).await;
         running
     }
 
-    /// Three nodes without a gateway.
+    /// Starts three nodes without a gateway.
     ///
     /// # Panics
-    /// When they do not come to serve.
+    /// If they do not become ready.
     pub async fn start_nodes() -> Self {
         Self::start_cluster(&Settings::default()).await
     }
 
-    /// One node without a gateway.
+    /// Starts one node without a gateway.
     ///
     /// # Panics
     /// If it does not become ready.
@@ -93,10 +96,10 @@ impl Running {
         Self { gateways: Vec::new(), cluster }
     }
 
-    /// Adds gateways, all at once, each with arguments beside the usual ones.
+    /// Starts one gateway for each list of extra arguments, concurrently.
     ///
     /// # Panics
-    /// When they do not come to serve.
+    /// If they do not become ready.
     pub async fn add_gateways(&mut self, all: &[&[&str]]) {
         let first = self.gateways.len();
         for arguments in all {
@@ -132,10 +135,10 @@ impl Running {
         ready.await.unwrap_or_else(|error| panic!("{error}\n{}", self.logs()));
     }
 
-    /// Kills a gateway and starts it again at the same port.
+    /// Kills a gateway and restarts it on the same port.
     ///
     /// # Panics
-    /// When it does not come to serve again.
+    /// If it does not become ready.
     pub async fn restart_gateway(&mut self, gateway: usize) {
         self.kill_gateway(gateway);
         let Gateway { port, log, arguments, .. } = &self.gateways[gateway];
@@ -144,22 +147,22 @@ impl Running {
         self.is_ready(port).await;
     }
 
-    /// What the gateways logged.
+    /// Returns the concatenated logs of all gateways.
     #[must_use]
     pub fn logs(&self) -> String {
         self.gateways.iter().map(|gateway| fs::read_to_string(&gateway.log).unwrap_or_default()).collect()
     }
 
-    /// Where a gateway serves HTTP.
+    /// Returns a gateway's HTTP port.
     #[must_use]
     pub fn port(&self, gateway: usize) -> u16 {
         self.gateways[gateway].port
     }
 
-    /// What an import into another tenant says.
+    /// Runs `quorate-nacos import` from the server `from` into `tenant`, and returns its standard output.
     ///
     /// # Panics
-    /// When it fails.
+    /// If the import fails.
     #[must_use]
     pub fn import(&self, tenant: &str, from: &str) -> String {
         let output = self.run(&["--tenant", tenant, "import", from]);
@@ -190,10 +193,10 @@ impl Running {
         assert!(Command::new("sh").args(["-c", &kill]).status().expect("a shell").success());
     }
 
-    /// Tells a gateway to stop, and waits until it has.
+    /// Stops a gateway gracefully, and waits for it to exit.
     ///
     /// # Panics
-    /// When it fails.
+    /// If it exits with an error.
     pub fn stop_gateway(&mut self, gateway: usize) {
         let process = &mut self.gateways[gateway].process;
         drop(process.stdin.take());
@@ -201,7 +204,7 @@ impl Running {
         assert!(status.success(), "{status}\n{}", self.logs());
     }
 
-    /// Kills a gateway, so that it says nothing any more.
+    /// Kills a gateway, which gives it no chance to notify its clients or the cluster.
     pub fn kill_gateway(&mut self, gateway: usize) {
         self.gateways[gateway].kill();
     }
@@ -209,7 +212,7 @@ impl Running {
 
 impl Gateway {
     fn kill(&mut self) {
-        // It may have ended already.
+        // The process may have exited already.
         self.process.kill().ok();
         self.process.wait().ok();
     }
@@ -221,10 +224,10 @@ impl Drop for Gateway {
     }
 }
 
-/// The status and the body of an answer over HTTP.
+/// Sends an HTTP request without a body, and returns the status and the body of the response.
 ///
 /// # Errors
-/// When there is none.
+/// If the connection fails or the response is malformed.
 pub fn ask(port: u16, method: &str, path: &str) -> Result<(u16, String), String> {
     let answer = exchange(port, &format!("{method} {path}"), "Content-Length: 0", b"")
         .map_err(|error| error.to_string())?;

@@ -1,21 +1,22 @@
-//! The bytes of a file, and what of them a power cut may take back.
+//! The content of a file, and the unsynced changes that a power failure can lose.
 
 use crate::random::Random;
 use std::{collections::BTreeMap, mem};
 
-/// What a file system writes back at a time.
+/// The unit of file system writeback.
 const PAGE_BYTES: usize = 4096;
-/// What a disk writes as a whole, or not at all.
+/// The unit that a disk writes atomically.
 const SECTOR_BYTES: usize = 512;
 
 #[derive(Debug, Default)]
 pub(crate) struct Content {
-    /// What processes read.
+    /// The current content, including unsynced writes.
     bytes: Vec<u8>,
-    /// Pages that were written since the last sync, as they were then; zeros behind the end of the file.
+    /// The synced content of each page that was written since the last sync, padded with zeros after the end
+    /// of the file.
     synced_pages: BTreeMap<usize, Box<[u8; PAGE_BYTES]>>,
     synced_length: usize,
-    /// The whole file as it was at the last sync, if it was made shorter since.
+    /// The whole file as of the last sync, if it has been truncated since.
     before_shortened: Option<Vec<u8>>,
 }
 
@@ -24,7 +25,7 @@ impl Content {
         self.bytes.len()
     }
 
-    /// The bytes from this offset on, at most so many.
+    /// Returns up to `length` bytes, starting at `offset`.
     pub(crate) fn read(&self, offset: usize, length: usize) -> &[u8] {
         let rest = self.bytes.get(offset..).unwrap_or_default();
         &rest[..length.min(rest.len())]
@@ -59,14 +60,14 @@ impl Content {
         self.bytes.resize(length, 0);
     }
 
-    /// Makes all of it last.
+    /// Makes the current content durable.
     pub(crate) fn sync(&mut self) {
         self.synced_pages.clear();
         self.synced_length = self.bytes.len();
         self.before_shortened = None;
     }
 
-    /// The file as it was at the last sync, but for what was cut off since.
+    /// Returns the content as of the last sync, without the part that has been truncated since.
     fn synced(&self) -> Vec<u8> {
         let mut bytes = self.bytes.clone();
         for (page, synced) in &self.synced_pages {
@@ -76,14 +77,14 @@ impl Content {
         bytes
     }
 
-    /// Takes back all that was not synced, or (with random numbers) any part of it. Gives the number of pages
-    /// of which something went.
+    /// Reverts all unsynced changes, or a random subset if `random` is given. Returns the number of pages
+    /// that lost data.
     pub(crate) fn lose(&mut self, random: Option<&mut Random>) -> usize {
         let lost = match random {
             None => self.lose_all(),
             Some(random) => self.lose_some(random),
         };
-        // What is there now is what the disk has.
+        // The surviving content is now the durable content.
         self.sync();
         lost
     }
@@ -95,11 +96,11 @@ impl Content {
     }
 
     fn lose_some(&mut self, random: &mut Random) -> usize {
-        // A file is made shorter in one step.
+        // Truncation is atomic.
         if self.before_shortened.is_some() && random.one_in(2) {
             return self.lose_all();
         }
-        // The new length may be there without the bytes, which are zeros then, and the other way round.
+        // The new length can survive without the data, which then reads as zeros, and vice versa.
         let (short, long) = (self.synced_length.min(self.bytes.len()), self.bytes.len());
         let length = match random.up_to(3) {
             0 => short,
@@ -108,7 +109,7 @@ impl Content {
         };
         let mut lost = 0;
         for (page, synced) in mem::take(&mut self.synced_pages) {
-            // One bit for each sector that was not written.
+            // A bit mask of the sectors that did not reach the disk.
             let sectors = match random.up_to(4) {
                 0 | 1 => 0,
                 2 => u8::MAX,
@@ -123,7 +124,7 @@ impl Content {
     }
 }
 
-/// A page of a file, filled up with zeros.
+/// Returns a copy of a page of the file, padded with zeros.
 fn page_of(bytes: &[u8], page: usize) -> Box<[u8; PAGE_BYTES]> {
     let mut content = Box::new([0; PAGE_BYTES]);
     let there = bytes.get(page * PAGE_BYTES..).unwrap_or_default();
@@ -132,7 +133,8 @@ fn page_of(bytes: &[u8], page: usize) -> Box<[u8; PAGE_BYTES]> {
     content
 }
 
-/// Puts those sectors of a page into a file for which there is a bit, as far as the file goes.
+/// Copies the sectors that the bit mask `sectors` selects from `content` into a page of the file, without
+/// extending the file.
 fn put_sectors(bytes: &mut [u8], page: usize, content: &[u8; PAGE_BYTES], sectors: u8) {
     let place = bytes.get_mut(page * PAGE_BYTES..).unwrap_or_default();
     for (number, (to, from)) in place.chunks_mut(SECTOR_BYTES).zip(content.chunks(SECTOR_BYTES)).enumerate() {

@@ -1,4 +1,4 @@
-//! Numbers that follow from a seed, so that the same can be lost once more.
+//! A seeded random number generator, which makes data loss reproducible.
 
 #[derive(Debug)]
 pub(crate) struct Random(u64);
@@ -8,7 +8,7 @@ impl Random {
         Self(seed)
     }
 
-    /// The next number of the sequence that is known as `SplitMix64`.
+    /// Returns the next number of the `SplitMix64` sequence.
     pub(crate) fn number(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut mixed = self.0;
@@ -17,13 +17,13 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number from 0 to this one, both included.
+    /// Returns a number in `0..=max`.
     pub(crate) fn up_to(&mut self, last: usize) -> usize {
         let numbers = u64::try_from(last).unwrap_or(u64::MAX).saturating_add(1);
         usize::try_from(self.number() % numbers).unwrap_or(last)
     }
 
-    /// True once in so many times.
+    /// Returns true with a probability of `1 / times`.
     pub(crate) fn one_in(&mut self, times: usize) -> bool {
         self.up_to(times - 1) == 0
     }

@@ -1,12 +1,12 @@
-//! FUSE 7.31, as far as a disk of files and folders needs it: numbers in this machine's order, and one request
-//! or reply for each read or write of the device.
+//! The subset of the FUSE 7.31 wire format that files and directories need. Integers use native byte order,
+//! and each read or write of the device carries one request or reply.
 
 use std::{ffi::OsStr, os::unix::ffi::OsStrExt};
 
-/// The version of the protocol.
+/// The major and minor protocol version.
 pub(crate) const VERSION: [u32; 2] = [7, 31];
 
-/// What is asked for, in the protocol's own words.
+/// The request opcodes, named as in the FUSE protocol.
 pub(crate) mod operation {
     pub(crate) const LOOKUP: u32 = 1;
     pub(crate) const FORGET: u32 = 2;
@@ -37,7 +37,7 @@ pub(crate) mod operation {
     pub(crate) const RENAME2: u32 = 45;
 }
 
-/// The rest of a request.
+/// A cursor over the unread part of a request.
 pub(crate) struct Fields<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Fields<'a> {
@@ -59,7 +59,7 @@ impl<'a> Fields<'a> {
         usize::try_from(self.u64()).unwrap_or(usize::MAX)
     }
 
-    /// A name, which ends with a zero.
+    /// Reads a NUL-terminated name.
     pub(crate) fn name(&mut self) -> &'a OsStr {
         let mut parts = self.0.splitn(2, |byte| *byte == 0);
         let name = parts.next().unwrap_or_default();
@@ -68,7 +68,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// A reply, field by field.
+/// Builds a reply field by field.
 #[derive(Default)]
 pub(crate) struct Reply(pub(crate) Vec<u8>);
 

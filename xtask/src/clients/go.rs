@@ -1,4 +1,5 @@
-//! The Go client library, and the native checks of the typed Go SDK, which use the same tools.
+//! Checks, installs and tests the Go client library. Also runs the native checks of the typed Go SDK, which
+//! use the same tools.
 
 use super::{
     Client, Language, Server,
@@ -30,7 +31,7 @@ const PROBE: &str = "tests/typed/go";
 const SDK: &str = "guest-sdk/go";
 const PROTOS: [&str; 6] = ["commands", "consumers", "groups", "plugins", "quorate", "ranges"];
 
-/// A command that prefers the Go from `cargo xtask setup --go`, and never downloads a toolchain.
+/// Returns a command that prefers the Go from `cargo xtask setup --go`, and never downloads a toolchain.
 fn program(name: impl AsRef<OsStr>, directory: &Path) -> Command {
     let mut command = Command::new(name);
     let path = env::var_os("PATH").unwrap_or_default();
@@ -95,7 +96,7 @@ fn run_checks(workspace: &Workspace) -> Result<()> {
     [source.join("tools"), source, template].iter().try_for_each(|module| lint(module, &["./..."]))
 }
 
-/// Returns the modules of the probe and of a project that is made from the typed template.
+/// Returns the modules of the probe and of a project created from the typed template.
 fn typed_plugins(workspace: &Workspace) -> Result<[PathBuf; 2]> {
     let (sdk, project) = (place::checkout().join(SDK), workspace.cache.join("template"));
     workspace::mirror(&sdk.join("template/typed"), &project)?;

@@ -139,7 +139,8 @@ fn environment(workspace: &Workspace, name: &str) -> Result<PathBuf> {
     Ok(interpreter)
 }
 
-/// Runs in isolated mode, so that nothing is imported from the working directory or from `PYTHONPATH`.
+/// Returns a Python command in isolated mode, so that nothing is imported from the working directory or from
+/// `PYTHONPATH`.
 fn python(interpreter: &Path, directory: &Path) -> Command {
     let mut command = Command::new(interpreter);
     command.arg("-I").current_dir(directory);

@@ -39,11 +39,11 @@ pub(crate) struct Arguments {
 struct Build {
     /// The absolute path of the directory with the programs.
     binaries: PathBuf,
-    /// As `--version` prints it, such as `0.4.0 (1a2b3c4d)`.
+    /// The release as `--version` prints it, such as `0.4.0 (1a2b3c4d)`.
     release: String,
     /// The modification time of all packaged files, in seconds since the Unix epoch.
     timestamp: u64,
-    /// Off in tests, where compression would take most of the time.
+    /// Whether to compress the packages. Off in tests, where compression would take most of the time.
     compress: bool,
 }
 
@@ -90,13 +90,13 @@ impl Build {
         Ok(Self { binaries, release, timestamp: timestamp()?, compress: true })
     }
 
-    /// The release without its commit.
+    /// Returns the release without its commit hash.
     fn version(&self) -> &str {
         self.release.split_once(' ').map_or(&self.release, |(version, _)| version)
     }
 }
 
-/// `SOURCE_DATE_EPOCH` or the time of the last commit, so that the same inputs give the same packages.
+/// Returns `SOURCE_DATE_EPOCH` or the time of the last commit, so that packages are reproducible.
 fn timestamp() -> Result<u64> {
     if let Ok(given) = env::var("SOURCE_DATE_EPOCH") {
         return given
@@ -109,7 +109,7 @@ fn timestamp() -> Result<u64> {
     }
 }
 
-/// The path of a file in `packaging/`.
+/// Returns the path of a file in `packaging/`.
 fn source(name: &str) -> PathBuf {
     place::checkout().join("packaging").join(name)
 }

@@ -83,7 +83,7 @@ impl Tree {
             .with_context(|| format!("cannot make {path} executable"))
     }
 
-    /// Sets all modes to 644 or 755, whatever the umask was.
+    /// Sets all modes to 644 or 755, regardless of the umask.
     pub(super) fn normalize_modes(&self) -> Result<()> {
         output(Command::new("chmod").args(["-R", "u=rwX,go=rX,a-s"]).arg(self.root())).map(drop)
     }

@@ -1,7 +1,8 @@
-//! RocksDB, compiled once for all profiles.
+//! Compiles RocksDB once for all profiles, as a unity build.
 //!
-//! Its crate compiles 343 files one by one, and each reads the same headers and instantiates the same
-//! templates again. Together they are a few large units, which cost a fifth of that processor time.
+//! The `librocksdb-sys` crate compiles 343 files separately, each of which parses the same headers and
+//! instantiates the same templates. Combining them into a few large translation units takes a fifth of the
+//! CPU time.
 
 use crate::{
     cargo::{self, plain_cargo, say},
@@ -18,13 +19,13 @@ use std::{
     process::{Command, Stdio},
 };
 
-/// How many large units there are. Each takes 2 GiB of memory while it is compiled.
+/// The number of large translation units. Compiling one takes 2 GiB of memory.
 const UNITS: u64 = 4;
 
-/// The features of its crate that [`FLAGS`] are for.
+/// The features of `librocksdb-sys` that [`FLAGS`] corresponds to.
 const FEATURES: [&str; 4] = ["bindgen-runtime", "lz4", "lz4-sys", "static"];
 
-/// What the build script of its crate compiles with on Linux, without warnings.
+/// The compiler flags that the build script of `librocksdb-sys` uses on Linux, with warnings disabled.
 const FLAGS: [&str; 19] = [
     "-std=c++20",
     "-O2",
@@ -47,8 +48,8 @@ const FLAGS: [&str; 19] = [
     "-DROCKSDB_RANGESYNC_PRESENT",
 ];
 
-/// How the files begin that are not compiled: only functions of its interface need them that Quorate does not call,
-/// and that the linker drops. It names what is missing as soon as Quorate does.
+/// The path prefixes of the files that are not compiled. Only API functions that Quorate does not call need
+/// them, and the linker drops those. If Quorate starts to call one, the linker reports the missing symbols.
 const LEFT_OUT: [&str; 18] = [
     "test_util/transaction_test_util.cc",
     "tools/",
@@ -70,13 +71,13 @@ const LEFT_OUT: [&str; 18] = [
     "utilities/transactions/write_",
 ];
 
-/// The file with its checksums, and the unit that is compiled in the place of that.
+/// The path of RocksDB's CRC32C source file, and the source that replaces it.
 const CHECKSUMS: (&str, &str) = ("util/crc32c.cc", include_str!("crc32c.cc"));
 
 const COMPILER: &str = "g++";
 const LIBRARY: &str = "librocksdb.a";
 
-/// The folder that holds `librocksdb.a`, for `ROCKSDB_LIB_DIR`. Compiles what the cache lacks.
+/// Returns the directory of `librocksdb.a`, for `ROCKSDB_LIB_DIR`. Compiles the library unless it is cached.
 pub(crate) fn library() -> Result<PathBuf> {
     let source = Source::find()?;
     let folder = place::cache()?.join("rocksdb").join(source.key()?);
@@ -87,9 +88,9 @@ pub(crate) fn library() -> Result<PathBuf> {
     fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
     let lock = File::create(folder.join("lock")).context("cannot create the RocksDB build lock")?;
     lock.lock().context("cannot acquire the RocksDB build lock")?;
-    // Whoever had the lock may have compiled it.
+    // The previous holder of the lock may have compiled the library.
     if !library.exists() {
-        // Compilers work elsewhere, and only a whole copy gets the name.
+        // Compile in a temporary directory, and rename a complete copy into place.
         let work = tempfile::tempdir().context("cannot create a temporary directory")?;
         let copy = folder.join("unfinished");
         fs::copy(source.compile(work.path())?, &copy)
@@ -100,9 +101,9 @@ pub(crate) fn library() -> Result<PathBuf> {
     Ok(folder)
 }
 
-/// The source of RocksDB, as cargo has downloaded it.
+/// The RocksDB source tree that Cargo has downloaded.
 struct Source {
-    /// The packages that it comes from, with their versions.
+    /// The IDs of the RocksDB and LZ4 packages, which include their versions.
     packages: [String; 2],
     folder: PathBuf,
     lz4_headers: PathBuf,
@@ -128,16 +129,16 @@ impl Source {
         Ok(Self { packages: [rocksdb, lz4], folder, lz4_headers: lz4_folder.join("liblz4/lib") })
     }
 
-    /// A digest of all that decides what the library is.
+    /// Returns the cache key: a digest of all inputs that determine the library.
     fn key(&self) -> Result<String> {
-        // Prints the compiler's version and target, and how it was configured.
+        // `-v` prints the compiler's version, target and configuration.
         let compiler = Command::new(COMPILER).arg("-v").output().context("cannot start g++")?;
         let recipe =
             format!("{:?} {:?} {FLAGS:?} {UNITS} {LEFT_OUT:?} {CHECKSUMS:?}", self.packages, compiler.stderr);
         Ok(format!("{:x}", Sha256::digest(recipe)))
     }
 
-    /// Compiles the library in the folder `work`.
+    /// Compiles the library in the directory `work`, and returns its path.
     fn compile(&self, work: &Path) -> Result<PathBuf> {
         say(&format!("compiling RocksDB in {} parts (once, 3 to 7 minutes on 2 cores)", UNITS + 1));
         let units = self.write_units(work)?;
@@ -152,7 +153,8 @@ impl Source {
         Ok(library)
     }
 
-    /// Writes the units: each includes about as many bytes of source as the others.
+    /// Writes the translation units, which each include about the same amount of source, and returns their
+    /// paths.
     fn write_units(&self, work: &Path) -> Result<Vec<PathBuf>> {
         let files = self.files()?;
         let bytes_total: u64 = files.iter().map(|(_, bytes)| bytes).sum();
@@ -171,13 +173,13 @@ impl Source {
         units.into_iter().map(write).collect()
     }
 
-    /// Its files, with their sizes in bytes.
+    /// Returns the source files to compile, with their sizes in bytes.
     fn files(&self) -> Result<Vec<(PathBuf, u64)>> {
         let list = self.folder.join("rocksdb_lib_sources.txt");
         let list = fs::read_to_string(&list).with_context(|| format!("cannot read {}", list.display()))?;
         list.split_whitespace()
             .filter(|file| *file != CHECKSUMS.0 && !LEFT_OUT.iter().any(|begin| file.starts_with(begin)))
-            // The crate has one that is made already, beside the others.
+            // The crate ships a pregenerated copy of this file, next to the RocksDB directory.
             .map(|file| if file == "util/build_version.cc" { "../build_version.cc" } else { file })
             .map(|file| {
                 let path = self.folder.join("rocksdb").join(file);
@@ -201,7 +203,7 @@ impl Source {
     }
 }
 
-/// A package's id, which has its version, and its folder.
+/// Returns a package's ID, which includes its version, and its directory.
 fn package(metadata: &Value, name: &str) -> Result<(String, PathBuf)> {
     let find = || {
         let package = all(&metadata["packages"]).find(|package| package["name"] == name)?;

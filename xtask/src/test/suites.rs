@@ -1,4 +1,4 @@
-//! The suites that have their own runners, as one test each.
+//! Wraps each suite that has its own runner as one Rust test.
 
 use crate::{
     cargo::{self, cargo},
@@ -9,7 +9,7 @@ use crate::{
 use anyhow::{Result, ensure};
 use std::env;
 
-/// The server that `cargo xtask test` has built.
+/// Returns the server that `cargo xtask test` has built.
 fn server() -> Result<Server> {
     ensure!(env::var_os("QUORATE_BINARY").is_some(), "run these tests with `cargo xtask test`");
     Server::find_or_build()
@@ -44,26 +44,27 @@ fn console() -> Result<()> {
     console::test(&server()?)
 }
 
-/// The logic of the plugins and of the typed Rust SDK, natively.
+/// Runs the native tests of the plugins and of the typed Rust SDK.
 #[test]
 fn plugin_workspaces() -> Result<()> {
     let test = |manifest| cargo::run(&mut cargo_on(manifest, "test", &["--locked", "--workspace"])?);
     workspaces::OF_PLUGINS.into_iter().try_for_each(test)
 }
 
-/// The harness of `bench peers`, and the tables that it generates.
+/// Runs the tests of the `bench peers` harness, and checks the tables that it generates.
 #[test]
 fn peers_harness() -> Result<()> {
     cargo::run(&mut cargo_on(workspaces::PEERS, "test", &["--locked"])?)
 }
 
-/// nextest does not run these.
+/// Runs the doctests, which nextest does not support.
 #[test]
 fn documentation_examples() -> Result<()> {
     cargo::run(&mut cargo("test", &["--locked", "--workspace", "--doc"])?)
 }
 
-/// The optimized simulator. `tests/simulation` has short runs of each scenario, and plants some of the bugs.
+/// Runs the optimized simulator with many seeds. `tests/simulation` itself has only short runs of each
+/// scenario, and injects only some of the bugs.
 #[test]
 #[ignore = "endurance"]
 fn simulator() -> Result<()> {

@@ -1,4 +1,5 @@
-//! Holds manifests to the code: a crate that nobody calls is compiled for nothing, and weakens a wall.
+//! Checks that no manifest has an unused dependency, which would waste build time and weaken the dependency
+//! restrictions.
 
 use serde_json::Value;
 use std::{
@@ -8,14 +9,14 @@ use std::{
     process::Command,
 };
 
-/// Packages, and what they name without calling it in code of their own.
+/// The pairs of a package and a dependency that its own sources never mention.
 const CALLED_BY_NO_SOURCE: [(&str, &str); 6] = [
-    // Generated code calls these.
+    // Used by generated code.
     ("quorate-nacos", "prost"),
     ("quorate-nacos", "tonic-prost"),
     ("quorate-proto", "tonic"),
     ("quorate-proto", "tonic-prost"),
-    // The manifest says why.
+    // The server's manifest explains these.
     ("quorate-server", "anyhow"),
     ("quorate-server", "regex-syntax"),
 ];
@@ -24,7 +25,8 @@ fn list(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
-/// Removes each name that a Rust source in a folder has. They are few, and the words of all sources are millions.
+/// Removes from `names` every identifier that appears in a Rust source file below the directory. This is
+/// cheaper than collecting the millions of words in the sources.
 fn remove_named(folder: &Path, names: &mut BTreeMap<String, &str>) {
     for entry in fs::read_dir(folder).expect("the folder of a target is there") {
         if names.is_empty() {

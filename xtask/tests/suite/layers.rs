@@ -3,7 +3,7 @@
 use crate::architecture::{checkout, read, sources};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The layer of each module, from the table rows `| LAYER | MODULES | ROLE |`.
+/// Returns the layer of each module, from the table rows `| LAYER | MODULES | ROLE |`.
 fn layers() -> BTreeMap<String, u32> {
     let page = read(&checkout().join("ARCHITECTURE.md"));
     let section = page.split("\n## ").find(|section| section.starts_with("Layers of the runtime"));
@@ -22,7 +22,7 @@ fn is_in_name(letter: char) -> bool {
     letter.is_alphanumeric() || letter == '_' || letter == '*'
 }
 
-/// The first segment of a path, or of each path in a `{...}` list.
+/// Returns the first segment of a path, or of each path in a `{...}` list.
 fn first_segments(path: &str) -> Vec<String> {
     let first = |path: &str| path.trim_start().chars().take_while(|letter| is_in_name(*letter)).collect();
     if !path.starts_with('{') {
@@ -41,7 +41,8 @@ fn first_segments(path: &str) -> Vec<String> {
     segments
 }
 
-/// The names in the crate root that a formatted source file uses. The file is `depth` modules below the root.
+/// Returns the names in the crate root that a formatted source file uses. The file is `depth` modules below
+/// the root.
 fn root_names(source: &str, depth: usize) -> BTreeSet<String> {
     let (mut code, mut inline_modules) = (String::new(), Vec::new());
     for line in source.lines().filter(|line| !line.trim_start().starts_with("//")) {
@@ -60,7 +61,7 @@ fn root_names(source: &str, depth: usize) -> BTreeSet<String> {
     code.split("crate::").skip(1).flat_map(first_segments).collect()
 }
 
-/// The module or crate of each name that `lib.rs` re-exports.
+/// Returns the module or crate of each name that `lib.rs` re-exports.
 fn re_exports(root: &str) -> BTreeMap<String, &str> {
     let paths = root.split("\npub use ").skip(1).filter_map(|rest| rest.split_once(';')?.0.split_once("::"));
     let mut origins = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! Bugs that the simulator plants stay where they belong.
+//! Checks that the simulator's deliberate ("planted") bugs are never compiled into the server.
 
 use serde_json::Value;
 use std::{

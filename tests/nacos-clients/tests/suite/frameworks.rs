@@ -1,5 +1,4 @@
-//! Programs as people write them: with frameworks that look for their services and configurations in Nacos, and in
-//! Rust.
+//! Tests of applications that use Nacos through Spring Cloud Alibaba, Dubbo or the Rust client.
 
 use super::programs::{accepts, java, rust};
 use quorate_nacos_clients::{Running, ask};
@@ -7,7 +6,7 @@ use std::thread;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn programs_with_spring_and_with_dubbo_find_each_other() {
-    // First, since that may take long.
+    // Install the frameworks before starting the cluster, because installation can be slow.
     let (spring, dubbo) = (java("spring", "clients.Shop"), java("dubbo", "clients.Greeting"));
     if let (Err(why), _) | (_, Err(why)) = (&spring, &dubbo) {
         return quorate_skip::say_skipped("programs with Spring and with Dubbo", why);
@@ -16,7 +15,7 @@ async fn programs_with_spring_and_with_dubbo_find_each_other() {
     let publish =
         "/nacos/v1/cs/configs?dataId=shop.properties&group=DEFAULT_GROUP&type=properties&content=price%3D5";
     assert_eq!(ask(running.port(0), "POST", publish), Ok((200, "true".to_owned())));
-    // Each has a gateway of its own.
+    // Each application uses its own gateway.
     let servers = [0, 1].map(|gateway| format!("127.0.0.1:{}", running.port(gateway)));
     let folder = running.cluster.folder();
     thread::scope(|scope| {

@@ -21,7 +21,7 @@ pub(crate) fn requests(checks: &mut Checks) {
     checks.send(PUBLISH, "Content-Type: Application/JSON", br#"{"content":"1"}"#, 415, "JSON");
     checks.send(PUBLISH, "Content-Encoding: gzip", b"\x1f\x8b", 415, "Content-Encoding");
     checks.send(PUBLISH, "Origin: https://other.example", b"content=1", 403, "--allow-origin");
-    // Same origin, but under a name that a web page could have rebound.
+    // The origin matches the host, but a web page could control that name through DNS rebinding.
     checks.send(PUBLISH, "Origin: http://test", b"content=1", 403, "--allow-origin");
     checks.send(PUBLISH, "", &vec![b'a'; 24 * 1024 * 1024], 413, "larger than");
     let response =
@@ -74,7 +74,8 @@ pub(crate) async fn options_and_shutdown(running: &mut Running) {
     checks.send(PUBLISH, "Origin: http://test", b"content=1", 200, "true");
     checks.finish();
 
-    // Less than hyper's default of 30 seconds.
+    // Shorter than hyper's default timeout of 30 seconds, so that only `--idle-timeout` can close the
+    // connection in time.
     idle.set_read_timeout(Some(std::time::Duration::from_secs(25))).expect("a timeout");
     idle.read_to_end(&mut Vec::new()).expect("the gateway closes the idle connection");
 }

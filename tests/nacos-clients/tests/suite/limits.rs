@@ -1,4 +1,4 @@
-//! What clients are told for whom, or for whose data, there is no room.
+//! Tests of the errors that clients receive at a connection limit or a storage quota.
 
 use quorate_cluster::wait::{self, PATIENCE};
 use quorate_nacos_clients::{Client, Running, ask, greet, ports};
@@ -8,7 +8,7 @@ use tonic::Code;
 
 const READINESS: &str = "/nacos/v1/console/health/readiness";
 const CONFIG: &str = "/nacos/v1/cs/configs?dataId=a&group=g";
-/// Clients that come while all places are taken.
+/// The number of clients that connect after the connection limit is reached.
 const TOO_MANY: usize = 8;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -61,7 +61,7 @@ async fn a_gateway_that_starts_in_a_full_tenant_serves_readers_and_everybody_onc
     running.add_gateways(&[&[]]).await;
     let port = running.port(0);
     assert_eq!(ask(port, "POST", &format!("{CONFIG}&content=1")), Ok((200, "true".to_owned())));
-    // The gateways connect to it, to see whether it works.
+    // The gateways' health checks connect to this listener.
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let db = listener.local_addr().expect("an address").port();
     let instance = format!("/nacos/v1/ns/instance?serviceName=db&ip=127.0.0.1&port={db}&ephemeral=false");
@@ -95,7 +95,7 @@ async fn a_gateway_that_starts_in_a_full_tenant_serves_readers_and_everybody_onc
     register["type"] = json!("deregisterInstance");
     let taken_back = client.ask("InstanceRequest", &register).await;
     assert_eq!(taken_back["resultCode"], json!(200), "{taken_back}");
-    // What frees room is done, and subscribers hear of it.
+    // A request that frees storage succeeds, and subscribers are notified.
     assert_eq!(ask(started, "DELETE", &instance), Ok((200, "ok".to_owned())));
     loop {
         let (name, push) = client.next_push().await;

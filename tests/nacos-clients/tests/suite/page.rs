@@ -1,4 +1,4 @@
-//! The commands that the page on Nacos shows.
+//! Runs the `curl` examples of `docs/nacos.md`.
 
 use quorate_cluster::wait::{self, PATIENCE};
 use quorate_cluster::{Cluster, Settings};
@@ -9,18 +9,18 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::{env, io};
 
-/// Where `quorate dev --nacos` serves HTTP and gRPC.
+/// The HTTP and gRPC ports of `quorate dev --nacos`.
 const PORTS: [u16; 2] = [8848, 9848];
-/// The instance that the page registers, and one that is on this machine.
+/// The instance address in the examples, and the local address that replaces it.
 const INSTANCE: [&str; 2] = ["10.0.0.7", "127.0.0.7"];
-/// What is in the answers to its calls, in order.
+/// Text that the response to each example must contain, in order.
 const ANSWERS: [&str; 4] = ["true", "retries: 3", "ok", INSTANCE[1]];
 
-/// `quorate dev --nacos`, killed with the test. The gateway ends with it.
+/// A `quorate dev --nacos` process, which is killed on drop. Its gateway exits with it.
 struct Dev(Child);
 
 impl Dev {
-    /// Starts it in the place of the one node of a cluster.
+    /// Starts the process on the address of the cluster's only node, instead of that node.
     fn start(cluster: &Cluster, binary: &Path) -> io::Result<Self> {
         let mut dev = Command::new(binary);
         dev.args(["dev", "--nacos", "--listen", cluster.node(1).address(), "--folder"]);
@@ -31,7 +31,7 @@ impl Dev {
 
 impl Drop for Dev {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may have exited already.
         self.0.kill().ok();
         self.0.wait().ok();
     }

@@ -1,4 +1,4 @@
-//! Every call that the gateway answers, made with every role.
+//! Tests the authorization of every gateway call with every role.
 
 use quorate_nacos_clients::{Client, Running, ask};
 use serde_json::json;
@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-/// What a token lets do with the tenant of the gateway, and what a call needs.
+/// A level of access to the gateway's tenant, which a token grants or a call requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum May {
     Nothing,
@@ -15,7 +15,7 @@ enum May {
 }
 
 const METHODS: [&str; 5] = ["DELETE", "GET", "PATCH", "POST", "PUT"];
-/// Paths for everybody: to log in, and to see that the gateway is there.
+/// Paths that need no token: logins and health checks.
 const OPEN: [&str; 6] = [
     "/v1/auth/login",
     "/v1/auth/users/login",
@@ -24,15 +24,15 @@ const OPEN: [&str; 6] = [
     "/v2/ns/operator/metrics",
     "/v1/console/server/state",
 ];
-/// Clients name here what they have, and change nothing.
+/// The long-polling path, which uses POST but only reads.
 const LISTENER: &str = "/v1/cs/configs/listener";
-/// The parameters of all paths together.
+/// The union of the parameters that the paths require.
 const PARAMETERS: &str = "dataId=a&group=g&content=1&serviceName=s&ip=127.0.0.1&healthy=true&id=1\
                           &Listening-Configs=a%02g%02m%01";
-/// With these, some paths answer something else.
+/// Extra parameters that select a different operation on some paths.
 const VARIANTS: [&str; 3] = ["", "&search=accurate", "&show=all&nid=1&heartBeat=true"];
 
-/// Messages over gRPC for everybody: greetings.
+/// The gRPC connection setup and health check messages, which need no token.
 const GREETINGS: [&str; 4] =
     ["ServerCheckRequest", "HealthCheckRequest", "ConnectionSetupRequest", "SetupAckRequest"];
 const READING: [&str; 5] = [
@@ -43,18 +43,19 @@ const READING: [&str; 5] = [
     "ServiceListRequest",
 ];
 
-/// A file of the gateway's source, by which a call is tried that nobody has thought of here.
+/// Reads a source file of the gateway. The test extracts the calls from the source, so that it covers new
+/// ones automatically.
 fn source(file: &str) -> String {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../gateways/nacos/src");
     fs::read_to_string(folder.join(file)).expect("the source is there")
 }
 
-/// The texts in quotes.
+/// Returns the string literals in `source`.
 fn quoted(source: &str) -> impl Iterator<Item = &str> {
     source.split('"').skip(1).step_by(2)
 }
 
-/// Every method with a path that stands in the arms of a `match`.
+/// Returns every pair of an HTTP method and a path that appears in a `match` arm.
 fn routes(source: &str) -> BTreeSet<(&str, &str)> {
     let mut routes = BTreeSet::new();
     for arm in source.split("=>") {
@@ -95,7 +96,7 @@ async fn each_call_lets_in_whom_the_token_lets_and_nobody_else() {
         };
         for variant in VARIANTS {
             for (who, token, may) in &callers {
-                // What is registered is the gateway itself.
+                // Use the gateway's own address as the instance address.
                 let asked = format!("/nacos{path}?{PARAMETERS}&port={port}{variant}&accessToken={token}");
                 let (status, said) = ask(port, method, &asked).expect("an answer");
                 assert_eq!(status == 403, *may < needs, "{method} {path}{variant} by {who}: {status} {said}");

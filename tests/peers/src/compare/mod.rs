@@ -90,7 +90,7 @@ impl Contender<'_> {
     }
 }
 
-/// Measures and reports everything that works, and then fails if anything did not.
+/// Runs and reports all selected measurements, even if some fail. Returns an error at the end if any did.
 pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
     arguments.check()?;
     let (mut results, begun) = (Results::new(arguments.rounds, arguments.seconds)?, CpuTicks::read()?);
@@ -172,7 +172,8 @@ impl Arguments {
     fn plans(&self) -> Vec<Plan> {
         if self.loads.is_empty() {
             let mut plans = Plan::selected(&self.scenarios, &self.shape);
-            // A feature that is turned off on one side would look like a regression.
+            // A scenario that disables a feature on only one side would look like a regression against a
+            // baseline.
             let is_named = |plan: &Plan| self.names(&plan.name) || self.names(plan.section.name());
             plans.retain(|plan| {
                 self.baselines.is_empty() || plan.shape.setup.setting.is_none() || is_named(plan)

@@ -9,7 +9,7 @@ use crate::{
 use anyhow::{Result, bail};
 use std::time::{Duration, Instant};
 
-/// With its lead-in, a window takes three seconds.
+/// The length of one throughput sample, including its lead-in.
 const WINDOW: Duration = Duration::from_secs(3);
 const WINDOWS_MIN: usize = 6;
 /// Lower bounds for the first workload of a cluster, in case noise ends the warm-up early. With many regions, a JVM's
@@ -29,12 +29,13 @@ struct Window {
     compiler_share: f64,
 }
 
-/// The shortest warm-up of a cluster that has not run a workload yet.
+/// Returns the minimum warm-up time of a cluster that has not run a workload yet.
 pub(super) fn cold_min(shape: &Shape) -> Duration {
     if shape.setup.ranges.is_some() { COLD_SHARDED_MIN } else { COLD_MIN }
 }
 
-/// Runs the workload for at least `least`, and until it is stable. Returns the seconds that this took.
+/// Runs the workload for at least `min_duration`, and until its throughput is stable. Returns the elapsed
+/// seconds.
 pub(super) async fn until_stable(generator: &mut Generator<'_>, load: Load, least: Duration) -> Result<u64> {
     let timed = Timed { load, seconds: u32::try_from((WINDOW - LEAD_IN).as_secs())? };
     let (begun, processes, mut windows) = (Instant::now(), generator.processes(), Vec::new());
@@ -83,7 +84,7 @@ fn is_stable(windows: &[Window]) -> bool {
 mod tests {
     use super::*;
 
-    /// The number of windows after which a warm-up ends, if it does.
+    /// Returns the number of windows after which the warm-up ends, or `None` if it never does.
     fn length(window: impl Fn(f64) -> (f64, f64)) -> Option<usize> {
         let figures = (0..200).map(|number| window(number.into()));
         let windows =

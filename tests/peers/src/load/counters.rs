@@ -11,19 +11,19 @@ use anyhow::Result;
 use hyper::{Request, Uri};
 use std::sync::Arc;
 
-/// The templates' only query lists counters, so a page of one row stands for reading one.
+/// The templates' only query lists counters, so listing a single row substitutes for a point read.
 const LIST_ONE: &str = r#"{"method":"list","args":{"limit":1}}"#;
 
 #[derive(Clone)]
 pub(super) struct Counters {
     nodes: Arc<[Pool]>,
-    /// `None` for Restate.
+    /// The Quorate groups, or `None` for Restate.
     groups: Option<Arc<[Group]>>,
     has_idempotency_keys: bool,
 }
 
 struct Group {
-    /// An index into the nodes.
+    /// The leader's index in `Counters::nodes`.
     leader: usize,
     commands: Uri,
     queries: Uri,

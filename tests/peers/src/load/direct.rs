@@ -1,4 +1,5 @@
-//! Quorate without its client library: one request per put or linearizable read, sent to the leader.
+//! Sends load to Quorate without its client library: one request per put or linearizable read, directly to
+//! the leader.
 
 use super::{Dataset, Operation, Pool, etcd::connect, generator::Store, group};
 use anyhow::Result;
@@ -67,7 +68,7 @@ impl Store for Unary {
     }
 }
 
-/// `kv` over HTTP/1.1.
+/// A client for the `kv` plugin over HTTP/1.1.
 #[derive(Clone)]
 pub(super) struct Http {
     leader: Arc<Pool>,
@@ -83,7 +84,7 @@ impl Http {
     }
 }
 
-/// The HTTP path of a group's `commands` or `queries`.
+/// Returns the HTTP path of a group's `commands` or `queries`.
 pub(super) fn path(number: usize, resource: &str) -> Result<Uri> {
     Ok(format!("/v1/groups/{}/{resource}", group(number)).parse()?)
 }

@@ -1,4 +1,5 @@
-//! A minimal HTTP/1.1 client, so that the load generator takes little of the shared CPUs.
+//! A minimal HTTP/1.1 client, so that the load generator uses little of the CPU time that it shares with the
+//! nodes.
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;

@@ -1,15 +1,16 @@
-//! What is counted of a load.
+//! Records the latencies and failures of a workload.
 
 use crate::figures::Figures;
 use hdrhistogram::Histogram;
 use std::time::{Duration, Instant};
 
-/// The first part of each load does not count.
+/// The initial part of each workload, which is not measured.
 pub(crate) const LEAD_IN: Duration = Duration::from_secs(1);
-/// Digits of a time that are kept. Each caller has a histogram: with more, to count would cost as much as to ask.
+/// The significant digits of a latency histogram. Each caller has its own, so with more digits, recording
+/// would cost as much as the request.
 const DIGITS: u8 = 2;
 
-/// When operations count: those that end in this time.
+/// The measurement period. An operation is counted if it ends within it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Period {
     pub(super) begin: Instant,
@@ -17,13 +18,13 @@ pub(super) struct Period {
 }
 
 impl Period {
-    /// So many seconds, after the first part.
+    /// Returns a period of `seconds` that starts after the lead-in.
     pub(super) fn of(seconds: u32) -> Self {
         let begin = Instant::now() + LEAD_IN;
         Self { begin, end: begin + Duration::from_secs(u64::from(seconds)) }
     }
 
-    /// When its operations begin.
+    /// Returns the time at which the workload starts, which is the start of the lead-in.
     pub(super) fn first(&self) -> Instant {
         self.begin - LEAD_IN
     }
@@ -41,12 +42,12 @@ impl Tally {
         Self { period, microseconds, failed: 0 }
     }
 
-    /// A tally with a resolution of 0.1%, for comparing latencies.
+    /// Creates a tally with a resolution of 0.1%, for comparing latencies.
     pub(super) fn precise(period: Period) -> Self {
         Self { period, microseconds: Histogram::new(DIGITS + 1).expect("a valid precision"), failed: 0 }
     }
 
-    /// An operation that began and ended then.
+    /// Records an operation, unless it ended outside the measurement period.
     pub(super) fn note(&mut self, begun: Instant, ended: Instant, done: bool) {
         if !(self.period.begin..self.period.end).contains(&ended) {
             return;

@@ -3,7 +3,8 @@
 use anyhow::{Context, Result};
 use std::{fs, thread::available_parallelism};
 
-/// The place of CPU steal on the first line of `/proc/stat`. The numbers after it are included in earlier ones.
+/// The index of CPU steal among the numbers on the first line of `/proc/stat`. The later numbers are included
+/// in earlier ones.
 const STEAL: usize = 7;
 
 pub(super) fn describe() -> Result<String> {
@@ -16,7 +17,7 @@ pub(super) fn describe() -> Result<String> {
     Ok(format!("{} cores ({}), Linux {linux}", available_parallelism()?, model.unwrap_or("unknown model")))
 }
 
-/// The time of all CPUs since the boot.
+/// The cumulative time of all CPUs since boot, in clock ticks.
 pub(crate) struct CpuTicks {
     total: u64,
     steal: u64,
@@ -33,7 +34,7 @@ impl CpuTicks {
         })
     }
 
-    /// The share of CPU time that the hypervisor has withheld.
+    /// Returns the percentage of CPU time that the hypervisor has withheld since `before`.
     pub(crate) fn steal_percent_since(&self, before: &Self) -> f64 {
         100.0 * self.steal.saturating_sub(before.steal) as f64
             / self.total.saturating_sub(before.total).max(1) as f64

@@ -7,7 +7,7 @@ use crate::{
 };
 
 type Metric = fn(&Round) -> Option<[f64; 2]>;
-/// A heading, and the cell of each comparison.
+/// A column's heading, and the function that renders its cell for a comparison.
 type Column = (&'static str, fn(&Comparison) -> String);
 
 const WORKLOAD: Column = ("Workload", |one| one.title.clone());
@@ -42,7 +42,7 @@ impl Comparison {
     }
 }
 
-/// One row per comparison. The first `names` columns hold text.
+/// Renders a table with one row per comparison. The first `text_columns` columns hold text.
 fn rows<'a>(
     comparisons: impl IntoIterator<Item = &'a Comparison>,
     names: usize,
@@ -55,14 +55,14 @@ fn rows<'a>(
     table.to_string()
 }
 
-/// The report of a run.
+/// Renders the full report of a run.
 pub(super) fn everything(results: &Results) -> String {
     let columns = [SCENARIO, OTHER, RATIO, P50_RATIO, P99_RATIO, THROUGHPUT, P50, P99, MEMORY];
     let legend = "Ratios divide Quorate by the other system: median of all rounds (min to max). Pairs give Quorate first.";
     format!("{legend}\n\n{}", rows(&results.comparisons, 2, &columns))
 }
 
-/// The table of one section on the page.
+/// Renders the table for one section of the performance page.
 pub(super) fn section(results: &Results, section: Section) -> String {
     let of_section = Vec::from_iter(results.comparisons.iter().filter(|one| one.section == section));
     match section {
@@ -83,7 +83,7 @@ pub(super) fn basic_details(results: &Results) -> String {
     )
 }
 
-/// One row per workload, and one column per other system.
+/// Renders a table with one row per workload, and one column per other system.
 fn ratio_matrix(comparisons: &[&Comparison]) -> String {
     let distinct = |field: fn(&Comparison) -> &str| {
         comparisons.iter().map(|one| field(one)).fold(Vec::new(), |mut seen, value| {
@@ -113,7 +113,7 @@ pub(super) fn disk(results: &Results) -> String {
     table.to_string()
 }
 
-/// The machine, the versions, and everything that went wrong.
+/// Describes the machine, the versions, and all failures.
 pub(super) fn conditions(results: &Results) -> String {
     let Results { machine, rounds, seconds, cpu_steal_percent, .. } = results;
     let versions = results.versions.iter().map(|(system, version)| format!("{system} {version}"));

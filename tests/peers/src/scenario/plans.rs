@@ -24,10 +24,10 @@ const RANGES: usize = 24;
 const RANGES_VALUE_BYTES: u32 = 16;
 const ROUND_TRIP: Duration = Duration::from_millis(30);
 
-/// Every plan, in the order in which they run. Adjacent plans with the same setup share their clusters.
+/// Returns every plan, in execution order. Adjacent plans with the same setup share their clusters.
 ///
-/// The latency scenarios come first, because removing a large cluster can stall a virtual machine long enough to
-/// dominate their p99.
+/// The latency scenarios come first, because removing a large cluster can stall a virtual machine long enough
+/// to dominate their p99.
 pub(super) fn all(base: &Shape) -> Vec<Plan> {
     let sections = [distant(base), typed(base), rewinding(base), basic(base), demanding(base)];
     let mut plans: Vec<Plan> = sections.into_iter().flatten().collect();
@@ -74,7 +74,8 @@ fn typed(base: &Shape) -> Vec<Plan> {
     plans(Section::Typed, &[Restate], rows)
 }
 
-/// A single caller shows the greatest cost, because each command has its own entry.
+/// Measures the cost of instance rewinding. A single caller is the worst case, because each command has its
+/// own entry.
 fn rewinding(base: &Shape) -> Vec<Plan> {
     const NO_SCAN: &str = "limits.plugin_page_scan=false";
     const NO_REWIND: &str = "limits.plugin_rewind=false";

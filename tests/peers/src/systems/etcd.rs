@@ -1,4 +1,4 @@
-//! Members of etcd, with its own defaults.
+//! Builds and starts etcd members with their default settings.
 
 use super::{
     Nodes, Proxy, Shape, Started,
@@ -10,9 +10,9 @@ use crate::load::{Protocol, preload_etcd};
 use anyhow::Result;
 use std::{path::PathBuf, process::Command};
 
-/// The place of the first port for other members; those for clients come first.
+/// The index of the first peer port. The client ports come first.
 const PEERS: u64 = 1 + NODES;
-/// The place of the first port of the delay proxies.
+/// The index of the first port of the delay proxies.
 const PROXIES: u64 = PEERS + NODES;
 
 fn binary() -> Result<PathBuf> {

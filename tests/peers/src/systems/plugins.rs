@@ -1,4 +1,4 @@
-//! Obtains plugins as a user does: from the binary that is measured. A baseline thus runs its own SDKs.
+//! Obtains plugins from the measured binary, as a user would, so that a baseline runs its own SDKs.
 
 use super::tools;
 use crate::figures::say;
@@ -20,7 +20,7 @@ pub(crate) enum Language {
 }
 
 impl Language {
-    /// The value of `quorate plugin new --lang`.
+    /// Returns the value for `quorate plugin new --lang`.
     fn flag(self) -> &'static str {
         match self {
             Self::TypeScript => "ts",
@@ -31,7 +31,8 @@ impl Language {
     }
 }
 
-/// Returns the built template of a language, or else `kv`. It is cached until the binary changes.
+/// Returns the built template of a language, or the `kv` plugin if `template` is `None`. The result is cached
+/// until the binary changes.
 pub(super) fn component(binary: &Path, template: Option<Language>) -> Result<Vec<u8>> {
     let binary = path::absolute(binary)?;
     let metadata = binary.metadata().with_context(|| format!("cannot read {}", binary.display()))?;

@@ -1,4 +1,4 @@
-//! Three nodes of Quorate that run `kv` or a typed template.
+//! Starts a Quorate cluster that runs `kv` or a typed template.
 
 use super::{Nodes, Proxy, Shape, Started, plugins, processes::NODES, tools};
 use crate::load::{Protocol, group, submit_all};
@@ -16,15 +16,15 @@ use quorate_cluster::{
 use std::{env, process::Command, time::Duration};
 
 const PLUGIN: &str = "peers/plugin@1";
-/// How long a client tries one request: a thousand groups take a while.
+/// The deadline of a request, which is long because creating a thousand groups is slow.
 const DEADLINE: Duration = Duration::from_secs(300);
-/// Groups that are being created at a time.
+/// The number of groups that are created concurrently.
 const CREATES_IN_FLIGHT: usize = 32;
 /// The highest limits on idempotency keys that a group can have. The defaults would fill within seconds.
 const IDEMPOTENCY_KEYS_MAX: u64 = 1_000_000;
 const IDEMPOTENCY_BYTES_MAX: u64 = 256 << 20;
 
-/// Nodes with their groups.
+/// A running Quorate cluster with the benchmark's groups.
 pub(crate) struct Quorate {
     pub(crate) cluster: Cluster,
     pub(crate) client: Client,
@@ -35,7 +35,7 @@ impl Quorate {
         self.cluster.nodes().iter().filter_map(Node::process).collect()
     }
 
-    /// The process of the node that leads the first group.
+    /// Returns the PID of the node that leads the first group.
     pub(crate) async fn leader(&self) -> Result<u32> {
         let described = self.client.describe_group(&group(0)).await?;
         let leader = described.group.context("the group is described")?.leader_node;
@@ -80,10 +80,11 @@ pub(super) async fn start(shape: &Shape) -> Result<Started> {
     Ok(Started { proxies, ..Started::new(Nodes::Quorate(Quorate { cluster, client }), load) })
 }
 
-/// Waits until every node runs the plugin. A group has a leader while its last node still compiles a large one.
+/// Waits until every node runs the plugin. A group can have a leader while a follower is still compiling a
+/// large plugin.
 async fn until_compiled(cluster: &Cluster) -> Result<()> {
     for (id, client) in cluster.client_each() {
-        // A rejection of the empty query is an answer too.
+        // A rejection of the empty query also proves that the plugin runs.
         let query =
             async || client.query(&group(0), "", Consistency::Local).await.map_err(|error| error.message);
         wait::until(&format!("node {id} runs the plugin"), PATIENCE, query).await?;
@@ -131,7 +132,7 @@ async fn create(client: &Client, number: usize, replicas: u32, shape: &Shape) ->
         .map(|_| ())
 }
 
-/// This program as a load generator.
+/// Returns the command that runs this program as a load generator.
 pub(super) fn load_in_rust(protocol: Protocol, addresses: &str, shape: &Shape) -> Result<Command> {
     let mut load = Command::new(env::current_exe().context("cannot locate this executable")?);
     load.args(["load", "--connections", &shape.connections.to_string()]);

@@ -1,4 +1,4 @@
-//! The programs that build peers, and where they put what they download and make.
+//! Runs the build tools of the peer systems, and locates their sources and caches.
 
 use crate::figures::say;
 use anyhow::{Context, Result, bail};
@@ -9,23 +9,23 @@ use std::{
     process::{Command, Stdio},
 };
 
-/// The folder for all that can be made again.
+/// Returns the cache directory for downloads and build outputs.
 pub(crate) fn cache() -> Result<PathBuf> {
     variable("QUORATE_PEERS")
 }
 
-/// What `cargo xtask` names in the environment.
+/// Returns the path in an environment variable that `cargo xtask` sets.
 pub(super) fn variable(name: &str) -> Result<PathBuf> {
     let value = env::var_os(name);
     value.map(PathBuf::from).with_context(|| format!("{name} is not set: run this with `cargo xtask`"))
 }
 
-/// A folder of this package.
+/// Returns the path of a directory of this package.
 pub(crate) fn source(folder: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)
 }
 
-/// Runs a program to its end, and returns what it prints. Its other output goes to the person who waits.
+/// Runs a program to completion, and returns its standard output. Its standard error is inherited.
 pub(super) fn run(command: &mut Command, remedy: &str) -> Result<String> {
     let program = command.get_program().to_string_lossy().into_owned();
     let output = match command.stdin(Stdio::null()).stderr(Stdio::inherit()).output() {
@@ -40,14 +40,14 @@ pub(super) fn run(command: &mut Command, remedy: &str) -> Result<String> {
     Ok(said)
 }
 
-/// Go in a folder of this package, with its modules in the cache.
+/// Returns a `go` command that runs in a directory of this package, and downloads modules to the cache.
 fn go(folder: &str, arguments: &[&str]) -> Result<Command> {
     let mut command = Command::new("go");
     command.current_dir(source(folder)).args(arguments).env("GOMODCACHE", cache()?.join("go-modules"));
     Ok(command)
 }
 
-/// Builds a program in Go, and returns the version of the module that it is there for.
+/// Builds a Go program, and returns the version of its dependency `module`.
 pub(super) fn build_go(folder: &str, module: &str, binary: &Path) -> Result<String> {
     const REMEDY: &str = "install Go 1.26 or newer, for example with `cargo xtask setup --go`";
     say(&format!("building {module}: the first build takes minutes, later builds take seconds"));

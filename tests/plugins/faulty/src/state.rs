@@ -1,4 +1,5 @@
-//! What is kept, and how it is saved: each text as its length (4 bytes, little endian) and its bytes.
+//! The plugin's state and its snapshot format: each string as its length (4 bytes, little endian) followed by
+//! its bytes.
 
 use std::io::{self, Read, Write};
 

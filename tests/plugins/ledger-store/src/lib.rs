@@ -1,4 +1,5 @@
-//! The ledger as a store machine. All accounts share one value, so it suits only small states.
+//! Exports the `ledger` test plugin as a store machine. All accounts share one value, so it suits only small
+//! states.
 
 use ledger::Ledger;
 use quorate_guest::{

@@ -1,4 +1,5 @@
-//! The next version of `kv`, which keeps one key more: for tests of upgrades. It does what `kv` does.
+//! A second version of `kv`, for upgrade tests. It behaves like `kv`, and its migration adds the key
+//! `migrated-from`.
 
 #[path = "../../../../plugins/kv/src/apply.rs"]
 mod apply;
@@ -27,7 +28,7 @@ use quorate_guest::{
 };
 use std::io;
 
-/// The machine.
+/// The state machine of the second version of `kv`.
 #[derive(Debug, Default)]
 pub struct SecondKv;
 
@@ -67,7 +68,8 @@ impl Lifecycle for SecondKv {
 impl StoreUpgrade for SecondKv {
     const STATE_VERSION: u32 = 2;
 
-    /// Panics, after it has changed much, where the key `trap-migrate` is set.
+    /// Records the previous state version. If the key `trap-migrate` is set, it then panics, so that tests
+    /// can check the rollback.
     fn migrate(&self, store: &mut Store, from: u32) -> Result<(), String> {
         let key = keys::entry(&layout::slot(store, b"migrated-from"));
         if store.bounds().contains(&store.position_of(b"migrated-from")) {

@@ -1,16 +1,16 @@
-//! What is measured both as a plugin and as native code, by `cargo xtask bench machine`.
+//! The workload that `cargo xtask bench machine` measures both as a plugin and as native code.
 //!
-//! Each command is read to its end and answered with a few bytes: little work, so that what is around it
-//! shows.
+//! It reads each command completely and replies with a few bytes. The work is minimal, so that the host's
+//! overhead dominates.
 
 use std::io::{self, ErrorKind, Read, Write};
 
-/// A command that begins so is kept in memory, to make a state large.
+/// A command with this prefix is retained in memory, to grow the state.
 pub const KEEP: &[u8] = b"keep ";
-/// A command that begins so ends in a panic.
+/// A command with this prefix panics.
 pub const TRAP: &[u8] = b"trap ";
 
-/// The bytes that a store machine takes for a key, from the beginning of a command.
+/// The number of leading command bytes that the store machine uses as the key.
 const KEY_BYTES: usize = 8;
 
 /// The state of the memory machine.
@@ -21,10 +21,10 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Counts a command, and answers with the count and the sum of its bytes.
+    /// Counts a command, and returns the count followed by the command's checksum.
     ///
     /// # Panics
-    /// If the command begins with [`TRAP`].
+    /// If the command starts with [`TRAP`].
     pub fn apply(&mut self, command: &[u8]) -> Vec<u8> {
         assert!(!command.starts_with(TRAP), "as the command asks");
         if command.starts_with(KEEP) {
@@ -40,7 +40,7 @@ impl Tally {
     /// Writes the state.
     ///
     /// # Errors
-    /// Those of the writer.
+    /// If the writer fails.
     pub fn save(&self, to: &mut impl Write) -> io::Result<()> {
         to.write_all(&self.count.to_le_bytes())?;
         for kept in &self.kept {
@@ -54,7 +54,7 @@ impl Tally {
     /// Reads a state.
     ///
     /// # Errors
-    /// Those of the reader, and of a state that is cut off.
+    /// If the reader fails or the state is truncated.
     pub fn load(from: &mut impl Read) -> io::Result<Self> {
         let mut count = [0; 8];
         from.read_exact(&mut count)?;
@@ -72,19 +72,19 @@ impl Tally {
     }
 }
 
-/// Where the store machine keeps its pairs.
+/// The key-value storage of the store machine.
 pub trait Cells {
-    /// The value of a key.
+    /// Returns the value of a key, if it exists.
     fn get(&self, key: &[u8]) -> Option<Vec<u8>>;
     /// Sets the value of a key.
     fn put(&mut self, key: &[u8], value: &[u8]);
 }
 
-/// One get and one put: the first bytes of the command are the key, and the answer says how long the value
-/// was before.
+/// Does one get and one put. The first bytes of the command are the key, and the rest is the value. Returns
+/// the length of the previous value.
 ///
 /// # Panics
-/// If the command begins with [`TRAP`].
+/// If the command starts with [`TRAP`].
 pub fn exchange(cells: &mut impl Cells, command: &[u8]) -> Vec<u8> {
     assert!(!command.starts_with(TRAP), "as the command asks");
     let (key, value) = command.split_at_checked(KEY_BYTES).unwrap_or((command, &[]));
@@ -93,8 +93,8 @@ pub fn exchange(cells: &mut impl Cells, command: &[u8]) -> Vec<u8> {
     before.to_le_bytes().to_vec()
 }
 
-/// Eight words at a time, so that what is measured is not what turning a loop costs where each turn is
-/// counted.
+/// Sums the bytes, eight words per iteration, so that the fuel metering of each iteration does not dominate
+/// the measurement.
 fn sum(bytes: &[u8]) -> u64 {
     let (blocks, rest) = bytes.as_chunks::<64>();
     let block = |block: &[u8; 64]| {

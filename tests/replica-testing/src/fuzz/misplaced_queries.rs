@@ -1,3 +1,6 @@
+//! Injects a deliberate bug, running queries on the apply instance, to show that the fuzzer detects
+//! divergence.
+
 use bytes::Bytes;
 use quorate_replica::{
     interception::{Interceptor, Request},
@@ -6,13 +9,13 @@ use quorate_replica::{
 use quorate_types::Position;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Queries that run on the instance that applies the next command: what a host would do that keeps queries
-/// and commands not apart.
+/// Runs a query on the apply instance before the next command, like a buggy host that does not isolate
+/// queries from commands.
 #[derive(Clone, Default)]
 pub(super) struct MisplacedQueries(Arc<Mutex<Option<Bytes>>>);
 
 impl MisplacedQueries {
-    /// Sets the query that is to run with the next command, if any.
+    /// Sets or clears the query to run before the next command.
     pub(super) fn set(&self, query: Option<Bytes>) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = query;
     }

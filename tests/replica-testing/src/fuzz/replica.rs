@@ -1,3 +1,5 @@
+//! An in-memory replica with the extra state that the fuzzer needs.
+
 use super::{Fuzz, background::Background, misplaced_queries::MisplacedQueries};
 use quorate_replica::{
     CheckpointResult, CommittedEntry, Configuration, EntryResult, ReplicaFault, ReplicaStart,
@@ -8,18 +10,18 @@ use quorate_replica::{
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
 use std::sync::Arc;
 
-/// The members of a group with so many replicas.
+/// Returns a configuration with `replicas` voters.
 pub(super) fn configuration(replicas: u64) -> Configuration {
     let member =
         |number| Member { replica: ReplicaId(number), node: NodeId(number), role: MemberRole::Voter };
     Configuration::new((1..=replicas).map(member).collect())
 }
 
-/// A replica that is compared with others.
+/// One of the replicas that a fuzz run compares.
 pub(super) struct FuzzedReplica {
     pub(super) memory: InMemoryReplica,
     pub(super) background: Background,
-    /// What will run on the apply instance.
+    /// The query to inject into the apply instance.
     pub(super) misplaced: MisplacedQueries,
 }
 
@@ -36,7 +38,7 @@ impl FuzzedReplica {
         Ok(Self { memory, background: Background::default(), misplaced })
     }
 
-    /// Applies an entry, and cuts the log behind a checkpoint.
+    /// Applies an entry, and compacts the log if a checkpoint was taken.
     pub(super) fn apply(&mut self, entry: &CommittedEntry) -> Result<EntryResult, ReplicaFault> {
         let result = self.memory.apply(entry)?;
         if let Some(CheckpointResult::Taken(_)) = &result.checkpoint {
@@ -45,7 +47,8 @@ impl FuzzedReplica {
         Ok(result)
     }
 
-    /// Takes a snapshot, if that is not the log's to say. Whether it did.
+    /// Takes a snapshot, unless the machine snapshots only at checkpoints in the log. Returns whether it took
+    /// one.
     pub(super) fn take_snapshot(&mut self) -> Result<bool, ReplicaFault> {
         let Some(info) = self.memory.write_snapshot()? else { return Ok(false) };
         self.memory.disk.history.cut_through(info.header.point.index);

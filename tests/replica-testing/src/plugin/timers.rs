@@ -1,17 +1,17 @@
-//! The timers of the native plugin.
+//! Implements the timer commands and callbacks of the native plugin.
 
 use super::{End, Numbers, Running, parse, trap};
 use bytes::Bytes;
 use quorate_replica::ports::{Event, TrapKind};
 use quorate_types::Position;
 
-/// After which a timer that sets itself again is due.
+/// The delay of a timer that reschedules itself.
 const AGAIN_MS: u64 = 100;
 
 /// The ID of a timer that traps until the number `strength` reaches 10.
 const FRAGILE: u64 = 9_000;
 
-/// The commands that set and cancel timers.
+/// Runs a command that sets or cancels a timer.
 pub(super) fn command(running: &mut Running<'_>, position: Position, words: &[&str]) -> Result<Bytes, End> {
     match words {
         ["timer", id, milliseconds] => {
@@ -31,7 +31,7 @@ pub(super) fn command(running: &mut Running<'_>, position: Position, words: &[&s
     }
 }
 
-/// What a timer does when it fires.
+/// Runs a timer that has fired. The last digit of its ID selects the behavior.
 pub(super) fn fired(
     running: &mut Running<'_>,
     numbers: &mut Numbers<'_>,
@@ -44,7 +44,8 @@ pub(super) fn fired(
     }
     let name = format!("fired-{id}");
     let rejects = id % 10 == 1;
-    // Only the host can undo it for a store machine; a memory machine must not have changed anything.
+    // The host rolls back a store machine's writes, but a memory machine must not change its state before
+    // rejecting.
     if !rejects || matches!(numbers, Numbers::Store(_)) {
         let times = numbers.get(&name)? + 1;
         numbers.set(&name, times)?;

@@ -1,4 +1,4 @@
-//! The probe that `tests/typed/README.md` specifies.
+//! The typed probe plugin in Rust, as specified by `tests/typed/README.md`.
 
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,4 @@
-//! What a program with nacos-sdk does. Arguments: the servers, a folder for caches.
+//! Exercises the gateway with the `nacos-sdk` crate. Arguments: the server addresses and a cache directory.
 
 use nacos_sdk::api::config::{ConfigChangeListener, ConfigResponse, ConfigService, ConfigServiceBuilder};
 use nacos_sdk::api::naming::{
@@ -14,7 +14,7 @@ const GROUP: &str = "clients";
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
-/// Asks until it holds; only a test that would hang is ended by the clock.
+/// Polls until `holds` returns true. The timeout only ends a test that would otherwise hang.
 async fn until(what: &str, holds: impl AsyncFn() -> bool) {
     let begun = Instant::now();
     while !holds().await {
@@ -23,7 +23,7 @@ async fn until(what: &str, holds: impl AsyncFn() -> bool) {
     }
 }
 
-/// What a listener was told last.
+/// A listener that records the latest notification.
 #[derive(Default)]
 struct Heard {
     content: Mutex<String>,
@@ -61,7 +61,7 @@ async fn configs(service: &ConfigService, other: &ConfigService) -> Result<()> {
     let refused = service.publish_config_cas(id(), group(), "a: 3".to_owned(), None, md5).await;
     assert!(!refused.is_ok_and(|published| published), "the config has another md5");
     assert!(service.remove_config(id(), group()).await?);
-    // Who listens to one is answered with what was heard last.
+    // Read through the other client, because one that listens to a config answers from its cache.
     until("it is gone", async || {
         matches!(other.get_config(id(), group()).await, Err(Error::ConfigNotFound(_)))
     })
