@@ -1,4 +1,4 @@
-//! Running cargo and other programs, and saying what runs.
+//! Runs Cargo and other programs, and prints their command lines.
 
 use crate::{place, rocksdb};
 use anyhow::{Context, Result, bail};
@@ -10,28 +10,29 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Where RocksDB's crate looks for a compiled one, instead of compiling its own.
+/// The environment variable that points the RocksDB crate to a prebuilt library, so that it does not compile
+/// its own.
 const ROCKSDB_FOLDER: &str = "ROCKSDB_LIB_DIR";
 
-/// How the variables begin by which `cargo run` tells `cargo xtask` of its own package.
+/// The prefixes of the environment variables that `cargo run` sets to describe the xtask package itself.
 const OF_OWN_PACKAGE: [&str; 2] = ["CARGO_MANIFEST_", "CARGO_PKG_"];
 
-/// What takes less is over before anybody wonders how long it takes.
+/// The duration of a command is printed only if it reaches this threshold.
 const TOLD_FROM: Duration = Duration::from_secs(20);
 
-/// Cargo on this workspace, with its output in the cache and RocksDB compiled.
+/// Returns a Cargo command for this workspace, with the target directory in the cache and a prebuilt RocksDB.
 pub(crate) fn cargo(subcommand: &str, arguments: &[&str]) -> Result<Command> {
     with_rocksdb(plain_cargo(subcommand, arguments)?)
 }
 
-/// Cargo for builds that do not need RocksDB.
+/// Like `cargo`, for builds that do not need RocksDB.
 pub(crate) fn plain_cargo(subcommand: &str, arguments: &[&str]) -> Result<Command> {
     let mut command = in_checkout(&env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))?;
     command.arg(subcommand).args(arguments);
     Ok(command)
 }
 
-/// A program that runs Cargo on this workspace, in the same environment as [`cargo`].
+/// Returns the command for a program that runs Cargo on this workspace, in the same environment as [`cargo`].
 pub(crate) fn tool(program: &Path) -> Result<Command> {
     with_rocksdb(in_checkout(program.as_os_str())?)
 }
@@ -46,8 +47,9 @@ fn with_rocksdb(mut command: Command) -> Result<Command> {
 fn in_checkout(program: &OsStr) -> Result<Command> {
     let mut command = Command::new(program);
     command.current_dir(place::checkout()).env("CARGO_TARGET_DIR", place::target()?);
-    // The build script of ring has to run again whenever one of them changes. If it saw ours, ring and all that needs it
-    // would be compiled anew after each plain `cargo test`, and for each checkout that shares the target folder.
+    // The build script of `ring` reruns whenever one of these variables changes. If it inherited xtask's
+    // values, `ring` and its dependents would be rebuilt after each plain `cargo test`, and for each checkout
+    // that shares the target directory.
     for (name, _) in env::vars_os() {
         if name.to_str().is_some_and(|name| OF_OWN_PACKAGE.iter().any(|begin| name.starts_with(begin))) {
             command.env_remove(name);
@@ -58,15 +60,15 @@ fn in_checkout(program: &OsStr) -> Result<Command> {
 
 /// Builds the binaries `quorate` and `quorate-nacos`.
 ///
-/// Its dependencies have the same features as in a build of the whole workspace, which therefore compiles
-/// none again.
+/// Their dependencies have the same features as in a build of the whole workspace, which can therefore reuse
+/// them.
 pub(crate) fn build_server() -> Result<()> {
     let mut command = cargo("build", &["--locked", "--package", "quorate-server"])?;
     say("building the server: the first build takes 5 to 14 minutes on 2 cores, later builds take seconds");
     run(&mut command)
 }
 
-/// Runs a program to its end; fails when it does.
+/// Prints a command and runs it to completion. Fails if it exits with an error.
 pub(crate) fn run(command: &mut Command) -> Result<()> {
     say(&format!("{}", Shown(command)));
     let begun = Instant::now();
@@ -94,12 +96,12 @@ pub(crate) fn git(arguments: &[&str]) -> Result<String> {
     output(Command::new("git").args(arguments).current_dir(place::checkout()))
 }
 
-/// Whether a program runs and ends well; its output is dropped.
+/// Returns whether a program runs and exits successfully. Its output is discarded.
 pub(crate) fn succeeds(command: &mut Command) -> bool {
     command.output().is_ok_and(|output| output.status.success())
 }
 
-/// Tells the person who waits what happens now.
+/// Prints a progress message to standard error.
 #[expect(clippy::print_stderr, reason = "these commands speak to the person who started them")]
 pub(crate) fn say(line: &str) {
     eprintln!("xtask: {line}");

@@ -1,4 +1,4 @@
-//! Programs from conda-forge, installed into the cache.
+//! Installs programs from conda-forge into the cache.
 
 use crate::{
     cargo::{self, succeeds},

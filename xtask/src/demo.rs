@@ -1,4 +1,4 @@
-//! `cargo xtask demo`: the main job, on real processes and real input.
+//! `cargo xtask demo`: runs the demo scenarios on real processes with real input.
 
 use crate::{cargo, place, plugins, released, seaweedfs, setup};
 use anyhow::Result;
@@ -6,7 +6,8 @@ use std::process::Command;
 
 const END_TO_END: &str = "quorate-end-to-end";
 
-/// The plugins and the input are part of the binary.
+/// Runs the selected demo. The default one needs only the server binary, which embeds its plugins and its
+/// input.
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     setup::ready_for_server()?;
     cargo::build_server()?;
@@ -20,7 +21,8 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     }
 }
 
-/// Programs with the clients that people have of Nacos, from their registries, while a node of the cluster is dead.
+/// Runs the tests in which published Nacos client libraries use the gateway, including during node failures,
+/// with their output.
 fn clients_of_nacos() -> Result<()> {
     let package = ["--locked", "--package", "quorate-nacos-clients", "--test", "suite"];
     let test = [&package[..], &["programs_with", "--", "--nocapture"]].concat();

@@ -17,7 +17,7 @@ const CARGO_FUZZ_VERSION: &str = "0.13.2";
 const INPUT_BYTES_MAX: usize = 4_096;
 /// An input that takes longer counts as a hang.
 const INPUT_SECONDS_MAX: u32 = 60;
-/// Segments are synced after each write, which is much faster on a file system in memory.
+/// A tmpfs for temporary files. Segments are synced after each write, which is much faster in memory.
 const MEMORY_DIRECTORY: &str = "/dev/shm";
 
 /// Each target's name, its package and its harness module.

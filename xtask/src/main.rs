@@ -1,6 +1,6 @@
-//! The commands of the repository; `cargo xtask --help` lists them.
+//! The repository's development tasks. `cargo xtask --help` lists them.
 //!
-//! Each sets the machine up as far as it needs, so that a fresh clone works with one command.
+//! Each task installs its own prerequisites, so that a fresh clone works with one command.
 
 mod availability;
 mod bench;
@@ -130,7 +130,7 @@ fn main() -> anyhow::Result<()> {
         Command::Fuzz(arguments) => fuzz::run(arguments),
         Command::Bench { arguments } => match arguments.split_first() {
             Some((first, others)) if first == "peers" => peers::run("compare", others),
-            // A missed goal must not prevent the comparison with RheaKV.
+            // Run the comparison with RheaKV even if the benchmark misses a performance goal.
             Some((first, [])) if first == "ranges" => {
                 bench::run(&arguments).and(peers::run("compare", &["--scenario=ranges".to_owned()]))
             }

@@ -14,10 +14,10 @@ use std::{
     process::Command,
 };
 
-/// Names another `quorate` than the one that would be built.
+/// The environment variable that selects an existing `quorate` binary instead of building one.
 const BINARY: &str = "QUORATE_BINARY";
 
-/// Passed on to a command of the program as they are; see its `--help`.
+/// Builds the harness, and runs its subcommand `command` with `arguments`. See its `--help`.
 pub(crate) fn run(command: &str, arguments: &[String]) -> Result<()> {
     cargo::run(&mut cargo_on(PEERS, "build", &["--locked", "--release", "--example", "peers"])?)?;
     let mut peers = Command::new(place::peers()?);
@@ -28,7 +28,7 @@ pub(crate) fn run(command: &str, arguments: &[String]) -> Result<()> {
     setup::ready()?;
     setup::languages();
     let cache = place::cache()?.join("peers");
-    // Not the system's folder for temporary files, which may be in memory: a sync would cost nothing there.
+    // Avoid the system's temporary directory, which may be a tmpfs, where syncs cost nothing.
     let data = cache.join("data");
     fs::create_dir_all(&data).with_context(|| format!("cannot create {}", data.display()))?;
     let quorate = quorate()?;
@@ -41,7 +41,7 @@ pub(crate) fn run(command: &str, arguments: &[String]) -> Result<()> {
     )
 }
 
-/// What users run: as fast as it gets.
+/// Returns the binary to measure: an optimized release build, unless `QUORATE_BINARY` is set.
 fn quorate() -> Result<PathBuf> {
     if let Some(binary) = env::var_os(BINARY) {
         say(&format!("measuring {}, set by {BINARY}", binary.display()));
@@ -51,7 +51,7 @@ fn quorate() -> Result<PathBuf> {
     Ok(place::release()?.join("quorate"))
 }
 
-/// The folders where programs are, and this one behind them.
+/// Returns `PATH` with `directory` appended.
 fn path_with(folder: &Path) -> Result<OsString> {
     let path = env::var_os("PATH").unwrap_or_default();
     env::join_paths(env::split_paths(&path).chain([folder.to_owned()]))

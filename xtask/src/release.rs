@@ -1,4 +1,5 @@
-//! `cargo xtask release`: an optimised `quorate` and `quorate-nacos`, and their debug lines in files beside them.
+//! `cargo xtask release`: builds an optimized `quorate` and `quorate-nacos`, with their debug line tables in
+//! separate files.
 
 use crate::{
     cargo::{self, cargo, say},
@@ -7,7 +8,8 @@ use crate::{
 use anyhow::{Context, Result};
 use std::{fs, process::Command};
 
-/// What panics and profilers need to name lines. Others who build a release have no use for them.
+/// Cargo arguments that add line tables for backtraces and profilers. They are not in the profile, because
+/// other release builds do not need them.
 pub(crate) const WITH_LINES: [&str; 2] = ["--config", "profile.release.debug='line-tables-only'"];
 
 const BINARIES: [&str; 2] = ["quorate", "quorate-nacos"];
@@ -19,7 +21,7 @@ pub(crate) fn run() -> Result<()> {
     let folder = place::release()?;
     fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
     for binary in BINARIES {
-        // The binary names the file with its lines, and programs look for it in the binary's folder.
+        // The binary links to its debug file by name, and tools look for that file in the binary's directory.
         let (built, lines) = (place::released_binary(binary)?, format!("{binary}.debug"));
         let objcopy = |arguments: &[&str], file: &str| {
             let mut objcopy = Command::new("objcopy");

@@ -8,7 +8,8 @@ const VERSION: &str = "4.18";
 /// The environment variable from which tests read the directory of `weed`.
 const VARIABLE: &str = "QUORATE_SEAWEEDFS";
 
-/// Makes the server available to a command. Installs it unless it is cached, or the user has set [`VARIABLE`].
+/// Makes the server available to a command. Installs it unless it is cached, or the user has set
+/// [`DIRECTORY_VARIABLE`].
 pub(crate) fn provide_or_skip(command: &mut Command) {
     if env::var_os(VARIABLE).is_some() {
         return;

@@ -1,5 +1,6 @@
-//! The workspaces of the repository: the product's own, those of plugins, which stand alone so that their
-//! folders can be copied anywhere, and one that has what only `cargo xtask bench peers` needs.
+//! The Cargo workspaces of the repository: the main one, those of plugins, and that of
+//! `cargo xtask bench peers`. Plugins have separate workspaces so that their directories can be copied
+//! anywhere.
 
 use crate::{
     cargo::{self, cargo, plain_cargo},
@@ -8,9 +9,9 @@ use crate::{
 use anyhow::Result;
 use std::process::Command;
 
-/// The product's own.
+/// The manifest of the main workspace.
 pub(crate) const MAIN: &str = "Cargo.toml";
-/// Those of plugins, and that of the typed Rust SDK with its probe.
+/// The manifests of the plugin workspaces, and of the typed Rust SDK with its probe.
 pub(crate) const OF_PLUGINS: [&str; 5] = [
     "plugins/Cargo.toml",
     "tests/plugins/Cargo.toml",
@@ -19,16 +20,16 @@ pub(crate) const OF_PLUGINS: [&str; 5] = [
     "examples/plugins/rust/Cargo.toml",
 ];
 
-/// That of the program that holds Quorate against other replicated logs.
+/// The manifest of the benchmark that compares Quorate with other systems.
 pub(crate) const PEERS: &str = "tests/peers/Cargo.toml";
 
-/// All of them.
+/// Returns the manifests of all workspaces.
 pub(crate) fn all() -> impl Iterator<Item = &'static str> {
     [MAIN].into_iter().chain(OF_PLUGINS).chain([PEERS])
 }
 
-/// Cargo on one of them. The product's own has an output folder for itself: the dependencies of the others
-/// have other features.
+/// Returns a Cargo command for the workspace of `manifest`. The main workspace has its own target directory,
+/// because the others enable different features of their dependencies.
 pub(crate) fn cargo_on(manifest: &str, subcommand: &str, arguments: &[&str]) -> Result<Command> {
     let mut command = if manifest == MAIN {
         cargo(subcommand, &[])?
@@ -41,8 +42,8 @@ pub(crate) fn cargo_on(manifest: &str, subcommand: &str, arguments: &[&str]) -> 
     Ok(command)
 }
 
-/// Rustfmt on all of them, each in its own folder. From elsewhere only `--all` finds their members, and with them the
-/// workspaces of whatever they depend on: every file would be read five times.
+/// Runs rustfmt in the directory of each workspace. From elsewhere, only `--all` finds the members, and it
+/// also follows path dependencies into other workspaces, so every file would be read five times.
 pub(crate) fn format(arguments: &[&str]) -> Result<()> {
     for manifest in all() {
         let manifest = place::checkout().join(manifest);

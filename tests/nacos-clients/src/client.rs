@@ -1,3 +1,5 @@
+//! A minimal Nacos gRPC client, with which tests send individual requests and inspect pushes.
+
 use quorate_cluster::wait::{self, PATIENCE};
 use quorate_nacos::wire::{
     Body, Metadata, Payload, bi_request_stream_client::BiRequestStreamClient, request_client::RequestClient,
@@ -10,14 +12,14 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
-/// A client over gRPC. It answers pushes by itself, and its connection goes with it.
+/// A Nacos gRPC client. It acknowledges pushes automatically, and closes its connection when dropped.
 #[derive(Debug)]
 pub struct Client {
     requests: RequestClient<Channel>,
     pushes: mpsc::UnboundedReceiver<(String, Value)>,
-    /// What the server says that it can do.
+    /// The ability table that the server advertised.
     pub abilities: Value,
-    /// What a login gave; empty: nothing is shown.
+    /// The access token to send with each request. If empty, none is sent.
     pub token: String,
     _answers: AbortOnDropHandle<()>,
 }
@@ -34,10 +36,10 @@ fn read(payload: Payload) -> (String, Value) {
     (name, serde_json::from_slice(&payload.body.expect("a body").value).expect("JSON"))
 }
 
-/// The ports of the instances in a list.
+/// Returns the ports of the instances in a `serviceInfo` object.
 ///
 /// # Panics
-/// When there is no list.
+/// If it has no `hosts` array.
 #[must_use]
 pub fn ports(service_info: &Value) -> Vec<u64> {
     let hosts = service_info["hosts"].as_array().expect("a list");
@@ -49,35 +51,35 @@ async fn open(host: &str, port: u16) -> Channel {
     endpoint.connect().await.expect("the server takes connections")
 }
 
-/// The answer of the gateway on this machine whose HTTP is at this port to what clients ask first.
+/// Sends a `ServerCheckRequest`, a client's first request, to the local gateway whose HTTP port is `port`.
 ///
 /// # Errors
-/// With the status by which it refuses them.
+/// Returns the gRPC status if the gateway refuses the client.
 ///
 /// # Panics
-/// When it takes no connections.
+/// If the connection fails.
 pub async fn greet(port: u16) -> Result<Value, Status> {
     let mut requests = RequestClient::new(open("127.0.0.1", port).await);
     Ok(read(requests.request(payload("ServerCheckRequest", &json!({}))).await?.into_inner()).1)
 }
 
 impl Client {
-    /// Connects to the gateway on this machine whose HTTP is at this port.
+    /// Connects to the local gateway whose HTTP port is `port`.
     ///
     /// # Panics
-    /// When it does not answer as it should.
+    /// If the connection setup fails.
     pub async fn connect(port: u16) -> Self {
         Self::connect_to("127.0.0.1", port).await
     }
 
-    /// The same for any server, of Nacos for instance.
+    /// Connects to any server whose HTTP port is `port`, such as a real Nacos server.
     ///
     /// # Panics
-    /// When it does not answer as it should.
+    /// If the connection setup fails.
     pub async fn connect_to(host: &str, port: u16) -> Self {
         let channel = open(host, port).await;
         let (answers, told) = mpsc::channel(16);
-        // A server of Nacos takes instances of no client that does not say what it is for.
+        // A Nacos server accepts instances only from a client that has these labels.
         let labels = json!({ "source": "sdk", "module": "naming" });
         let setup = json!({ "clientVersion": "test", "labels": labels, "abilityTable": {} });
         answers.send(payload("ConnectionSetupRequest", &setup)).await.expect("there is room");
@@ -89,7 +91,7 @@ impl Client {
             while let Ok(Some(message)) = stream.message().await {
                 let (name, fields) = read(message);
                 let answer = json!({ "requestId": fields["requestId"], "resultCode": 200 });
-                // The gateway may be gone, and so may whoever tests it.
+                // The gateway or the test may have exited.
                 let _ = answers.send(payload("NotifySubscriberResponse", &answer)).await;
                 let _ = push.send((name, fields));
             }
@@ -104,10 +106,10 @@ impl Client {
         client
     }
 
-    /// The answer to a request.
+    /// Sends a request of type `name`, and returns the body of the response.
     ///
     /// # Panics
-    /// When there is none.
+    /// If the call fails.
     pub async fn ask(&self, name: &str, fields: &Value) -> Value {
         let mut asked = payload(name, fields);
         if let Some(metadata) = asked.metadata.as_mut().filter(|_| !self.token.is_empty()) {
@@ -116,10 +118,10 @@ impl Client {
         read(self.requests.clone().request(asked).await.expect("an answer").into_inner()).1
     }
 
-    /// The name and the fields of what is told next.
+    /// Returns the type and the body of the next push from the server.
     ///
     /// # Panics
-    /// When the connection breaks, or nothing comes.
+    /// If the connection breaks or the wait times out.
     pub async fn next_push(&mut self) -> (String, Value) {
         let push = timeout(PATIENCE, self.pushes.recv()).await.expect("something is pushed");
         push.expect("the connection holds")
@@ -128,13 +130,13 @@ impl Client {
     /// Waits until the server has closed the connection.
     ///
     /// # Panics
-    /// When it does not.
+    /// If the wait times out.
     pub async fn is_sent_away(&mut self) {
         let ended = async { while self.pushes.recv().await.is_some() {} };
         timeout(PATIENCE, ended).await.expect("the connection is closed");
     }
 
-    /// Hears of a service from now on, and returns it as it is.
+    /// Subscribes to a service, and returns its current `serviceInfo`.
     pub async fn subscribe(&self, service: &str) -> Value {
         let mut fields = named(service);
         fields["clusters"] = json!("");
@@ -142,16 +144,16 @@ impl Client {
         self.ask("SubscribeServiceRequest", &fields).await["serviceInfo"].take()
     }
 
-    /// The ports of a service's instances.
+    /// Returns the ports of a service's instances.
     pub async fn ports_of(&self, service: &str) -> Vec<u64> {
         ports(&self.ask("ServiceQueryRequest", &named(service)).await["serviceInfo"])
     }
 
-    /// Waits until a service has instances at these ports: while the cluster does not answer, the gateway tells what it
-    /// heard last.
+    /// Waits until a service has instances at exactly these ports. Polling is needed because the gateway
+    /// answers from its cache while the cluster is unavailable.
     ///
     /// # Panics
-    /// When it never has.
+    /// If the wait times out.
     pub async fn finds(&self, service: &str, expected: &[u64]) {
         let found = wait::until("the instances are found", PATIENCE, async || {
             let now = self.ports_of(service).await;
@@ -160,10 +162,11 @@ impl Client {
         found.await.unwrap_or_else(|error| panic!("{error}"));
     }
 
-    /// Waits until it is told that a configuration of the group `g` has changed, and finds this content.
+    /// Waits for a change notification after which the configuration `data_id` in the group `g` has this
+    /// content.
     ///
     /// # Panics
-    /// When nobody says so.
+    /// If no such notification arrives.
     pub async fn hears_of(&mut self, data_id: &str, content: &str) {
         loop {
             let (name, push) = self.next_push().await;
@@ -177,10 +180,10 @@ impl Client {
         }
     }
 
-    /// Registers an instance at 127.0.0.1, in the place of what this client registered of the service before.
+    /// Registers an instance at 127.0.0.1, replacing this client's previous instance of the service.
     ///
     /// # Panics
-    /// When it is refused.
+    /// If the request is refused.
     pub async fn register(&self, service: &str, port: u16) {
         let instance = json!({ "ip": "127.0.0.1", "port": port });
         let mut fields = named(service);
@@ -191,7 +194,7 @@ impl Client {
     }
 }
 
-/// How clients name a service: a server of Nacos takes no default for what is missing.
+/// Returns the request fields that identify a service. A Nacos server has no defaults for them.
 fn named(service: &str) -> Value {
     json!({ "namespace": "public", "groupName": "DEFAULT_GROUP", "serviceName": service })
 }

@@ -1,10 +1,12 @@
+//! Creates tokens and enables authentication in a test deployment.
+
 use crate::Running;
 use crate::running::binary;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-/// The token with which everything may be done.
+/// The name of the cluster admin's token.
 const ADMIN: &str = "root";
 
 impl Running {
@@ -12,10 +14,10 @@ impl Running {
         self.cluster.folder().join(format!("{token}.token"))
     }
 
-    /// What `quorate` prints, called by an admin of the cluster.
+    /// Runs a `quorate` command as the cluster admin, and returns its standard output.
     ///
     /// # Panics
-    /// When it fails.
+    /// If the command fails.
     pub fn administer(&self, arguments: &[&str]) -> String {
         let mut quorate = Command::new(binary());
         quorate.args(arguments).args(["--server", &self.cluster.addresses().join(",")]);
@@ -28,10 +30,10 @@ impl Running {
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
-    /// Makes a token, and returns its text.
+    /// Creates a token, and returns its secret.
     ///
     /// # Panics
-    /// When none is made.
+    /// If the command fails.
     #[must_use]
     pub fn make_token(&self, name: &str, of: &[&str]) -> String {
         let file = self.file_of(name);
@@ -40,10 +42,10 @@ impl Running {
         fs::read_to_string(&file).expect("it was written").trim().to_owned()
     }
 
-    /// Has the cluster ask for tokens, and adds gateways with one of their own.
+    /// Enables authentication in the cluster, and adds gateways that have their own token.
     ///
     /// # Panics
-    /// When they do not come to serve.
+    /// If the gateways do not become ready.
     pub async fn secure(&mut self, gateways: usize) {
         self.administer(&["tenant", "create", "nacos"]);
         let _ = self.make_token(ADMIN, &["--role", "admin"]);

@@ -18,7 +18,7 @@ pub(crate) fn read(process: u32) -> Result<Threads> {
     Ok(threads.collect())
 }
 
-/// The [kind](thread_kind) of each thread, and the CPU nanoseconds that it used between two readings.
+/// Returns the [kind](thread_kind) of each thread, and the CPU nanoseconds that it used between two readings.
 pub(crate) fn spent<'a>(
     before: &Threads,
     after: &'a Threads,
@@ -28,7 +28,7 @@ pub(crate) fn spent<'a>(
     })
 }
 
-/// A thread's name without its number.
+/// Returns a thread's name without its numeric suffix.
 pub(crate) fn thread_kind(name: &str) -> &str {
     name.trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '-')
 }

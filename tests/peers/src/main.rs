@@ -1,5 +1,5 @@
-//! `cargo xtask bench peers` and `cargo xtask profile`: Quorate and other systems, each as three nodes on this
-//! machine, under the same load. `README.md` describes the method.
+//! `cargo xtask bench peers` and `cargo xtask profile`: runs Quorate and other systems, each as three nodes
+//! on this machine, under the same load. `README.md` describes the method.
 
 mod compare;
 mod cpu_time;
@@ -38,14 +38,15 @@ enum Command {
 async fn main() -> anyhow::Result<()> {
     let command = Arguments::parse().command;
     if matches!(command, Command::Load(_)) {
-        // It has nothing to clear away, and a read of its input could not be given up.
+        // The generator needs no signal handler: it has nothing to clean up, and its read of standard input
+        // cannot be canceled.
         return run(&command).await;
     }
     let mut ends =
         [signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?, signal(SignalKind::hangup())?];
     tokio::select! {
         ended = run(&command) => ended,
-        // Nodes end with what started them, also those that are stopped, and their folders go.
+        // Dropping the future kills the nodes, including suspended ones, and deletes their directories.
         _ = select_all(ends.iter_mut().map(|end| Box::pin(end.recv()))) => anyhow::bail!("interrupted"),
     }
 }

@@ -27,14 +27,14 @@ use std::{
 /// The only timer, which is set to the earliest deadline.
 const TIMER: u64 = 0;
 
-/// A way in which [`CounterPlugin`] breaks the contract, always after it has changed its state.
+/// A way in which [`CounterPlugin`] violates the resharding contract, always after it has changed its state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flaw {
-    /// It does not export `resharding`.
+    /// The plugin does not export `resharding`.
     NoExport,
     /// `release` returns an error.
     ReleaseFails,
-    /// `release` returns this border.
+    /// `release` returns this split point instead of the real one.
     Border(&'static str),
     /// `adopt` returns an error at every index that is a multiple of this.
     AdoptFails(u64),
@@ -42,21 +42,21 @@ pub enum Flaw {
     AdoptIgnores,
 }
 
-/// The plugin.
+/// A native plugin with one counter per routing key, which supports resharding.
 #[derive(Clone, Copy, Debug)]
 pub struct CounterPlugin {
-    /// Where it keeps its counters.
+    /// Whether the counters are in memory or in the store.
     pub kind: MachineKind,
-    /// The execution version that it reports.
+    /// The execution version that the plugin reports.
     pub execution: ExecutionVersion,
-    /// The state version that it reports. All versions have the same format.
+    /// The state version that the plugin reports. All versions have the same format.
     pub state_version: u32,
-    /// None for a correct plugin.
+    /// The injected bug, or `None` for a correct plugin.
     pub flaw: Option<Flaw>,
 }
 
 impl CounterPlugin {
-    /// A correct plugin.
+    /// Creates a plugin without a flaw.
     #[must_use]
     pub fn new(kind: MachineKind) -> Self {
         Self { kind, execution: ExecutionVersion::V2, state_version: 0, flaw: None }
@@ -102,7 +102,7 @@ impl Plugin for CounterPlugin {
 #[derive(Clone, Copy, Default)]
 struct Counter {
     count: u64,
-    /// 0 if there is none.
+    /// The deadline in log time, or 0 if there is none.
     deadline_ms: u64,
     padding_bytes: usize,
 }
@@ -112,7 +112,7 @@ impl Counter {
         Self { count: value.get_u64(), deadline_ms: value.get_u64(), padding_bytes: value.len() }
     }
 
-    /// Stores the counter with the next count, and returns the event.
+    /// Stores the incremented counter, and returns the event to emit.
     fn increment(self, state: &mut Overlay, range: &RangeState, at: Bytes) -> Event {
         let count = self.count + 1;
         let topic = String::from_utf8_lossy(range.partitioning.key_at(&at)).into();
@@ -131,7 +131,7 @@ struct Counters {
     route: Option<Route>,
 }
 
-/// All pairs, from the highest position down.
+/// Returns all pairs in descending order of position.
 fn pairs(state: &Overlay) -> Vec<(Bytes, Bytes)> {
     let (mut pairs, mut scan) = (Vec::new(), ScanRange { reverse: true, ..ScanRange::everything() });
     loop {
@@ -172,8 +172,8 @@ fn rejection() -> Call {
 }
 
 impl Counters {
-    /// Runs a call of the log, and updates the timer. The fuel depends on the bounds, so that a rebuild diverges if it
-    /// shows the plugin other bounds.
+    /// Runs a state-changing call, and updates the timer. The fuel depends on the range's bounds, so that a
+    /// rebuild that passes different bounds to the plugin diverges.
     fn change(
         &mut self,
         mut store: Overlay,

@@ -1,4 +1,5 @@
-//! A group for tests of what clients do when commands fail, which those of a node do by chance.
+//! A mock group whose commands fail on request, for testing how clients handle failures that a real node
+//! produces only by chance.
 
 use bytes::Bytes;
 use futures::{StreamExt, stream::BoxStream};
@@ -16,15 +17,16 @@ use tonic::{
     transport::{Server, server::TcpIncoming},
 };
 
-/// Commands fail by their names: `full` is refused, the answer of `lost` is lost, and `large` is too large.
-/// All others are replied with themselves, `held` and what is behind it once a test allows it.
+/// A mock of the `Commands` service, in which a command's text selects its outcome: `full` is refused as
+/// overloaded, `lost` has an unknown outcome, and `large` is too large. Any other command is echoed. The
+/// reply to `held`, and all later ones, wait for `release_held`.
 #[derive(Clone, Default)]
 pub struct ScriptedGroup {
     given: Arc<Mutex<Vec<String>>>,
     held: Arc<Held>,
 }
 
-/// Of the command `held`.
+/// Synchronizes a test with the command `held`.
 #[derive(Default)]
 struct Held {
     came: Notify,
@@ -32,7 +34,8 @@ struct Held {
 }
 
 impl ScriptedGroup {
-    /// Serves it until the runtime ends; returns also its address.
+    /// Starts a server that runs until the Tokio runtime shuts down. Returns the group and the server's
+    /// address.
     ///
     /// # Panics
     /// If there is no free port.
@@ -47,16 +50,16 @@ impl ScriptedGroup {
         (group, address)
     }
 
-    /// The commands that it was given, in order.
+    /// Returns the commands that the group has accepted, in order.
     ///
     /// # Panics
-    /// If a test did while it was served.
+    /// If the lock is poisoned.
     #[must_use]
     pub fn given(&self) -> Vec<String> {
         self.given.lock().expect("no panic").clone()
     }
 
-    /// Waits for the command `held`, and allows that it is answered.
+    /// Waits for the command `held` to arrive, and then releases its reply.
     pub async fn allow_held(&self) {
         self.held.came.notified().await;
         self.held.is_allowed.notify_one();
@@ -78,7 +81,7 @@ impl ScriptedGroup {
                 errors::OUTCOME_UNKNOWN
             }
         };
-        // A command that is wrong itself stops none of those behind it.
+        // An invalid command does not fail the commands after it.
         *broken |= kind.code != Some(StatusCode::INVALID_ARGUMENT);
         Answered::Failure(failure(kind))
     }
@@ -94,7 +97,7 @@ fn failure(kind: &ErrorKind) -> v1::Failure {
     }
 }
 
-/// What this group is not asked in these tests.
+/// Returns the error for the methods that this mock does not implement.
 fn unasked<T>() -> Result<T, Status> {
     Err(Status::unimplemented("commands are submitted by streams"))
 }

@@ -4,7 +4,7 @@ use crate::tree::{ROOT, Tree};
 use rustix::io::Errno;
 use std::path::Path;
 
-/// The files of one directory that have an extension, including files that are created later.
+/// Selects the files with a given extension in one directory, including files that are created later.
 #[derive(Debug)]
 pub(crate) struct Files {
     pub(crate) directory: u64,
@@ -18,7 +18,7 @@ impl Files {
         Ok(Self { directory, extension })
     }
 
-    /// The inodes, ordered by name.
+    /// Returns the inodes of the matching files, ordered by name.
     pub(crate) fn list(&self, tree: &Tree) -> impl Iterator<Item = u64> {
         let names = tree.names(self.directory).into_iter().flatten();
         names

@@ -1,4 +1,4 @@
-//! What the kernel asks the disk for, and what becomes of it.
+//! Handles the kernel's FUSE requests.
 
 use crate::{
     SyncFault,
@@ -18,59 +18,60 @@ use std::{
     time::UNIX_EPOCH,
 };
 
-/// Reads ahead, writes of more than a page, requests of more than 32 pages.
+/// `FUSE_ASYNC_READ`, `FUSE_BIG_WRITES` (more than one page) and `FUSE_MAX_PAGES` (more than 32 pages).
 const FEATURES: u32 = 1 | (1 << 5) | (1 << 22);
 const WRITE_BYTES_MAX: u32 = 1 << 20;
 const WRITE_PAGES_MAX: u16 = 256;
-/// A write has its own header beside the bytes.
+/// The largest write, plus space for its headers.
 const REQUEST_BYTES_MAX: usize = (1 << 20) + 4096;
-/// All that changes comes by the kernel, which may keep what it was told for so many seconds.
+/// How long the kernel may cache entries and attributes. All changes go through the kernel, so its cache
+/// stays valid.
 const KNOWN_SECONDS: u64 = 3600;
-/// The kernel may also keep a file's bytes from one opening to the next.
+/// Lets the kernel keep a file's cached pages when the file is opened again.
 const KEEP_BYTES: u32 = 1 << 1;
 const BLOCK_BYTES: u32 = 4096;
-/// A disk with room for everything.
+/// The capacity reported by `statfs`, which is effectively unlimited.
 const BLOCKS: u64 = 1 << 28;
 const NAME_BYTES_MAX: u32 = 255;
 const FOLDER: u32 = 0o040_000;
 const FILE: u32 = 0o100_000;
-/// Which attributes are set.
+/// Flags of `SETATTR` that select the attributes to change.
 const SET_MODE: u32 = 1;
 const SET_LENGTH: u32 = 1 << 3;
-/// A name is not to be replaced, when something is renamed.
+/// A flag of `RENAME2`: fail if the target exists.
 const KEEP_REPLACED: u32 = 1;
-/// Room is taken for a file whose length stays.
+/// A flag of `FALLOCATE`: reserve space without changing the file's length.
 const KEEP_LENGTH: u32 = 1;
 
-/// What is mounted, and whether it has power: without, every request fails.
+/// The state of the simulated disk. Without power, every request fails.
 #[derive(Debug)]
 pub(crate) struct Disk {
     pub(crate) tree: Tree,
     pub(crate) has_power: bool,
-    /// Syncs succeed and do nothing.
+    /// If set, syncs succeed without persisting anything.
     pub(crate) ignores_syncs: bool,
-    /// The fault of the next sync of one of these files.
+    /// A fault to inject into the next sync of one of these files.
     pub(crate) sync_fault: Option<(Files, SyncFault)>,
-    /// Folders that are being read, as they were when that began.
+    /// The entries of each open directory as of its opening, by handle.
     reading: BTreeMap<u64, Vec<(OsString, u64)>>,
     last_reading: u64,
-    /// The user and the group to whom everything belongs.
+    /// The user ID and group ID that own every file.
     owner: [u32; 2],
 }
 
-/// Answers requests until the disk is mounted no more.
+/// Serves requests until the disk is unmounted.
 pub(crate) fn answer_all(mut device: &File, disk: &Mutex<Disk>) {
     let mut request = vec![0; REQUEST_BYTES_MAX];
     loop {
         let length = match device.read(&mut request) {
             Ok(length) => length,
-            // The request was taken back.
+            // The request was interrupted.
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::Interrupted) => continue,
             Err(_) => return,
         };
         let reply = disk.lock().unwrap_or_else(PoisonError::into_inner).answer(&request[..length]);
         if let Some(reply) = reply {
-            // Whoever asked may be gone.
+            // The requesting process may have exited.
             let _ = device.write(&reply);
         }
     }
@@ -90,13 +91,13 @@ impl Disk {
         }
     }
 
-    /// The reply to a request. None when there is to be none.
+    /// Handles a request, and returns the encoded reply, or `None` if the request takes no reply.
     fn answer(&mut self, request: &[u8]) -> Option<Vec<u8>> {
         let mut fields = Fields(request);
         let (_length, asked) = (fields.u32(), fields.u32());
         let (request, inode) = (fields.u64(), fields.u64());
         let _who_asks: [u8; 16] = fields.bytes();
-        // Forgotten inodes, and requests that nobody waits for any more.
+        // FUSE expects no reply to these.
         if matches!(asked, operation::FORGET | operation::BATCH_FORGET | operation::INTERRUPT) {
             return None;
         }
@@ -111,7 +112,7 @@ impl Disk {
 
     fn carry_out(&mut self, asked: u32, inode: u64, mut fields: Fields<'_>) -> Result<Reply, Errno> {
         let nothing = Reply::default();
-        // Files are closed, and the disk is let go of, with or without power.
+        // Closing files and unmounting must work without power.
         if !self.has_power
             && !matches!(asked, operation::RELEASE | operation::RELEASEDIR | operation::DESTROY)
         {
@@ -232,7 +233,7 @@ impl Disk {
         self.attributes(inode)
     }
 
-    /// The reply that names an inode.
+    /// Returns the reply to a lookup of this inode (`fuse_entry_out`).
     fn entry(&self, number: u64) -> Result<Reply, Errno> {
         let inode = self.tree.inode(number)?;
         let known = Reply::default().u64s([number, 0, KNOWN_SECONDS, KNOWN_SECONDS]).u32s([0, 0]);
@@ -273,7 +274,7 @@ impl Disk {
         Ok(Reply::default().u64s([self.last_reading]).u32s([0, 0]))
     }
 
-    /// As many names as the kernel has room for, from one on.
+    /// Returns as many entries as fit in the kernel's buffer, starting at the requested offset.
     fn read_folder(&self, mut fields: Fields<'_>) -> Result<Reply, Errno> {
         let (handle, first) = (fields.u64(), fields.length());
         let room = usize::try_from(fields.u32()).unwrap_or(usize::MAX);

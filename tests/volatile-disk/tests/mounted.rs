@@ -1,4 +1,4 @@
-//! The disk as programs see it.
+//! Tests of the mounted disk through ordinary file system calls.
 
 use quorate_volatile_disk::{Loss, Lost, VolatileDisk};
 use std::{
@@ -15,7 +15,7 @@ fn programs_find_after_a_cut_what_they_had_synced() {
     };
     let folder = disk.path().join("folder");
     fs::create_dir(&folder).expect("room");
-    // More names than fit into one answer.
+    // More entries than fit in one `READDIR` reply.
     for number in 0..300 {
         fs::write(folder.join(format!("file-{number}")), [1; 100]).expect("room");
     }

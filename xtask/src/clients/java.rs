@@ -72,7 +72,7 @@ fn surface(workspace: &Workspace) -> Result<Vec<OsString>> {
     let sources = workspace.copy_sources()?;
     let mut line: Vec<OsString> = vec!["java".into(), SHORT_LIVED.into(), "-cp".into()];
     line.extend([sources.join("acceptance/target/classes").into(), "io.quorate.acceptance.Surface".into()]);
-    // The messages in `io.quorate.v1` follow from the .proto files, which have their own list.
+    // The messages in `io.quorate.v1` are generated from the .proto files, which have their own API listing.
     let listed = [
         "client/target/classes/io/quorate/client",
         "junit/target/classes",

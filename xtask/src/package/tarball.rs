@@ -1,4 +1,4 @@
-//! The tarball, whose single top-level directory has the layout of `/usr/local`.
+//! Builds the tarball, whose single top-level directory has the layout of `/usr/local`.
 
 use super::{
     Build, output, source,
@@ -17,7 +17,8 @@ pub(super) fn build(build: &Build, out: &Path) -> Result<PathBuf> {
     let name = format!("quorate-{}-{ARCH}-{OS}", build.version());
     let layout = Layout { staged_at: &name, prefix: "/usr/local", zsh_functions: "site-functions" };
     let tree = Tree::stage(build, &layout)?;
-    // Not in `etc`, so that unpacking a newer version cannot overwrite a node's configuration.
+    // The configuration files are not placed in `etc`, so that unpacking a newer version cannot overwrite a
+    // node's configuration.
     for (file, path) in CONFIGURATION {
         tree.copy(&source(file), &format!("{name}/share/quorate/etc/{path}"))?;
     }

@@ -13,19 +13,20 @@ use std::{
 
 /// The tests that check the repository as a whole, such as its links, architecture and manifests.
 const REPOSITORY: &str = "binary_id(=xtask::suite)";
-/// The tests that read all pages, or all packaging files.
+/// The tests that read all Markdown pages, or all packaging files.
 const OF_ALL_DATA: &str =
     "test(=pages::no_page_shows_commands_that_nobody_runs) | (package(=xtask) & test(/^(docs|package)::/))";
 /// The tests that start the server.
 const ON_NODES: &str = "package(/^quorate-(benchmarks|client-conformance|compatibility|end-to-end|nacos-clients)$/) | \
                         test(/^test::suites::(console|.*_client)$/) | (package(=xtask) & test(/^package::/))";
-/// The tests of the client library `LANGUAGE`. Those of `quorate-schema` compare its generated clients.
+/// The tests of the client library `LANGUAGE`. `quorate-schema` is included because its tests compare the
+/// generated clients.
 const OF_CLIENT: &str = "test(=test::suites::LANGUAGE_client) | package(/^quorate-(client-conformance|schema)$/) | \
                          (package(=quorate-compatibility) & test(/^libraries::/))";
 
 /// Packages that can affect any test, because they build the plugins or run the tests.
 const GLOBAL_PACKAGES: [&str; 4] = ["quorate-guest", "quorate-toolchain", "quorate-values", "xtask"];
-/// Files that are read only by tests that name them, and by [`OF_ALL_DATA`].
+/// The directories whose files are read only by tests that name them, and by [`ALL_DATA_TESTS`].
 const DATA: [&str; 3] = ["docs/", "observability/", "packaging/"];
 /// Packages whose sources another package compiles with `#[path]`.
 const SHARED_SOURCES: [(&str, &str); 2] =
@@ -34,11 +35,11 @@ const SHARED_SOURCES: [(&str, &str); 2] =
 pub(super) struct Affected {
     /// A filterset for nextest.
     pub(super) filter: String,
-    /// False if the filterset is known to select none of [`super::SYSTEM`].
+    /// False if the filterset is known to select none of [`super::SYSTEM_TESTS`].
     pub(super) has_system_tests: bool,
 }
 
-/// Returns `None` if nothing has changed.
+/// Selects the tests that the changes since `revision` can affect. Returns `None` if nothing has changed.
 pub(super) fn select(revision: Option<&str>) -> Result<Option<Affected>> {
     let upstream = || git(&["merge-base", "HEAD", "@{upstream}"]).unwrap_or_else(|_| "HEAD".to_owned());
     let base = revision.map_or_else(upstream, str::to_owned);
@@ -59,9 +60,9 @@ pub(super) fn select(revision: Option<&str>) -> Result<Option<Affected>> {
 }
 
 struct Package {
-    /// Relative to the checkout, with a trailing slash.
+    /// The package's directory, relative to the checkout, with a trailing slash.
     directory: String,
-    /// The names of its dependencies, including those of its tests.
+    /// The names of the package's dependencies, including dev-dependencies.
     dependencies: BTreeSet<String>,
 }
 
@@ -83,7 +84,7 @@ impl Workspace {
         packages.map(Self).context("cargo metadata printed an unexpected format")
     }
 
-    /// The innermost package that contains a path, and the path within it.
+    /// Returns the innermost package that contains a path, and the path relative to that package.
     fn owner<'a>(&self, path: &'a str) -> Option<(&str, &'a str)> {
         let owners = self
             .0
@@ -92,7 +93,7 @@ impl Workspace {
         owners.min_by_key(|(_, within)| within.len())
     }
 
-    /// A package, and all that depend on it.
+    /// Returns a package and its transitive dependents.
     fn dependents<'a>(&'a self, name: &'a str) -> BTreeSet<&'a str> {
         let (mut found, mut pending) = (BTreeSet::new(), vec![name]);
         while let Some(name) = pending.pop() {
@@ -113,7 +114,7 @@ impl Workspace {
         if is_data {
             filters.insert(OF_ALL_DATA.to_owned());
         }
-        // Templates have pages too, which are embedded in the server.
+        // The Markdown files of templates are embedded in the server, so they count as sources.
         if !is_data || path.contains("/template/") {
             filters.extend(self.depending_on(path));
         }
@@ -126,7 +127,7 @@ impl Workspace {
         filters
     }
 
-    /// The tests whose code or programs include a source file.
+    /// Returns filters for the tests whose code or programs include a source file.
     fn depending_on(&self, path: &str) -> Vec<String> {
         let client = path.strip_prefix("clients/").and_then(|rest| rest.split_once('/'));
         match (self.owner(path), client) {
@@ -152,7 +153,8 @@ impl Workspace {
         }
     }
 
-    /// The tests of the file's package, or only of its module if it is part of a suite and no other module uses it.
+    /// Returns a filter for the tests of the file's package, or only of its module if it is part of a suite
+    /// and no other module uses it.
     fn tests_in(&self, path: &str) -> String {
         let Some((name, within)) = self.owner(path) else { return "all()".to_owned() };
         let module = within.strip_prefix("tests/suite/").and_then(|rest| rest.split(['/', '.']).next());
@@ -175,7 +177,7 @@ impl Workspace {
         }
     }
 
-    /// Whether a filter selects only a package that needs no server or plugins.
+    /// Returns whether a filter selects only a package that needs no server or plugins.
     fn selects_only_unit_tests(&self, filter: &str) -> bool {
         let is_product =
             |package: &Package| !["tests/", "xtask/"].iter().any(|top| package.directory.starts_with(top));
@@ -188,12 +190,12 @@ fn package(name: &str) -> String {
     format!("package(={name})")
 }
 
-/// Whether a path within a package is compiled only into that package's tests.
+/// Returns whether a path within a package is compiled only into that package's tests.
 fn is_test(within: &str) -> bool {
     within.split('/').any(|part| part == "tests" || part == "tests.rs")
 }
 
-/// The source files that name a path in a string, or any path that ends with its last two parts.
+/// Returns the source files that have a string literal ending with the last two components of `path`.
 fn readers(path: &str) -> Vec<String> {
     // Names such as `src/lib.rs` are too common, and the dependencies of packages cover Rust sources.
     if path.ends_with(".rs") {
@@ -207,7 +209,7 @@ fn readers(path: &str) -> Vec<String> {
     )
 }
 
-/// The files that match; git fails if there are none.
+/// Returns the files that match a pattern. `git grep` fails if there are none, so errors are ignored.
 fn grep(syntax: &str, pattern: &str, paths: &[&str]) -> Vec<String> {
     let found =
         git(&[&["grep", "--untracked", "--files-with-matches", syntax, "-e", pattern, "--"], paths].concat());

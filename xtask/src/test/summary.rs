@@ -10,14 +10,14 @@ struct Test {
     name: String,
     seconds: f64,
     has_failed: bool,
-    /// The parts that did not run, each with its reason.
+    /// The parts of the test that did not run, each with its reason.
     skipped: BTreeSet<String>,
 }
 
-/// A test that left out any part counts as skipped, unless it failed.
+/// The results of a test run. A test that skipped any part counts as skipped, unless it failed.
 #[derive(Default)]
 pub(super) struct Summary {
-    /// The slowest first.
+    /// The tests, slowest first.
     tests: Vec<Test>,
 }
 

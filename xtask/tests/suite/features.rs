@@ -1,9 +1,9 @@
-//! Holds the features of the server's dependencies to those that the tests need: with the same, both are
-//! built of the same.
+//! Checks that the server and the tests enable the same features of their dependencies, so that each
+//! dependency is compiled only once.
 
 use std::{collections::BTreeSet, fs, path::Path, process::Command};
 
-/// The dependencies of some packages from elsewhere, each with its version and features.
+/// Returns the external dependencies of the selected packages, each with its version and features.
 fn dependencies(packages: &str, edges: &str) -> BTreeSet<String> {
     let output = Command::new(env!("CARGO"))
         .args(["tree", "--locked", "--offline", "--prefix=none", "--format={p} {f}", packages, edges])
@@ -12,7 +12,7 @@ fn dependencies(packages: &str, edges: &str) -> BTreeSet<String> {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let tree = String::from_utf8(output.stdout).expect("cargo speaks UTF-8");
     let of_elsewhere = tree.lines().filter(|line| !line.contains("(/"));
-    // Cargo marks what it has shown before.
+    // Cargo marks repeated packages with `(*)`.
     of_elsewhere.map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
 }
 
@@ -42,6 +42,7 @@ fn build_scripts_and_macros_share_no_dependency_with_the_programs() {
     let manifest = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../Cargo.toml"));
     let manifest = manifest.expect("the workspace has a manifest");
     let (_, own) = manifest.split_once("\n[profile.dev.build-override]\n").expect("they have a profile");
-    // With the values of the others it would be the same profile. This one is what the compiler chooses anyway.
+    // The profile must differ from the dev profile in some value, or Cargo treats them as one. This value is
+    // the compiler's default, so it has no other effect.
     assert!(own.starts_with("codegen-units = 16\n"), "nothing sets it apart from that of the programs");
 }

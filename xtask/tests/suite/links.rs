@@ -1,11 +1,11 @@
-//! Holds the links of the documentation: each leads to a file, and to a heading in it.
+//! Checks that every local link in the documentation points to an existing file and heading.
 
 use std::{
     fs,
     path::{Path, PathBuf},
 };
 
-/// Pages that are copied elsewhere, where their links lead to what is beside them.
+/// The name of template directories, which are skipped. Their links resolve only after they have been copied.
 const TEMPLATES: &str = "template";
 
 fn pages(folder: &Path, found: &mut Vec<PathBuf>) {
@@ -20,7 +20,7 @@ fn pages(folder: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// The lines of a page that are no code.
+/// Returns the lines of a page that are outside code blocks.
 fn prose(page: &str) -> impl Iterator<Item = &str> {
     let mut in_code = false;
     page.lines().filter(move |line| {
@@ -30,7 +30,7 @@ fn prose(page: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// The name by which a heading is linked to.
+/// Returns the URL fragment of a heading.
 fn anchor(heading: &str) -> String {
     let heading = heading.trim_start_matches('#').trim().to_lowercase();
     let kept = heading.chars().filter(|letter| letter.is_alphanumeric() || " -_".contains(*letter));

@@ -1,4 +1,4 @@
-//! Holds `test = false` and `doctest = false` in the manifests to the code: they save builds, and hide no test.
+//! Checks that `test = false` and `doctest = false`, which save build time, do not hide any test.
 
 use serde_json::Value;
 use std::{
@@ -27,7 +27,7 @@ fn read(source: &Path) -> String {
     fs::read_to_string(source).expect("a source is text")
 }
 
-/// The folders of these libraries.
+/// Returns the source directories of these libraries.
 fn folders(libraries: &[&Value]) -> BTreeSet<PathBuf> {
     let folder = |library: &&Value| {
         let source = Path::new(library["src_path"].as_str().expect("a library has a source"));
@@ -36,7 +36,7 @@ fn folders(libraries: &[&Value]) -> BTreeSet<PathBuf> {
     libraries.iter().filter_map(folder).collect()
 }
 
-/// The sources of libraries of which cargo does not run this: `test` or `doctest`.
+/// Returns the source files of the libraries that disable `setting`, which is `test` or `doctest`.
 fn sources_without(what: &str) -> Vec<PathBuf> {
     let output = Command::new(env!("CARGO"))
         .args(["metadata", "--no-deps", "--offline", "--format-version", "1"])
@@ -49,7 +49,7 @@ fn sources_without(what: &str) -> Vec<PathBuf> {
     let (with, without): (Vec<_>, Vec<_>) =
         libraries.partition(|library| library[what].as_bool().expect("cargo says yes or no"));
     let mut found = Vec::new();
-    // A package of the simulator has the source of another one, which is tested there.
+    // A simulator package shares its source with another package, in which the tests do run.
     for folder in folders(&without).difference(&folders(&with)) {
         add_sources(folder, &mut found);
     }
@@ -65,13 +65,13 @@ fn libraries_that_are_not_tested_have_no_tests() {
     }
 }
 
-/// Whether the documentation in a source has code that would run as a test.
+/// Returns whether a source file's documentation contains a doctest.
 fn has_example(text: &str) -> bool {
     let lines = text.lines().map(str::trim_start);
     let documentation =
         lines.filter_map(|line| line.strip_prefix("//!").or_else(|| line.strip_prefix("///")));
     let fences = documentation.map(str::trim).filter(|line| line.starts_with("```"));
-    // Every second one ends a block.
+    // Every second fence closes a block.
     fences.step_by(2).any(|begin| begin != "```text")
 }
 

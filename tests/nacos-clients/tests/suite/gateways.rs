@@ -1,4 +1,4 @@
-//! What clients see when gateways come and go.
+//! Tests of what clients observe when gateways and nodes fail, and of the HTTP API and imports.
 
 use quorate_cluster::wait::{self, PATIENCE};
 use quorate_nacos_clients::{Client, Running, ask, ports};
@@ -17,10 +17,10 @@ async fn a_gateway_dies_and_subscribers_of_others_see_no_shorter_list() {
     let listed = subscriber.ask("ServiceListRequest", &page).await;
     assert_eq!(listed["count"], json!(0), "whoever asks for a service does not create it");
     owner.register("orders", 80).await;
-    // Nobody will say this again.
+    // This instance will not be registered again after the crash.
     owner.register("orphans", 83).await;
     let mut last = empty["lastRefTime"].as_u64().expect("a time");
-    // The list as it is pushed, until it is this one. It is never shorter than before.
+    // Reads pushes until the instance list is `expected`, and checks that the list never shrinks.
     let mut push_of = async |subscriber: &mut Client, expected: &[u64]| {
         let mut longest = 0;
         loop {
@@ -41,7 +41,7 @@ async fn a_gateway_dies_and_subscribers_of_others_see_no_shorter_list() {
     };
     push_of(&mut subscriber, &[80]).await;
     running.kill_gateway(0);
-    // The client goes to another gateway, as they all do, and says the same there.
+    // Like a real client, the owner reconnects to another gateway and registers again.
     let owner = Client::connect(running.port(1)).await;
     owner.register("orders", 80).await;
     owner.register("other", 81).await;
@@ -51,7 +51,7 @@ async fn a_gateway_dies_and_subscribers_of_others_see_no_shorter_list() {
     let second = Client::connect(running.port(1)).await;
     second.register("orders", 82).await;
     push_of(&mut subscriber, &[80, 82]).await;
-    // What a client published goes with its connection.
+    // Closing a connection removes the instances that it registered.
     drop(second);
     for (service, left) in [("orders", vec![80]), ("orphans", vec![])] {
         let gone = wait::until("the instance has gone", PATIENCE, async || {
@@ -62,7 +62,7 @@ async fn a_gateway_dies_and_subscribers_of_others_see_no_shorter_list() {
     }
 }
 
-/// Publishes a configuration, as often as it takes.
+/// Publishes a configuration, retrying until it succeeds.
 async fn publish(port: u16, content: &str) {
     let path = format!("/nacos/v1/cs/configs?dataId=app&group=g&content={content}");
     let published = wait::until("it is published", PATIENCE, async || match ask(port, "POST", &path)? {
@@ -104,14 +104,15 @@ async fn nodes_die_and_nobody_misses_an_instance_or_the_last_change() {
     publish(running.port(1), "again").await;
     client.hears_of("app", "again").await;
     assert_eq!(client.ports_of("orders").await, [80]);
-    // Nobody subscribed to it, so that only the cluster knows it.
+    // This service has no subscriber, so the gateway has not cached it and must query the cluster.
     let found = wait::until("the persistent instance is found", PATIENCE, async || {
         let now = client.ports_of("db").await;
         if now == [u64::from(persistent)] { Ok(()) } else { Err(format!("{now:?}")) }
     });
     found.await.unwrap_or_else(|error| panic!("{error}"));
 
-    // A gateway that stops sends its clients to others, and what they published stays until they come back.
+    // A graceful stop redirects the gateway's clients, and their instances remain registered while they
+    // reconnect.
     running.stop_gateway(0);
     while owner.next_push().await.0 != "ConnectResetRequest" {}
     owner.is_sent_away().await;

@@ -1,4 +1,5 @@
-//! Imports from a mock of Nacos 1 and 2 that misbehaves as they do. The cases share the cluster of `parameters`.
+//! Tests of imports from a mock server that reproduces the quirks of Nacos 1 and 2. The cases share the
+//! cluster of `parameters`.
 
 use super::checks::Checks;
 use quorate_nacos_clients::Running;
@@ -20,7 +21,7 @@ enum Case {
 fn services(case: Case, target: &str) -> (u16, Value) {
     let names = |count: usize| (1..count).map(|_| "idle").chain(["db"]).collect();
     let (count, names): (usize, Vec<&str>) = match case {
-        // Stops an importer that would never end.
+        // Stops an importer that would otherwise page forever.
         _ if target.contains("pageNo=3") => return (500, Value::Null),
         Case::BadName => (2, vec!["a b", "db"]),
         Case::Vanished => (2, vec!["gone", "db"]),

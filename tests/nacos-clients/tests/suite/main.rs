@@ -1,4 +1,4 @@
-//! Clients of Nacos on gateways and nodes that are real processes. Run by `cargo xtask test`.
+//! Tests of Nacos clients against real gateway and node processes. Run them with `cargo xtask test`.
 
 mod checks;
 mod clients;

@@ -1,4 +1,4 @@
-//! Every parameter that changes the meaning of a call is implemented or refused.
+//! Tests that every parameter that changes the meaning of a call is either implemented or refused.
 
 use super::{checks::Checks, http_server, importer};
 use quorate_nacos_clients::{Client, Running};

@@ -1,4 +1,4 @@
-//! Users of a secured cluster: what they may do is what their tokens may.
+//! Tests of Nacos users in a secured cluster, whose permissions are those of their tokens.
 
 use super::programs::{accepts, go, java, python};
 use quorate_cluster::wait::{self, PATIENCE};
@@ -10,7 +10,7 @@ fn answer(port: u16, method: &str, path: &str) -> (u16, Value) {
     (status, serde_json::from_str(&body).unwrap_or(Value::String(body)))
 }
 
-/// The answer to a login.
+/// Logs in, and returns the status and the body of the response.
 fn log_in(port: u16, user: &str, password: &str) -> (u16, Value) {
     answer(port, "POST", &format!("/nacos/v1/auth/login?username={user}&password={password}"))
 }
@@ -37,14 +37,14 @@ async fn whoever_logs_in_may_do_what_the_token_may_and_hears_why_not() {
         assert_eq!(answer(port, "POST", &path).0, 403, "{user}");
     }
 
-    // Over HTTP it is a status, and a code in the newer versions.
+    // Over HTTP, a denial is status 403. The newer API versions add an error code.
     let publish = "/nacos/v1/cs/configs?dataId=a&group=g&content=1";
     for refused in [
         "",
         "&accessToken=secret",
         &format!("&accessToken={reader}"),
         &format!("&accessToken={foreign}"),
-        // A namespace is no tenant, whatever it is called.
+        // A namespace is not a tenant, even if it has the name of one.
         &format!("&tenant=other&accessToken={foreign}"),
     ] {
         assert_eq!(answer(port, "POST", &format!("{publish}{refused}")).0, 403, "{refused}");
@@ -56,13 +56,14 @@ async fn whoever_logs_in_may_do_what_the_token_may_and_hears_why_not() {
         let path = format!("{publish}{namespace}&accessToken={writer}");
         assert_eq!(answer(port, "POST", &path), (200, json!(true)));
     }
-    // Some clients show their password with every call.
+    // Some clients send their password with every call.
     let read = format!("/nacos/v1/cs/configs?dataId=a&group=g&username=eve&password={reader}");
     assert_eq!(ask(port, "GET", &read), Ok((200, "1".to_owned())));
     let history = format!("/nacos/v1/cs/history?search=accurate&dataId=a&group=g&accessToken={reader}");
     assert_eq!(answer(port, "GET", &history).1["pageItems"][0]["srcUser"], json!("ada"));
 
-    // Over gRPC it is a refusal in the type of the answer, after which clients log in again.
+    // Over gRPC, a denial is an error code in the request's usual response type, which makes clients log in
+    // again.
     let mut client = Client::connect(port).await;
     let instance = json!({ "ip": "127.0.0.1", "port": 80 });
     let register = json!({ "serviceName": "orders", "type": "registerInstance", "instance": instance });
@@ -100,7 +101,7 @@ async fn whoever_logs_in_may_do_what_the_token_may_and_hears_why_not() {
         assert!(refused["message"].as_str().is_some_and(|told| told.contains(why)), "{name}: {refused}");
     }
 
-    // Whoever fills a tenant that has stored all it may is told so at once, and may still remove something.
+    // At the storage quota, writes are refused immediately, but deletions still succeed.
     running.administer(&["tenant", "quota", "nacos", "--stored-bytes", "1"]);
     let full = wait::until("there is no room any more", PATIENCE, async || {
         match ask(port, "POST", &format!("{publish}&accessToken={writer}"))? {
@@ -149,7 +150,7 @@ async fn a_revoked_token_ends_connections_and_takes_their_instances_along() {
     assert_eq!(log_in(port, "ada", &tokens[0]).0, 403);
     assert_eq!(log_in(port, "eve", &tokens[1]).0, 200);
 
-    // Without its own right the gateway tells nobody of changes any more, and says so.
+    // Once its own token is revoked, the gateway cannot deliver changes, so it reports that it is not ready.
     revoke("gateway");
     let said = wait::until("the gateway is not ready", PATIENCE, async || {
         match ask(port, "GET", "/nacos/v1/console/health/readiness")? {
@@ -163,7 +164,7 @@ async fn a_revoked_token_ends_connections_and_takes_their_instances_along() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_log_in_and_tell_their_callers_what_is_refused() {
-    // First, since that may take long.
+    // Install the clients before starting the cluster, because installation can be slow.
     let programs = [
         ("Python", python("nacos-sdk-python==3.2.0", "python/users.py")),
         ("Go", go("users")),

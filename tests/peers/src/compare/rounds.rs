@@ -1,4 +1,5 @@
-//! Measures two running clusters: throughput in short alternating turns, latency one cluster at a time.
+//! Measures two running clusters: throughput in short alternating time slices, and latency one cluster at a
+//! time.
 
 use super::{Arguments, Contender, turns::in_turns, warm_up};
 use crate::{
@@ -12,7 +13,7 @@ use anyhow::{Context, Result, ensure};
 use std::mem;
 
 const WARM_UP_SECONDS: u32 = 1;
-/// The uninterrupted turn that measures the latency of a throughput workload.
+/// The length of the uninterrupted run that measures the latency of a throughput workload.
 const LATENCY_SECONDS: u32 = 1;
 /// A round with Poisson arrivals is extended to this many operations, so that its p99 is meaningful.
 const SAMPLES_MIN: u32 = 500;
@@ -24,7 +25,7 @@ pub(super) async fn compare(
     other: Contender<'_>,
     comparisons: &mut Vec<Comparison>,
 ) -> Result<()> {
-    // One after the other, because building a plugin blocks this thread.
+    // Start the clusters sequentially, because building a plugin blocks this thread.
     let ours = System::Quorate.start(&plans[0].measured_shape()).await.context("cannot start Quorate")?;
     let theirs = other.system().start(&other.shape(&plans[0].shape)).await;
     let clusters = [ours, theirs.with_context(|| format!("cannot start {}", other.title()))?];
@@ -62,7 +63,7 @@ pub(super) async fn compare(
     Ok(())
 }
 
-/// Quorate comes first in each array.
+/// The two systems of a comparison. Quorate comes first in each array.
 struct Pair<'a> {
     plan: &'a Plan,
     systems: [System; 2],
@@ -95,7 +96,7 @@ impl Pair<'_> {
         Ok(tokio::try_join!(ours.run(timed[0]), theirs.run(timed[1]))?.into())
     }
 
-    /// Gives each system the machine for `seconds` in total.
+    /// Runs both systems in alternating time slices, until each has had `seconds` in total.
     async fn paired(&mut self, seconds: u32) -> Result<[Figures; 2]> {
         let [ours, theirs] = self.generators.each_ref().map(Generator::processes);
         let figures = in_turns([&ours, &theirs], self.together(2 * seconds)).await?;

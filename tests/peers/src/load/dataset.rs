@@ -26,18 +26,18 @@ impl Dataset {
         self.random_keys.unwrap_or(KEYS)
     }
 
-    /// The number in the name of a key.
+    /// Returns the number that appears in a key's name.
     pub(super) fn number(self, key: usize) -> usize {
         key + self.ranges.map_or(0, |_| FIRST_SHARDED_KEY)
     }
 
-    /// The keys at which the second and later ranges start, if the keys are sharded.
+    /// Returns the keys at which the second and later ranges start, if the keys are sharded.
     pub(crate) fn borders(self) -> Option<Vec<String>> {
         let ranges = self.ranges?;
         Some((1..ranges).map(|range| format!("key-{}", self.number(range * self.keys() / ranges))).collect())
     }
 
-    /// The key of a caller's operation with this sequence number.
+    /// Returns the key for a caller's operation with this sequence number.
     pub(super) fn key(self, number: usize, random: &mut Rng) -> usize {
         self.random_keys.map_or(number % KEYS, |keys| random.usize(..keys))
     }
@@ -55,7 +55,7 @@ impl Dataset {
         }
     }
 
-    /// The `kv` command that writes a value to this key.
+    /// Returns the `kv` command that writes a value to this key.
     pub(crate) fn put_command(self, key: impl Display) -> Vec<u8> {
         let mut command = Vec::with_capacity(PREFIX_BYTES_MAX + self.value_bytes);
         write!(command, "put key-{key} ").expect("writing to a vector cannot fail");

@@ -1,4 +1,5 @@
-//! etcd by gRPC. Only what is called here is described: a client of its own would need protoc.
+//! A minimal etcd gRPC client. It declares the few messages that it needs, because a full client crate would
+//! require protoc.
 
 use super::{Dataset, Operation, generator};
 use anyhow::{Result, anyhow};
@@ -43,7 +44,7 @@ struct PutResponse {}
 struct RangeRequest {
     #[prost(bytes = "bytes", tag = "1")]
     key: Bytes,
-    /// Answered by the asked member alone.
+    /// If set, the contacted member answers from its local state.
     #[prost(bool, tag = "7")]
     serializable: bool,
 }
@@ -69,7 +70,7 @@ struct StatusRequest {}
 struct StatusResponse {
     #[prost(message, optional, tag = "1")]
     header: Option<Header>,
-    /// The member that leads; 0: none.
+    /// The leader's member ID, or 0 if there is no leader.
     #[prost(uint64, tag = "4")]
     leader: u64,
 }
@@ -82,7 +83,7 @@ struct Header {
 
 #[derive(Clone)]
 pub(super) struct Store {
-    /// To the leader, so that no member passes anything on.
+    /// Connections to the leader, so that no request needs forwarding.
     connections: Arc<[Channel]>,
     dataset: Dataset,
 }
@@ -122,7 +123,7 @@ pub(super) async fn connect(address: &str) -> Result<Channel> {
     Ok(Endpoint::from_shared(format!("http://{address}"))?.tcp_nodelay(true).connect().await?)
 }
 
-/// The address of the member that leads.
+/// Returns the leader's address.
 async fn leader(addresses: &[&str]) -> Result<String> {
     for address in addresses {
         let channel = connect(address).await?;

@@ -1,5 +1,5 @@
-//! The load generator, a process of its own: it puts every key once, then carries out the load that each line
-//! of its standard input names, and prints a line of figures for it.
+//! The load generator, which runs as a separate process. It writes every key once. Then it runs the workload
+//! on each line of its standard input, and prints one line of results for each.
 //!
 //! `java/load/` and `go/dragonboat/` do the same for clients in those languages.
 

@@ -22,7 +22,7 @@ pub(crate) struct Results {
     /// The measured time of each system in a round.
     seconds: u32,
     pub(crate) cpu_steal_percent: f64,
-    /// By the title of the system.
+    /// The version of each system, by its title.
     pub(crate) versions: BTreeMap<String, String>,
     /// The measurements that could not be completed.
     pub(crate) failures: Vec<String>,
@@ -46,9 +46,9 @@ pub(crate) struct Comparison {
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Round {
-    /// From alternating turns. Its latencies include the pauses and are not reported.
+    /// Measured in alternating time slices. The latencies include the suspensions, so they are not reported.
     pub(crate) paired: Option<[Figures; 2]>,
-    /// From an uninterrupted turn of each system.
+    /// Measured in an uninterrupted run of each system.
     pub(crate) alone: Option<[Figures; 2]>,
 }
 
@@ -60,7 +60,7 @@ pub(crate) struct DiskUsage {
     pub(crate) nodes: Vec<DiskCost>,
 }
 
-/// The cost of that load to one node, in bytes.
+/// The disk cost of the scenario `load` on one node, in bytes.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct DiskCost {
     pub(crate) on_disk: u64,
@@ -74,7 +74,7 @@ impl Results {
         Ok(Self { machine: machine::describe()?, rounds, seconds, ..Self::default() })
     }
 
-    /// Records a failure, so that the run can continue.
+    /// Returns the value of `outcome`, or records its failure so that the run can continue.
     pub(crate) fn note<T>(&mut self, name: String, outcome: Result<T>) -> Option<T> {
         let record = |error| {
             say(&format!("{name}: {error:#}"));
@@ -91,7 +91,7 @@ impl Results {
     }
 }
 
-/// Prints the results, and writes them to the cache, or else publishes them.
+/// Prints the results. Publishes them if `should_publish` is set, and otherwise writes them to the cache.
 pub(crate) fn report(results: &Results, publishes: bool) -> Result<()> {
     if !results.comparisons.is_empty() {
         line(&format!("\n{}\n", tables::everything(results)));
@@ -124,7 +124,8 @@ impl Round {
 
 impl fmt::Display for Round {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The throughput that belongs to the latency. It is lower if the other system uses the CPU without a load.
+        // The throughput during the latency measurement. It is lower if the other system uses CPU time while
+        // idle.
         let alone = self.paired.and(self.per_second_alone());
         for (unit, figures) in
             [("ops/s", self.per_second()), ("ops/s alone", alone), ("ms p99", self.p99_ms())]

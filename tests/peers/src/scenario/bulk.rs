@@ -1,4 +1,5 @@
-//! The scenario `load`: the disk space and the writes that loading a large state costs each replica.
+//! The scenario `load`: measures the disk space and the write volume of each replica when a large state is
+//! loaded.
 
 use crate::{
     figures::{line, say, table},
@@ -155,14 +156,14 @@ fn counter(io: &str, name: &str) -> Result<u64> {
     value.with_context(|| format!("this kernel does not report {name} in /proc/PID/io"))
 }
 
-/// The disk space of a file or a directory tree. Files that are deleted meanwhile count as empty.
+/// Returns the disk space of a file or a directory tree. Files that are deleted concurrently count as empty.
 fn allocated_bytes(path: &Path) -> u64 {
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
     let below: u64 = entries.map(|entry| allocated_bytes(&entry.path())).sum();
     below + fs::symlink_metadata(path).map_or(0, |metadata| metadata.blocks() * BLOCK_BYTES)
 }
 
-/// The size of each subdirectory.
+/// Formats the size of each subdirectory.
 fn directories(data: &Path) -> Result<String> {
     let mut sizes = Vec::new();
     for entry in fs::read_dir(data)?.flatten().filter(|entry| entry.path().is_dir()) {

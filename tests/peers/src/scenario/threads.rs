@@ -20,7 +20,7 @@ use tokio::{
 
 /// The kinds of threads whose work cannot move to another thread.
 const SERIAL: [&str; 2] = ["shard", "log-writer"];
-/// Elapsed time in the steps of a shard, on whichever thread they ran. Older versions lack this metric.
+/// The time spent in a Raft worker's steps, on whichever thread they ran. Older versions lack this metric.
 const BUSY_METRIC: &str = "quorate_shard_busy_seconds_total{";
 const WARM_UP_SECONDS: u32 = 2;
 const LEGEND: &str = "The last column is a projection: a node's CPU time divided by that of its busiest \
@@ -104,7 +104,7 @@ fn busiest_shard_seconds(before: &str, after: &str) -> Option<f64> {
     shards.map(|(before, after)| after - before).reduce(f64::max)
 }
 
-/// The usage of the threads that ran between two readings of all nodes, by kind.
+/// Returns the CPU usage of the threads that ran between two readings of all nodes, by kind.
 fn usage<'a>(before: &[Threads], after: &'a [Threads]) -> BTreeMap<&'a str, Usage> {
     let mut kinds = BTreeMap::<_, Usage>::new();
     for (before, after) in before.iter().zip(after) {

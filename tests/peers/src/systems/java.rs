@@ -1,4 +1,4 @@
-//! SOFAJRaft, and RheaKV on top of it.
+//! Builds and starts SOFAJRaft, and RheaKV, the key-value store built on it.
 
 use super::{
     Nodes, Shape, Started,
@@ -8,18 +8,19 @@ use super::{
 use anyhow::{Context, Result};
 use std::{fs, process::Command};
 
-/// What netty and RocksDB reach into; otherwise they take slower ways.
+/// The JDK packages that Netty and RocksDB access by reflection. Without `--add-opens`, they fall back to
+/// slower paths.
 const OPENED: [&str; 5] = ["java.lang", "java.nio", "java.util", "sun.nio.ch", "jdk.internal.misc"];
 const REMEDY: &str = "install Maven and a JDK 17 or newer, such as Debian's maven and default-jdk-headless";
 
-/// A peer in Java.
+/// A peer system that is written in Java.
 #[derive(Clone, Copy)]
 pub(super) struct Java {
-    /// Its folder in `java/`.
+    /// The Maven module, which is a directory in `java/`.
     module: &'static str,
     node: &'static str,
     load: &'static str,
-    /// The library that it is there for.
+    /// The file name prefix of the JAR of the library under test.
     library: &'static str,
 }
 
@@ -48,7 +49,7 @@ impl Java {
         self.version()
     }
 
-    /// The version in the name of the library's file.
+    /// Returns the library's version, taken from the name of its JAR.
     fn version(&self) -> Result<String> {
         let files = fs::read_dir(tools::cache()?.join("java").join(self.module).join("lib"))?;
         let names = files.filter_map(|file| file.ok()?.file_name().into_string().ok());

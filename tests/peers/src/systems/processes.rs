@@ -1,4 +1,4 @@
-//! Processes of peers and load generators.
+//! Manages the processes of peer systems and load generators.
 
 use super::{Nodes, Proxy, Shape, Started};
 use crate::{figures::Figures, load::Timed};
@@ -18,18 +18,20 @@ use tokio::{
     time::timeout,
 };
 
-/// How many nodes each system has.
+/// The number of nodes of each system.
 pub(super) const NODES: u64 = 3;
-/// How much longer than its time a load may take: nodes elect a leader first, and a JVM starts slowly.
+/// How long a workload may overrun its duration. The nodes must elect a leader first, and a JVM starts
+/// slowly.
 const LOAD_PATIENCE: Duration = Duration::from_secs(120);
-/// How many lines are told of a program that failed.
+/// The number of output lines to report from a failed program.
 const LINES_TOLD: usize = 10;
 
 /// The processes of a peer, with their ports and directories. They are killed when this is dropped.
 ///
-/// In case this program is killed first, each must exit with its standard input or its parent.
+/// In case this program is killed first, each process must exit when its standard input closes or its parent
+/// exits.
 pub(crate) struct Processes {
-    /// Each with the name of its directory.
+    /// Each process, with the name of its directory.
     children: Vec<(String, Child)>,
     ports: Ports,
     directory: TempDir,
@@ -48,7 +50,8 @@ impl Processes {
         Ok(started)
     }
 
-    /// Starts one more process. The parent of its data directory exists, and belongs to it.
+    /// Starts an additional process. The parent of its data directory exists, and is not shared with other
+    /// processes.
     pub(super) fn spawn(
         &mut self,
         name: String,
@@ -72,7 +75,7 @@ impl Processes {
         self.children.iter().map(|(_, child)| child.id()).collect()
     }
 
-    /// The last lines of each process's output.
+    /// Returns the last lines of each process's output.
     pub(super) fn logs(&self) -> String {
         let log = |(name, _): &(String, Child)| {
             let log = fs::read(self.directory.path().join(name).join("log")).unwrap_or_default();
@@ -85,14 +88,14 @@ impl Processes {
 impl Drop for Processes {
     fn drop(&mut self) {
         for (_, child) in &mut self.children {
-            // It may have exited already.
+            // The process may have exited already.
             let _ = child.kill();
             let _ = child.wait();
         }
     }
 }
 
-/// Memory that a process holds.
+/// Returns the resident set size of a process.
 pub(super) fn resident_bytes(process: u32) -> Result<u64> {
     let status = fs::read_to_string(format!("/proc/{process}/status")).context("a node has exited")?;
     let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
@@ -100,7 +103,7 @@ pub(super) fn resident_bytes(process: u32) -> Result<u64> {
     Ok(kibibytes.parse::<u64>()? * 1024)
 }
 
-/// The addresses of the nodes, or of their second ports.
+/// Returns one address per node, separated by commas, starting at the port index `first`.
 pub(super) fn addresses(ports: &Ports, first: u64) -> String {
     (first..first + NODES).map(|place| ports.address(place)).collect::<Vec<_>>().join(",")
 }
@@ -115,12 +118,12 @@ impl Started {
         Self { nodes, load: Box::new(load), proxies: Vec::new() }
     }
 
-    /// Bytes that have passed the delay proxies.
+    /// Returns the number of bytes that have passed through the delay proxies.
     pub(crate) fn delayed_bytes(&self) -> u64 {
         self.proxies.iter().map(Proxy::forwarded_bytes).sum()
     }
 
-    /// Starts the load generator, which waits to be told a load.
+    /// Starts the load generator, which then waits for workloads on its standard input.
     pub(crate) fn generator(&self, shape: &Shape) -> Result<Generator<'_>> {
         let errors = tempfile::tempfile().context("cannot create a temporary file")?;
         let mut load = tokio::process::Command::from((self.load)(shape)?);
@@ -132,7 +135,7 @@ impl Started {
     }
 }
 
-/// A load generator. It ends with this.
+/// A load generator process, which is killed on drop.
 pub(crate) struct Generator<'a> {
     loads: ChildStdin,
     lines: Lines<BufReader<ChildStdout>>,
@@ -142,12 +145,12 @@ pub(crate) struct Generator<'a> {
 }
 
 impl Generator<'_> {
-    /// Its process, and those of the nodes that it loads.
+    /// Returns the PIDs of the generator and of the nodes.
     pub(crate) fn processes(&self) -> Vec<u32> {
         self.nodes.processes().into_iter().chain(self.process.id()).collect()
     }
 
-    /// Carries out a load, and gives its figures.
+    /// Runs a workload, and returns its results.
     pub(crate) async fn run(&mut self, load: Timed) -> Result<Figures> {
         let patience = Duration::from_secs(u64::from(load.seconds)) + LOAD_PATIENCE;
         let answer = async {
@@ -164,7 +167,7 @@ impl Generator<'_> {
 
     fn said(&mut self) -> String {
         let mut errors = Vec::new();
-        // What cannot be read is not told.
+        // Best effort: a read error only omits the output.
         let _ = self.errors.rewind().and_then(|()| self.errors.read_to_end(&mut errors));
         let said = last_lines(&String::from_utf8_lossy(&errors));
         match self.nodes {

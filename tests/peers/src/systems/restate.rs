@@ -24,9 +24,9 @@ use std::{
     process::Command,
 };
 
-/// The place of the first port for other nodes. The ports for clients come first.
+/// The index of the first peer port. The client ports come first.
 const PEERS: u64 = 1 + NODES;
-/// The place of the first port of the admin API.
+/// The index of the first port of the admin API.
 const ADMIN: u64 = PEERS + NODES;
 
 const SOURCES: [&str; 4] = ["package.json", "package-lock.json", "tsconfig.json", "counter.ts"];
@@ -65,7 +65,7 @@ pub(super) async fn start() -> Result<Started> {
         let file = data.with_file_name("restate.toml");
         fs::write(&file, configuration(ports, number, data)?).context("cannot write a configuration file")?;
         let mut command = until_parent_exits(&directory.join(SERVER_PACKAGE).join("bin/restate-server"));
-        // Its client for AWS Lambda must not look for credentials.
+        // Keeps Restate's AWS Lambda client from looking for credentials.
         command.env("AWS_EC2_METADATA_DISABLED", "true").args(["--no-logo", "--config-file"]).arg(file);
         Ok(command)
     })?;
@@ -101,8 +101,8 @@ fn port(ports: &Ports, place: u64) -> Result<u16> {
     Ok(ports.address(place).parse::<SocketAddr>()?.port())
 }
 
-/// A write is synced on two of three nodes, as in the other systems. Three partitions and no retained journals suit two
-/// cores better than the defaults do.
+/// Returns a node's configuration. A write is synced on two of three nodes, as in the other systems. On two
+/// cores, three partitions and no journal retention perform better than the defaults.
 fn configuration(ports: &Ports, number: u64, data: &Path) -> Result<String> {
     let port = |first: u64| port(ports, first + number - 1);
     let (ingress, peers, admin) = (port(1)?, port(PEERS)?, port(ADMIN)?);

@@ -1,9 +1,9 @@
-//! The ways to misbehave.
+//! The faults that the plugin can trigger.
 
 use quorate_guest::{Host, Rejection, Reply};
 use std::hint::black_box;
 
-/// What the host does not let happen, or must bear.
+/// A misbehavior that the host must prevent or tolerate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
     Trap,
@@ -47,7 +47,7 @@ impl Fault {
         }
     }
 
-    /// Where there is no host to log to, nothing is logged.
+    /// Triggers the fault without a host, so `Log` logs nothing.
     pub(crate) fn happen_alone(self) -> Result<Reply, Rejection> {
         match self {
             Self::Trap => trap(),
@@ -56,7 +56,7 @@ impl Fault {
             Self::Panic(text) => panic!("{text}"),
             Self::Reject(text) => Err(text.into()),
             Self::Allocate(bytes) => {
-                // Not zeroes: the allocator may know fresh memory to be zero, and touch none of it.
+                // Fill with ones, because the allocator may provide zeroed memory without touching it.
                 let memory = black_box(vec![1_u8; bytes]);
                 Ok(memory.len().to_string().into())
             }
@@ -67,7 +67,7 @@ impl Fault {
     }
 }
 
-/// A trap that says nothing, unlike a panic.
+/// Traps without a message, unlike a panic.
 fn trap() -> ! {
     #[cfg(target_arch = "wasm32")]
     std::process::abort();
@@ -82,7 +82,8 @@ fn spin() -> ! {
     }
 }
 
-/// Uses up the stack: a frame's bytes are read after the call, so that it cannot become a loop.
+/// Overflows the stack. The frame is read after the recursive call, so that the compiler cannot turn it into
+/// a loop.
 #[expect(unconditional_recursion, reason = "that is what it is for")]
 fn recurse(depth: u64) -> u64 {
     let frame = black_box([depth; 64]);

@@ -1,3 +1,5 @@
+//! Tests of the `faulty` plugin in the native harness.
+
 use super::*;
 use quorate_guest::testing::{LifecycleEvent, MemoryHarness};
 

@@ -1,4 +1,4 @@
-//! Accounts that can reshard, for tests.
+//! A test plugin with accounts that supports resharding.
 //!
 //! | Request | Reply and effect |
 //! | --- | --- |
@@ -7,8 +7,8 @@
 //! | command `expire KEY DELAY_MS` | The total. A timer deletes the account, and emits `expired` with the key. |
 //! | queries `get KEY`, `count`, `sum` | An account's total or 0, and the number and sum of the range's accounts |
 //!
-//! Resharding is deliberately wrong for the keys `!lost`, `!twice`, `!kept`, `!high`, `!low`, `!outside`, `!untimed`,
-//! `!trap`, `!refused` and `!stuck`.
+//! Resharding is deliberately wrong for the keys `!lost`, `!twice`, `!kept`, `!high`, `!low`, `!outside`,
+//! `!untimed`, `!trap`, `!refused` and `!stuck`.
 
 use quorate_guest::{
     Context, Host, MemoryMachine, MemoryResharding, MemoryTimers, Rejection, Release, Reply, SnapshotReader,
@@ -30,7 +30,7 @@ struct Account {
 impl Account {
     const NEW: Self = Self { total: 0, deadline_ms: NEVER, padding: 0 };
 
-    /// Returns the number of bytes.
+    /// Writes the account, and returns the number of bytes written.
     fn write(&self, position: &[u8], to: &mut impl Write) -> io::Result<u64> {
         let header =
             [self.total, self.deadline_ms, self.padding, position.len() as u64].map(u64::to_be_bytes);
@@ -50,7 +50,7 @@ impl Account {
     }
 }
 
-/// The accounts of one range, by position.
+/// The accounts of one range, indexed by their position in the key space.
 pub struct Ledger(BTreeMap<Vec<u8>, Account>);
 
 impl Ledger {
@@ -178,12 +178,13 @@ impl MemoryResharding for Ledger {
             if key == b"!refused" && !context.bounds().start.is_empty() {
                 return Err(io::Error::other("this account stays in the first range"));
             }
-            // A test replaces this text in the component to get a corrected version, so it must stay in one piece.
+            // A test patches this string in the component to get a fixed version, so it must remain
+            // contiguous in the binary.
             if key == std::hint::black_box(b"!stuck") {
                 return Err(io::Error::other("no range adopts this account"));
             }
             has_deadline |= account.deadline_ms != NEVER && key != b"!untimed";
-            // Adding makes a slice that is adopted twice visible.
+            // Add to an existing total, so that tests can detect a slice that is adopted twice.
             account.total += self.0.get(&position).map_or(0, |present| present.total);
             self.0.insert(position, account);
         }

@@ -1,10 +1,10 @@
-//! A memory machine with next to nothing to do: for benchmarks only.
+//! A memory machine that does almost no work, for benchmarks.
 
 use quorate_guest::{Context, Host, MemoryMachine, Rejection, Reply, SnapshotReader, SnapshotWriter};
 use std::io;
 use tally::Tally;
 
-/// The machine.
+/// Runs the `tally` workload with its state in memory.
 #[derive(Debug, Default)]
 pub struct TallyMemory(Tally);
 

@@ -1,7 +1,7 @@
-//! Random histories of three replicas of one log: restarts, lost commits, evictions, snapshots taken and
-//! installed, checkpoints prepared in the background or not in time, queries and callbacks at any moment.
-//! What the replicas answer, burn and hold must be the same. The same histories are run with native plugins
-//! and with real components.
+//! Runs three replicas of one log through random histories: restarts, lost commits, evictions, snapshots and
+//! their installation, background checkpoints that may not finish in time, and queries and callbacks at any
+//! point. The replicas must agree on outcomes, fuel and state. The same histories run with native plugins and
+//! with real components.
 
 mod background;
 mod misplaced_queries;
@@ -18,51 +18,52 @@ use quorate_replica::{
 use quorate_types::PluginDigest;
 use std::{collections::BTreeMap, sync::Arc};
 
-/// What three replicas run, and what they are asked.
+/// The configuration of a fuzz run: the plugin, and generators for its requests.
 #[derive(Clone)]
 pub struct Fuzz {
-    /// The plugin of all three.
+    /// The plugin that all three replicas run.
     pub plugin: Arc<dyn Plugin>,
     /// Replaces `plugin` on the first replica: the same plugin on an engine with other settings.
     pub variant: Option<Arc<dyn Plugin>>,
-    /// What the plugin is known by.
+    /// The digest that identifies the plugin.
     pub digest: PluginDigest,
-    /// The limits of their group.
+    /// The group's limits.
     pub limits: GroupLimits,
-    /// How many entries their log has.
+    /// The number of entries in the log.
     pub entries: u64,
-    /// Draws a command.
+    /// Generates a random command.
     pub command: fn(&mut Random) -> Bytes,
-    /// Draws a query that an observer is asked: it may trap or burn all it has.
+    /// Generates a random query for an observer. It may trap or exhaust its fuel.
     pub query: fn(&mut Random) -> Bytes,
-    /// Draws a query that does no harm but to be on the wrong instance.
+    /// Generates a random query that is harmless unless it runs on the apply instance.
     pub harmless: fn(&mut Random) -> Bytes,
-    /// What all replicas are asked at the end, to compare their states.
+    /// The queries that compare the replicas' states at the end.
     pub questions: Vec<Bytes>,
 }
 
-/// What came of a history.
+/// The results of a successful fuzz run.
 pub struct FuzzReport {
-    /// What all replicas made of each entry.
+    /// The result of each entry, on which all replicas agreed.
     pub results: BTreeMap<u64, EntryResult>,
-    /// How often each thing was done to a replica.
+    /// How often each action was performed, by name.
     pub actions: BTreeMap<&'static str, u64>,
 }
 
 impl Fuzz {
-    /// Runs a log and three histories, all drawn from the seed.
+    /// Generates a log and a history for each replica from the seed, and runs them.
     ///
     /// # Errors
-    /// The first thing in which two replicas, or two runs of one, differed; or the fault that stopped one.
+    /// Describes the first difference between two replicas or between two executions on one replica, or the
+    /// fault that stopped a replica.
     pub fn run(&self, seed: u64) -> Result<FuzzReport, String> {
         run::Run::new(self, seed)?.run(false)
     }
 
-    /// Runs the same, but with queries on the instances that apply commands, where none may ever run: must
-    /// find a difference.
+    /// Like [`Fuzz::run`], but runs the queries on the apply instances, which a correct host never does. The
+    /// run is expected to find a divergence.
     ///
     /// # Errors
-    /// As [`Fuzz::run`].
+    /// See [`Fuzz::run`].
     pub fn run_with_queries_on_the_apply_instance(&self, seed: u64) -> Result<FuzzReport, String> {
         run::Run::new(self, seed)?.run(true)
     }

@@ -1,3 +1,5 @@
+//! Generates a random log, and drives three replicas through it with random actions.
+
 use super::{
     Fuzz, FuzzReport,
     reference::Reference,
@@ -9,12 +11,12 @@ use quorate_types::ReplicaId;
 use std::collections::BTreeMap;
 
 const REPLICAS: u64 = 3;
-/// Many times what a history takes for each entry.
+/// A bound that detects a stuck run. It is far above the steps that a normal run needs per entry.
 const STEPS_PER_ENTRY_MAX: u64 = 100;
 const COMMANDS_PER_ENTRY_MAX: u64 = 7;
 const MILLISECONDS_PER_ENTRY_MAX: u64 = 40;
 
-/// Three replicas and their log.
+/// The state of one fuzz run: three replicas and their shared log.
 pub(super) struct Run<'a> {
     fuzz: &'a Fuzz,
     replicas: Vec<FuzzedReplica>,
@@ -52,7 +54,7 @@ impl<'a> Run<'a> {
         Ok(FuzzReport { results: self.reference.into_results(), actions: self.actions })
     }
 
-    /// Does something to a replica, and says what.
+    /// Performs a random action on a replica, and returns the name of the action.
     fn step(&mut self, who: usize, misplace: bool) -> Result<&'static str, String> {
         let action = self.random.below(40);
         let Some(replica) = self.replicas.get_mut(who) else { return Ok("nothing") };
@@ -109,13 +111,12 @@ impl<'a> Run<'a> {
         })
     }
 
-    /// Opens a replica again, which then applies what its own log holds, as far as it comes before the next
-    /// thing happens.
+    /// Reopens a replica, and replays a random number of the entries that it had applied before.
     fn restart(&mut self, who: usize) -> Result<(), String> {
         let patience = self.random.below(2 * self.fuzz.entries);
         let Some(replica) = self.replicas.get_mut(who) else { return Ok(()) };
         let before = replica.memory.index();
-        // What waits runs as a command is applied for the first time.
+        // A pending query should only run before a command's first execution, not during a replay.
         replica.misplaced.set(None);
         replica.memory.reopen().map_err(met(who))?;
         for _ in 0..patience {
@@ -153,8 +154,8 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Compares the states by asking for everything: all replicas stand at the same index with the same
-    /// digest.
+    /// Checks that all replicas have the same applied point, the same store, and the same replies to the
+    /// final queries.
     fn compare_states(&mut self) -> Result<(), String> {
         let mut states = Vec::new();
         for (who, replica) in self.replicas.iter_mut().enumerate() {
@@ -186,12 +187,13 @@ fn log(fuzz: &Fuzz, random: &mut Random) -> Vec<CommittedEntry> {
     log
 }
 
-/// `begun`: where the last checkpoint in the background began.
+/// Generates a random entry body. `last_checkpoint` is the index at which the last background checkpoint
+/// started.
 fn body(fuzz: &Fuzz, random: &mut Random, time_ms: u64, begun: u64) -> EntryBody {
     match random.below(17) {
         0 => EntryBody::Checkpoint { time_ms },
         14 => EntryBody::BackgroundCheckpoint { time_ms },
-        // Sometimes twice, or of one that another checkpoint has made needless.
+        // Some takeovers are duplicates, or refer to a checkpoint that a later one has made obsolete.
         15 | 16 => EntryBody::TakeOver { time_ms, checkpoint: begun },
         1 if random.below(2) == 0 => EntryBody::ComputeDigest { time_ms },
         1 => EntryBody::Empty,

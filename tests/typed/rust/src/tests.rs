@@ -1,3 +1,5 @@
+//! Tests of the probe plugin in the native harness, including its checked-in description and test vectors.
+
 use super::*;
 use quorate_typed::testing::Harness;
 use serde_json::{Value, from_slice, json};

@@ -9,7 +9,7 @@ const SDK: &str = "guest-sdk/js/quorate";
 const TEMPLATE: &str = "guest-sdk/js/template/typed";
 /// The package and the tools' settings, which become the root of the copy.
 const ROOT: &str = "guest-sdk/js/tests/workspace";
-/// These keep their paths in the copy, so relative imports work.
+/// The sources to copy. They keep their paths, so that relative imports work.
 const SOURCES: [&str; 3] = ["guest-sdk/js", "tests/typed/typescript", "examples/booking/seats"];
 
 pub(super) fn check(workspace: &Workspace) -> Result<()> {
@@ -25,7 +25,7 @@ pub(super) fn test(workspace: &Workspace) -> Result<()> {
 /// Copies the sources to the cache, installs their packages, and returns the root of the copy.
 pub(super) fn prepare(workspace: &Workspace) -> Result<PathBuf> {
     let (checkout, copy) = (place::checkout(), workspace.cache.join("sdk/checkout"));
-    // Not `mirror`, which would remove the sources while another test reads them.
+    // Do not use `mirror`, which would remove the sources while another test reads them.
     for (path, content) in stamp::read_tree(&checkout.join(ROOT))? {
         if !fs::read(copy.join(&path)).is_ok_and(|copied| copied == content) {
             workspace::write(&copy.join(path), content)?;
