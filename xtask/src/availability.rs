@@ -4,7 +4,7 @@ use crate::cargo::{Shown, say};
 use anyhow::{Context, Error, Result, bail};
 use std::{fmt, process::Command};
 
-/// What pip, npm, Go and Maven print, in lower case, when they cannot reach a registry.
+/// The messages, in lower case, that pip, npm, Go and Maven print when they cannot reach a registry.
 const NETWORK_ERRORS: [&str; 17] = [
     "connect timed out",
     "connection refused",
@@ -25,7 +25,7 @@ const NETWORK_ERRORS: [&str; 17] = [
     "unknown host",
 ];
 
-/// The only error that skips a check or a test.
+/// The error for a missing prerequisite. It is the only error that skips a check or a test.
 #[derive(Debug)]
 pub(crate) struct Unavailable(String);
 
@@ -37,12 +37,12 @@ impl fmt::Display for Unavailable {
 
 impl std::error::Error for Unavailable {}
 
-/// An error that skips a check or a test. `why` names what is missing.
+/// Creates an error that skips a check or a test. `reason` names the missing prerequisite.
 pub(crate) fn unavailable(why: impl Into<String>) -> Error {
     Unavailable(why.into()).into()
 }
 
-/// Reports `what` as skipped if it failed with [`Unavailable`], and returns any other error.
+/// Reports `subject` as skipped if `result` is an [`Unavailable`] error, and returns any other error.
 pub(crate) fn or_skip(what: &str, result: Result<()>) -> Result<()> {
     match result {
         Err(error) if error.is::<Unavailable>() => {
@@ -67,7 +67,7 @@ pub(crate) fn require(tool: &str, command: &mut Command, minimum: (u32, u32)) ->
     Ok(())
 }
 
-/// The major and minor version in the first line that has a number.
+/// Returns the major and minor version from the first line that contains a number.
 fn version(text: &str) -> Option<(u32, u32)> {
     let line = text.lines().find(|line| line.contains(|c: char| c.is_ascii_digit()))?;
     let numbers = || line.split(|c: char| !c.is_ascii_digit() && c != '.').filter(|word| !word.is_empty());

@@ -1,4 +1,4 @@
-//! `cargo xtask check`: format, lints, documentation and dependencies.
+//! `cargo xtask check`: checks formatting, lints, documentation and dependencies.
 
 use crate::{
     cargo::{self, cargo},
@@ -21,7 +21,8 @@ pub(crate) fn run() -> Result<()> {
         let arguments = ["--locked", "--workspace", "--all-targets", "--", DENY_WARNINGS];
         cargo::run(cargo_on(manifest, "clippy", &arguments)?.env("CARGO_TERM_PROGRESS_WHEN", "never"))?;
     }
-    // Most of the time one crate at a time writes into the index of the documentation, which leaves a core idle.
+    // Install cargo-deny concurrently. Rustdoc leaves a core idle, because only one crate at a time can write
+    // the search index.
     let deny = thread::scope(|scope| {
         let deny = scope.spawn(|| tools::pinned("cargo-deny", CARGO_DENY_VERSION));
         documentation()?;
@@ -48,8 +49,8 @@ fn documentation() -> Result<()> {
 
 fn dependencies(deny: &Path) -> Result<()> {
     let mut checks = vec!["bans", "licenses", "sources"];
-    // The advisories are a git repository that has to be fetched: the only check that may be skipped, and only
-    // where it cannot be reached.
+    // The advisory database is a Git repository that must be fetched, so this check is skipped if it is
+    // unreachable.
     if advisories_are_reachable() {
         checks.push("advisories");
     } else {

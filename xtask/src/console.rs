@@ -33,7 +33,7 @@ pub(crate) fn run(task: Task) -> Result<()> {
 
 pub(crate) fn check() -> Result<()> {
     let check = || {
-        // This generates one of the inputs.
+        // This script generates one of the inputs of the check.
         cargo::run(&mut script("types")?)?;
         let inputs = ["console", "console/dist"].map(|path| place::checkout().join(path));
         stamp::if_changed(&place::cache()?.join("console-check.stamp"), inputs, || {

@@ -1,4 +1,4 @@
-//! Where things are: the checkout, and the cache outside of it.
+//! The paths of the checkout, and of the build outputs in the cache outside it.
 
 use anyhow::{Context, Result};
 use std::{
@@ -6,12 +6,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The root of the checkout.
+/// Returns the root of the checkout.
 pub(crate) fn checkout() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask/ stands in the checkout")
 }
 
-/// The folder for all that can be made again: `$XDG_CACHE_HOME/quorate`, or `~/.cache/quorate`.
+/// Returns the cache directory: `$XDG_CACHE_HOME/quorate`, or `~/.cache/quorate`.
 pub(crate) fn cache() -> Result<PathBuf> {
     let base = match env::var_os("XDG_CACHE_HOME").filter(|value| !value.is_empty()) {
         Some(base) => PathBuf::from(base),
@@ -21,7 +21,7 @@ pub(crate) fn cache() -> Result<PathBuf> {
     Ok(base.join("quorate"))
 }
 
-/// Cargo's target folder, outside the checkout unless CARGO_TARGET_DIR says otherwise.
+/// Returns Cargo's target directory, which is in the cache unless `CARGO_TARGET_DIR` is set.
 pub(crate) fn target() -> Result<PathBuf> {
     match env::var_os("CARGO_TARGET_DIR").filter(|value| !value.is_empty()) {
         Some(target) => Ok(checkout().join(target)),
@@ -29,57 +29,57 @@ pub(crate) fn target() -> Result<PathBuf> {
     }
 }
 
-/// Cargo's target folder of the other workspaces.
+/// Returns the target directory that the workspaces other than the main one share.
 pub(crate) fn other_target() -> Result<PathBuf> {
     Ok(cache()?.join("plugins-target"))
 }
 
-/// The `quorate` binary that [`crate::cargo::build_server`] makes.
+/// Returns the path of the `quorate` binary that [`crate::cargo::build_server`] builds.
 pub(crate) fn binary() -> Result<PathBuf> {
     Ok(target()?.join("debug/quorate"))
 }
 
-/// A binary of the profile `release`.
+/// Returns the path of a binary built with the `release` profile.
 pub(crate) fn released_binary(name: &str) -> Result<PathBuf> {
     Ok(target()?.join("release").join(name))
 }
 
-/// The program `benchmarks`.
+/// Returns the path of the debug build of `benchmarks`.
 pub(crate) fn benchmarks() -> Result<PathBuf> {
     Ok(target()?.join("debug/examples/benchmarks"))
 }
 
-/// The program `benchmarks` of the profile `release`.
+/// Returns the path of the release build of `benchmarks`.
 pub(crate) fn released_benchmarks() -> Result<PathBuf> {
     Ok(target()?.join("release/examples/benchmarks"))
 }
 
-/// The program `peers`.
+/// Returns the path of the `peers` harness.
 pub(crate) fn peers() -> Result<PathBuf> {
     Ok(other_target()?.join("release/examples/peers"))
 }
 
-/// The program `simulation`.
+/// Returns the path of the simulator.
 pub(crate) fn simulation() -> Result<PathBuf> {
     Ok(target()?.join("debug/examples/simulation"))
 }
 
-/// Where built plugins are put.
+/// Returns the directory of the built plugins.
 pub(crate) fn plugins() -> Result<PathBuf> {
     Ok(cache()?.join("plugins"))
 }
 
-/// Where `cargo xtask docs` writes the website.
+/// Returns the directory to which `cargo xtask docs` writes the website.
 pub(crate) fn manual() -> Result<PathBuf> {
     Ok(cache()?.join("manual"))
 }
 
-/// Where binaries to copy elsewhere are put.
+/// Returns the directory to which `cargo xtask release` writes the stripped binaries.
 pub(crate) fn release() -> Result<PathBuf> {
     Ok(cache()?.join("release"))
 }
 
-/// Where `cargo xtask package` writes by default.
+/// Returns the default output directory of `cargo xtask package`.
 pub(crate) fn packages() -> Result<PathBuf> {
     Ok(cache()?.join("packages"))
 }

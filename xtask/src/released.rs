@@ -18,7 +18,7 @@ pub(crate) const PREVIOUS: &str = "650fa76b";
 /// The commits of all releases.
 pub(crate) const ALL: [&str; 3] = [PREVIOUS, "68d249b4", "b854ea1"];
 
-/// Names the directory that has `COMMIT/quorate` of each built release.
+/// The environment variable that names the directory with `COMMIT/quorate` for each built release.
 const VARIABLE: &str = "QUORATE_RELEASES";
 
 /// Builds a release unless it is cached, and makes it available to `tests`.
@@ -54,11 +54,12 @@ fn build_probes(directory: &Path) -> Result<()> {
     Ok(())
 }
 
-/// An interrupted build resumes, because its source and target directories stay until the binary is installed.
+/// Builds the server of a release. An interrupted build resumes, because its source and target directories
+/// are kept until the binary is installed.
 fn build_server(commit: &str, directory: &Path) -> Result<()> {
     let hash = resolve(commit)?;
     let target = directory.join("target");
-    // Before unpacking, so that the sources are newer than every copied file.
+    // Copy before unpacking, so that the sources are newer than every copied file.
     create_atomically(&target, copy_dependencies)?;
     let source = unpack(commit, directory)?;
     say(&format!("building the server at {commit} (once, 3 to 15 minutes on 2 cores)"));
@@ -76,8 +77,8 @@ fn build_server(commit: &str, directory: &Path) -> Result<()> {
 
 /// Copies the compiled dependencies of this checkout, most of which a release shares.
 ///
-/// Building in the same target directory would be wrong: Cargo tells the local crates of two checkouts apart only by their
-/// versions and modification times.
+/// Building in the same target directory would be wrong: Cargo distinguishes the local crates of two
+/// checkouts only by their versions and modification times.
 fn copy_dependencies(target: &Path) -> Result<()> {
     for part in ["debug/.fingerprint", "debug/build", "debug/deps"] {
         let (from, to) = (place::target()?.join(part), target.join(part));
@@ -95,7 +96,7 @@ fn copy_dependencies(target: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The full hash of a commit.
+/// Returns the full hash of a commit.
 fn resolve(commit: &str) -> Result<String> {
     let Ok(hash) = git(&["rev-parse", "--verify", &format!("{commit}^{{commit}}")]) else {
         let why = format!("commit {commit} was not found; fetch the full git history");
@@ -114,7 +115,7 @@ fn unpack(commit: &str, directory: &Path) -> Result<PathBuf> {
         archive.args(["archive", "--format=tar", commit]).current_dir(place::checkout());
         let mut archive = archive.stdout(Stdio::piped()).spawn().context("cannot start git")?;
         let files = archive.stdout.take().context("cannot capture the output of git")?;
-        // With the current time, the sources are newer than any local crate among the copied dependencies.
+        // `--touch` makes the sources newer than any local crate among the copied dependencies.
         cargo::run(Command::new("tar").args(["--extract", "--touch", "-C"]).arg(source).stdin(files))?;
         ensure!(archive.wait().context("failed to wait for git")?.success(), "git archive failed");
         Ok(())
@@ -122,7 +123,7 @@ fn unpack(commit: &str, directory: &Path) -> Result<PathBuf> {
     Ok(source)
 }
 
-/// Creates a directory with `fill`, unless it exists. It gets its name only when it is complete.
+/// Creates a directory with `fill`, unless it exists. It is filled under a temporary name and then renamed.
 fn create_atomically(directory: &Path, fill: impl FnOnce(&Path) -> Result<()>) -> Result<()> {
     if directory.exists() {
         return Ok(());
@@ -134,7 +135,7 @@ fn create_atomically(directory: &Path, fill: impl FnOnce(&Path) -> Result<()>) -
     fs::rename(&unfinished, directory).with_context(|| format!("cannot create {}", directory.display()))
 }
 
-/// The version of RocksDB's crate in the lock file of a checkout.
+/// Returns the version line of RocksDB's crate in the lock file of a checkout.
 fn rocksdb_of(checkout: &Path) -> Result<Option<String>> {
     let lock = fs::read_to_string(checkout.join("Cargo.lock")).context("cannot read a lock file")?;
     let mut lines = lock.lines().skip_while(|line| *line != "name = \"librocksdb-sys\"");

@@ -1,4 +1,4 @@
-//! What the machine needs before anything is built.
+//! `cargo xtask setup`: installs the system packages that builds require.
 
 use crate::{
     cargo::{self, say, succeeds},
@@ -7,23 +7,24 @@ use crate::{
 use anyhow::{Result, bail};
 use std::process::Command;
 
-/// Debian's packages beside gcc, and what shows that each is there.
+/// The Debian packages that the server needs besides gcc, each with the program or package that indicates its
+/// presence.
 const PACKAGES: [(&str, &str); 2] = [
-    // RocksDB's C++.
+    // Compiles RocksDB.
     ("g++", "g++"),
-    // bindgen, which reads RocksDB's header.
+    // Required by bindgen, which parses RocksDB's header.
     ("libclang-dev", "libclang-dev"),
 ];
 
-/// Installs what the server and plugins in Rust need and is missing, by apt when root; otherwise says which
-/// line to run.
+/// Installs the missing dependencies of the server and of Rust plugins with apt. Without root, fails with the
+/// command to run.
 pub(crate) fn ready() -> Result<()> {
     let mut missing = missing_for_server();
     missing.extend(quorate_toolchain::rust::missing_packages());
     install(&missing)
 }
 
-/// The same for the server alone.
+/// Installs the missing dependencies of the server only.
 pub(crate) fn ready_for_server() -> Result<()> {
     install(&missing_for_server())
 }
@@ -32,8 +33,8 @@ fn missing_for_server() -> Vec<&'static str> {
     PACKAGES.iter().filter(|(_, shown_by)| !is_there(shown_by)).map(|&(package, _)| package).collect()
 }
 
-/// Installs what plugins in other languages than Rust need, where that is possible; the languages of which
-/// something is missing then are skipped, and nothing else.
+/// Installs the missing dependencies of every plugin language, if possible. A failure only causes that
+/// language to be skipped.
 pub(crate) fn languages() {
     for language in languages::ALL {
         if language.ready().is_ok() {
@@ -47,7 +48,7 @@ pub(crate) fn languages() {
     }
 }
 
-/// Installs those of the Debian packages that are missing.
+/// Installs the given Debian packages, unless they are installed already.
 pub(crate) fn ensure_installed(packages: &[&str]) -> Result<()> {
     install(&packages.iter().copied().filter(|package| !installed(package)).collect::<Vec<_>>())
 }
@@ -78,7 +79,7 @@ fn install(packages: &[&str]) -> Result<()> {
     cargo::run(install.env("DEBIAN_FRONTEND", "noninteractive"))
 }
 
-/// Reads which packages there are, which only root may.
+/// Runs `apt-get update`, which requires root.
 pub(crate) fn update() -> Result<()> {
     cargo::run(Command::new("apt-get").args(["update", "--quiet"]))
 }
@@ -87,7 +88,7 @@ pub(crate) fn is_root() -> bool {
     Command::new("id").arg("-u").output().is_ok_and(|output| output.stdout == b"0\n")
 }
 
-/// `cargo xtask setup`, and with `--go`.
+/// Runs `cargo xtask setup`. `with_go` also installs Go.
 pub(crate) fn run(with_go: bool) -> Result<()> {
     ready()?;
     languages();

@@ -1,4 +1,4 @@
-//! Cargo tools.
+//! Finds or installs the Cargo tools that xtask runs.
 
 use crate::{
     cargo::{self, plain_cargo, say},

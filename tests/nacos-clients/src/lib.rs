@@ -1,5 +1,5 @@
-//! What tests of the gateway for Nacos have in common: gateways with a cluster behind them, and a client that speaks as
-//! those of Nacos do, one message at a time.
+//! Test support for the Nacos gateway: a local cluster with gateways, and a client that speaks the Nacos
+//! protocol one message at a time.
 
 mod client;
 mod running;

@@ -1,4 +1,4 @@
-//! The figures of a workload, their statistics, and the output.
+//! Workload measurements, their summary statistics, and their formatting.
 
 use anyhow::{Context, Error, ensure};
 use comfy_table::{CellAlignment, ContentArrangement, Table, presets::ASCII_MARKDOWN};
@@ -11,13 +11,14 @@ pub(crate) fn line(text: &str) {
     println!("{text}");
 }
 
-/// Tells whoever waits what happens now.
+/// Prints a progress message to standard error.
 #[expect(clippy::print_stderr, reason = "this program speaks to the person who started it")]
 pub(crate) fn say(text: &str) {
     eprintln!("peers: {text}");
 }
 
-/// What came of a load in one round. The load generators print them in this order.
+/// The throughput, latency and failures of a workload in one round. The load generators print the fields in
+/// this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Figures {
     pub(crate) per_second: u64,
@@ -68,7 +69,7 @@ pub(crate) fn number(figure: f64) -> String {
     text
 }
 
-/// The median, followed by the range if there are several figures.
+/// Formats the median, followed by the range if there are several figures.
 pub(crate) fn spread(figures: impl IntoIterator<Item = f64>) -> String {
     let mut sorted = Vec::from_iter(figures);
     sorted.sort_by(f64::total_cmp);
@@ -79,7 +80,7 @@ pub(crate) fn spread(figures: impl IntoIterator<Item = f64>) -> String {
     }
 }
 
-/// A Markdown table whose first `names` columns are aligned left.
+/// Creates a Markdown table whose first `text_columns` columns are left-aligned.
 pub(crate) fn table(titles: Vec<&str>, names: usize) -> Table {
     let mut table = Table::new();
     table.load_style(ASCII_MARKDOWN).set_content_arrangement(ContentArrangement::Disabled).set_header(titles);

@@ -1,3 +1,5 @@
+//! A native test plugin that models the behavior of WebAssembly plugins without an engine.
+
 mod timers;
 
 use bytes::Bytes;
@@ -15,21 +17,29 @@ use std::{
     sync::Arc,
 };
 
-/// Numbers by name, as a plugin of either kind in native code.
+/// A native plugin that maps names to numbers, as either a memory machine or a store machine.
 ///
-/// The plugin behaves as a WebAssembly plugin does where that is awkward: what a call burns depends on every
-/// call before it on the same instance (queries, callbacks, saves and loads as well), memory that an instance
-/// took is not given back, and a trap leaves the state half changed.
+/// It reproduces the inconvenient properties of WebAssembly plugins. A call's fuel depends on all earlier
+/// calls on the same instance, including queries, callbacks, saves and loads. Allocated memory is never
+/// released. A trap leaves the state partly modified.
 ///
-/// Commands are words: `add NAME N` (replies the sum), `remove NAME`, `clear`, `reject` (after writing),
-/// `trap` (after writing), `burn FUEL`, `take BYTES` (of memory, for good), `reply BYTES`, `emit TOPIC
-/// BYTES`, `log TEXT`, `time`, `break-save` and `break-load` (from then on; `mend` undoes both), `half-load`
-/// (from then on loading says that it left something unread), `timer ID MILLISECONDS` (from now), `cancel ID`
-/// and `timer-and-reject ID`. A timer that fires adds 1 to `fired-ID`, and then does what the number's last
-/// digit says: 1 rejects, 2 traps, 3 sets itself again in 100 ms, 4 cancels the next number, 5 burns more
-/// than it has, all others nothing more. Queries: `get NAME`, `sum`, `burn FUEL`, `trap`, `take BYTES`. A
-/// replica that becomes leader proposes `add leaders TERM`. Everything else is rejected. Saving, loading and
-/// migrating are logged. `$caller` stands for the caller's name, if there is one.
+/// Commands are words separated by spaces:
+/// - `add NAME N` returns the sum. `remove NAME` and `clear` delete numbers.
+/// - `reject` and `trap` fail after writing.
+/// - `burn FUEL` consumes fuel, and `take BYTES` allocates memory permanently.
+/// - `reply BYTES`, `emit TOPIC BYTES`, `log TEXT` and `time` produce output.
+/// - `break-save` and `break-load` make later saves or loads fail, and `mend` undoes both. After `half-load`,
+///   a load reports that it left input unread.
+/// - `timer ID MILLISECONDS` sets a timer with that delay, and `cancel ID` cancels it. `timer-and-reject ID`
+///   sets a timer and then rejects.
+///
+/// A timer that fires increments `fired-ID`. The last digit of its ID selects what else it does: 1 rejects, 2
+/// traps, 3 reschedules itself in 100 ms, 4 cancels the next ID, and 5 runs out of fuel.
+///
+/// The queries are `get NAME`, `sum`, `burn FUEL`, `trap` and `take BYTES`. Any other request is rejected.
+/// `$caller` is replaced with the caller's name, if there is one.
+///
+/// A replica that becomes the leader proposes `add leaders TERM`. Saves, loads and migrations are logged.
 #[derive(Clone, Copy, Debug)]
 pub struct NativePlugin {
     kind: MachineKind,
@@ -38,26 +48,27 @@ pub struct NativePlugin {
 }
 
 impl NativePlugin {
-    /// The linear memory that a memory machine reports: one WebAssembly page, and one more for each number.
+    /// Returns the linear memory size that a memory machine reports: one WebAssembly page, plus one for each
+    /// number.
     #[must_use]
     pub fn memory_bytes(numbers: usize) -> u64 {
         (1 + u64::try_from(numbers).unwrap_or_default()) << 16
     }
 
-    /// Makes a machine of this kind.
+    /// Creates a plugin of this kind, with state version 0.
     #[must_use]
     pub fn new(kind: MachineKind) -> Self {
         Self::with_state_version(kind, 0)
     }
 
-    /// Makes a machine whose state has another version. It migrates any state: all numbers become ten times
-    /// as large. `break-migrate` and `refuse-migrate` (from then on) keep it from that.
+    /// Creates a plugin with this state version. It migrates any state by multiplying all numbers by ten.
+    /// After the command `break-migrate` or `refuse-migrate`, the migration fails.
     #[must_use]
     pub fn with_state_version(kind: MachineKind, state_version: u32) -> Self {
         Self { kind, state_version, execution: ExecutionVersion::V1 }
     }
 
-    /// The same machine as code for another execution version.
+    /// Returns the same plugin with another execution version.
     #[must_use]
     pub fn on(self, execution: ExecutionVersion) -> Self {
         Self { execution, ..self }
@@ -106,20 +117,20 @@ impl Plugin for NativePlugin {
     }
 }
 
-/// Fuel of a call before anything else.
+/// The base fuel cost of every call.
 const CALL_FUEL: u64 = 100;
-/// How much more a call burns at most because of what the heap looks like.
+/// The upper bound on the extra fuel that a call consumes depending on the heap's layout.
 const HEAP_FUEL_MAX: u64 = 97;
 
 #[derive(Default)]
 struct Heap {
-    /// What the calls so far left behind.
+    /// A hash of all earlier calls, which models the allocator's state.
     shape: u64,
     taken_bytes: u64,
 }
 
 impl Heap {
-    /// Every call changes what the next one will find.
+    /// Mixes a call's input into the layout, which changes the fuel of later calls.
     fn touch(&mut self, by: &[u8]) {
         for byte in by {
             self.shape = self.shape.wrapping_mul(31).wrapping_add(u64::from(*byte) + 1);
@@ -132,20 +143,20 @@ struct NativeInstance {
     limits: GroupLimits,
     numbers: BTreeMap<String, i64>,
     heap: Heap,
-    /// What the last call logged that gives no lines back.
+    /// The log lines of the last save, load or migration, whose results cannot carry them.
     logs: Vec<LogLine>,
     /// The caller of the next command or query.
     caller: Option<Caller>,
     is_dead: bool,
 }
 
-/// Where the numbers are: in memory, or in the store.
+/// Access to the numbers, which are either in memory or in the store.
 enum Numbers<'a> {
     Memory(&'a mut BTreeMap<String, i64>),
     Store(&'a mut Overlay),
 }
 
-/// How a call ended that did not reply.
+/// The reason why a call did not produce a reply.
 enum End {
     Rejected(String),
     Trapped(Trap),
@@ -208,7 +219,7 @@ fn number(text: Option<&Bytes>) -> Result<i64, End> {
         .ok_or_else(|| End::Fault(HostFault::because("the store holds something that was never put there")))
 }
 
-/// What a call burnt and did besides its answer.
+/// The fuel and the side effects of a call in progress.
 struct Running<'a> {
     heap: &'a mut Heap,
     limits: &'a GroupLimits,
@@ -287,7 +298,8 @@ fn command(
         ["remove", name] => numbers.remove(name).map(|()| Bytes::new()),
         ["clear"] => numbers.clear().map(|()| Bytes::new()),
         ["reject"] => {
-            // Only the host can undo it for a store machine; a memory machine must not have changed anything.
+            // The host rolls back a store machine's writes, but a memory machine must not change its state
+            // before rejecting.
             if let Numbers::Store(_) = numbers {
                 numbers.set("rejected", 1)?;
             }
@@ -350,7 +362,7 @@ fn query(running: &mut Running<'_>, numbers: &BTreeMap<String, i64>, words: &[&s
 }
 
 impl NativeInstance {
-    /// What an engine enforces: an instance that trapped is never entered again.
+    /// Fails if the instance has trapped, because a real engine never reenters such an instance.
     fn enter(&self) -> Result<(), HostFault> {
         if self.is_dead {
             return Err(HostFault::because("an instance was called after it trapped"));
@@ -366,7 +378,7 @@ impl NativeInstance {
             .map_or_else(|_| input.clone(), |text| text.replace("$caller", caller.name()).into())
     }
 
-    /// Logs this in a call that gives no lines back.
+    /// Logs a message during a save, load or migration, for `take_logs` to return.
     fn log(&mut self, message: &str) {
         self.logs = vec![LogLine { level: LogLevel::Info, message: message.to_owned() }];
     }
@@ -568,7 +580,7 @@ impl Default for NativePlugin {
     }
 }
 
-/// Changes the numbers, whatever comes of it.
+/// Multiplies all numbers by ten, even if the migration then fails.
 fn migrate(numbers: &mut BTreeMap<String, i64>, from: u32) -> Result<(), CallFailure> {
     for number in numbers.values_mut() {
         *number = number.saturating_mul(10);

@@ -1,16 +1,17 @@
-//! A disk whose power can be cut: a file system in memory that loses then what nobody had synced.
+//! An in-memory file system that simulates power failures by discarding unsynced data.
 //!
-//! Programs run on it as they are. A cut leaves any state that POSIX allows: of what was written since a
-//! file's last sync some sectors are there and others are zeros or old, its length is any between the old one
-//! and the new, and names in a folder that was not synced are as they were at some moment since it was.
+//! Programs run on it unmodified. A power cut can leave any state that POSIX allows. Of the data written
+//! since a file's last sync, some sectors survive, and others contain zeros or old data. The file's length is
+//! anywhere between the old and the new one. The entries of an unsynced directory revert to some point since
+//! its last sync.
 //!
-//! Why not another way: a real file system on a loop device keeps nearly everything, in the order of its
-//! journal, and needs a module of the kernel to lose single sectors; a library that is loaded before the
-//! program's own sees some of its calls only. The kernel hands every call to this one by FUSE, whose few
-//! requests are spoken here: the libraries for it change how half of the workspace is built.
+//! The alternatives are weaker. A real file system on a loop device preserves nearly everything, in journal
+//! order, and needs a kernel module to lose single sectors. An `LD_PRELOAD` library intercepts only some
+//! calls. FUSE receives every call. This crate implements the few FUSE requests itself, because the FUSE
+//! libraries would change how half of the workspace is built.
 //!
-//! It takes Linux, `/dev/fuse`, and the right to mount: `unshare --map-root-user --mount COMMAND` gives that
-//! to everybody whose system lets users have namespaces.
+//! It requires Linux, `/dev/fuse`, and permission to mount. `unshare --map-root-user --mount COMMAND`
+//! provides that permission on systems that allow unprivileged user namespaces.
 
 mod content;
 mod files;
@@ -35,12 +36,12 @@ use std::{
 };
 use tempfile::TempDir;
 
-/// What a power cut takes back.
+/// Which unsynced changes a power cut loses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
-    /// All that was not synced.
+    /// All unsynced changes.
     Everything,
-    /// Any part of it, which follows from this seed.
+    /// A random subset, determined by this seed.
     Seeded(u64),
 }
 
@@ -53,20 +54,20 @@ pub enum SyncFault {
     PowerCut,
 }
 
-/// A disk that is mounted as long as this lives.
+/// A simulated disk, which stays mounted until it is dropped.
 #[derive(Debug)]
 pub struct VolatileDisk {
-    // Dropped in this order: the folder can go once nothing is mounted there.
+    // Declared first, so that the disk is unmounted before its directory is deleted.
     mounted: Option<Mounted>,
     disk: Arc<Mutex<Disk>>,
     folder: TempDir,
 }
 
 impl VolatileDisk {
-    /// Mounts an empty disk in a temporary folder.
+    /// Mounts an empty disk in a temporary directory.
     ///
     /// # Errors
-    /// When that is not allowed here, or not possible.
+    /// If mounting is not permitted or FUSE is unavailable.
     pub fn mount() -> io::Result<Self> {
         let folder = TempDir::with_prefix("quorate-volatile-disk-")?;
         let owner = fs::metadata(folder.path())?;
@@ -75,23 +76,23 @@ impl VolatileDisk {
         Ok(Self { mounted, disk, folder })
     }
 
-    /// The folder in which it is mounted.
+    /// Returns the mount point.
     #[must_use]
     pub fn path(&self) -> &Path {
         self.folder.path()
     }
 
-    /// Makes everything last that was written, as systems do by themselves within half a minute.
+    /// Makes all writes durable, as a kernel's periodic writeback does within about 30 seconds.
     pub fn sync(&self) {
         self.disk().tree.sync_all();
     }
 
-    /// From now on a sync succeeds and does nothing.
+    /// Makes later syncs succeed without persisting anything.
     pub fn ignore_syncs(&self) {
         self.disk().ignores_syncs = true;
     }
 
-    /// From now on every request fails, and nothing changes on the disk.
+    /// Cuts the power: later requests fail, and the disk no longer changes.
     pub fn cut_power(&self) {
         self.disk().has_power = false;
     }
@@ -111,7 +112,7 @@ impl VolatileDisk {
         Ok(())
     }
 
-    /// Whether the fault of [`Self::fail_next_sync`] is still to come.
+    /// Returns whether the fault of [`Self::fail_next_sync`] has not been triggered yet.
     #[must_use]
     pub fn has_pending_fault(&self) -> bool {
         self.disk().sync_fault.is_some()
@@ -129,17 +130,18 @@ impl VolatileDisk {
         Ok(tree.sync(last).and_then(|()| tree.sync(files.directory))?)
     }
 
-    /// Until this is dropped nobody who asks the disk for anything gets an answer. What systems keep in memory
-    /// they give all the same.
+    /// Blocks all requests to the disk until the guard is dropped. The kernel still serves data from its
+    /// caches.
     #[must_use]
     pub fn freeze(&self) -> Frozen<'_> {
         Frozen(self.disk())
     }
 
-    /// Takes back what the cut does, and mounts what is left. All who used the disk must have ended.
+    /// Discards the unsynced changes that `loss` selects, and remounts the disk. All processes that used the
+    /// disk must have exited.
     ///
     /// # Errors
-    /// When it cannot be mounted again.
+    /// If remounting fails.
     pub fn restore_power(&mut self, loss: Loss) -> io::Result<Lost> {
         let mut random = match loss {
             Loss::Everything => None,
@@ -150,7 +152,7 @@ impl VolatileDisk {
             disk.has_power = true;
             disk.tree.lose(random.as_mut())
         };
-        // The kernel remembers what was there before.
+        // Remount to drop the kernel's caches.
         self.mounted = None;
         self.mounted = Some(Mounted::new(self.folder.path(), self.disk.clone())?);
         Ok(lost)
@@ -161,7 +163,7 @@ impl VolatileDisk {
     }
 }
 
-/// A disk that answers nobody. Processes that wait for it cannot even be killed.
+/// A guard that blocks all requests to the disk. Processes that wait for the disk cannot even be killed.
 #[derive(Debug)]
 pub struct Frozen<'a>(#[expect(dead_code, reason = "requests wait for the lock")] MutexGuard<'a, Disk>);
 
@@ -175,7 +177,7 @@ impl Mounted {
     fn new(path: &Path, disk: Arc<Mutex<Disk>>) -> io::Result<Self> {
         let device = File::options().read(true).write(true).open("/dev/fuse")?;
         let owner = fs::metadata(path)?;
-        // The device is the command's standard input.
+        // `fd=0` because the FUSE device is passed as the standard input of `mount`.
         let options =
             format!("fd=0,rootmode=40000,user_id={},group_id={},nodev,nosuid", owner.uid(), owner.gid());
         let mut mount = Command::new("mount");
@@ -197,10 +199,10 @@ impl Drop for Mounted {
             output.is_ok_and(|output| output.status.success())
         };
         if unmount(&[]) {
-            // Requests end with the mount. Whether the thread panicked was told.
+            // Unmounting ends the server thread. If it panicked, the panic has already been printed.
             let _ = self.answering.take().map(JoinHandle::join);
         } else {
-            // Somebody still uses it, and the thread ends with them.
+            // The mount is still in use. The thread exits when its last user does.
             unmount(&["--lazy"]);
         }
     }

@@ -1,4 +1,4 @@
-//! Files, folders and their names, and what of these a power cut may take back.
+//! The tree of files and directories, and the unsynced directory changes that a power failure can lose.
 
 use crate::{content::Content, random::Random};
 use rustix::io::Errno;
@@ -9,7 +9,7 @@ use std::{
     time::SystemTime,
 };
 
-/// The number of the topmost folder.
+/// The inode number of the root directory.
 pub(crate) const ROOT: u64 = 1;
 
 #[derive(Debug)]
@@ -17,7 +17,7 @@ pub(crate) struct Inode {
     pub(crate) kind: Kind,
     pub(crate) mode: u32,
     pub(crate) modified: SystemTime,
-    /// How often it is open: its bytes stay as long, also without a name.
+    /// The number of open handles. An open file keeps its content even after it is unlinked.
     open: u32,
 }
 
@@ -27,7 +27,7 @@ pub(crate) enum Kind {
     Folder(BTreeMap<OsString, u64>),
 }
 
-/// A name before it changed: what it stood for.
+/// The previous target of a changed directory entry, for undoing the change.
 #[derive(Debug)]
 struct NameBefore {
     folder: u64,
@@ -35,12 +35,12 @@ struct NameBefore {
     number: Option<u64>,
 }
 
-/// What a power cut took back.
+/// Counts of the unsynced changes that a power cut discarded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Lost {
-    /// Pages of files of which some sectors were not written.
+    /// The number of file pages that lost at least one sector.
     pub pages: usize,
-    /// Files and folders that were created, renamed or removed, and are not.
+    /// The number of creations, renames and removals that were undone.
     pub names: usize,
 }
 
@@ -48,8 +48,8 @@ pub struct Lost {
 pub(crate) struct Tree {
     inodes: BTreeMap<u64, Inode>,
     last_number: u64,
-    /// Changes of names that no sync of a folder has made last, the oldest first. Those of one step, as
-    /// renaming is, last together.
+    /// The directory changes that no sync has made durable, oldest first. Each inner list is one atomic
+    /// operation, such as a rename.
     unsynced: Vec<Vec<NameBefore>>,
 }
 
@@ -95,7 +95,7 @@ impl Tree {
         Ok(number)
     }
 
-    /// Gives a file one more name.
+    /// Adds a hard link to the inode `number`.
     pub(crate) fn link(&mut self, number: u64, folder: u64, name: &OsStr) -> Result<(), Errno> {
         if self.names(folder)?.contains_key(name) {
             return Err(Errno::EXIST);
@@ -108,7 +108,7 @@ impl Tree {
         self.change([(folder, name, None)])
     }
 
-    /// Gives what has the first name the second one, in place of what has that.
+    /// Moves a directory entry, replacing the target if it exists.
     pub(crate) fn rename(
         &mut self,
         (from, name): (u64, &OsStr),
@@ -130,7 +130,7 @@ impl Tree {
         }
     }
 
-    /// Has names stand for something else, or for nothing, in one step.
+    /// Atomically sets or removes directory entries, and records how to undo the change.
     fn change<const NAMES: usize>(
         &mut self,
         names: [(u64, &OsStr, Option<u64>); NAMES],
@@ -146,7 +146,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Gives what the name stood for.
+    /// Sets or removes a directory entry, and returns its previous inode number.
     fn set_name(&mut self, folder: u64, name: OsString, number: Option<u64>) -> Option<u64> {
         let Some(Inode { kind: Kind::Folder(names), modified, .. }) = self.inodes.get_mut(&folder) else {
             return None;
@@ -169,7 +169,8 @@ impl Tree {
         }
     }
 
-    /// Makes the bytes of a file last, but not its name; or the names in a folder, but not the files' bytes.
+    /// Makes a file's content durable, but not its directory entry. For a directory, makes its entries
+    /// durable, but not the files' content.
     pub(crate) fn sync(&mut self, number: u64) -> Result<(), Errno> {
         match &mut self.inode_mut(number)?.kind {
             Kind::File(content) => content.sync(),
@@ -181,7 +182,8 @@ impl Tree {
     fn sync_names(&mut self, folder: u64) {
         let mut folders = BTreeSet::from([folder]);
         let mut others = Vec::new();
-        // Backwards: if a change lasts, all before it in the same folders do.
+        // Iterate backwards, because a durable change makes all earlier changes in the same directories
+        // durable.
         for step in mem::take(&mut self.unsynced).into_iter().rev() {
             if step.iter().any(|changed| folders.contains(&changed.folder)) {
                 folders.extend(step.iter().map(|changed| changed.folder));
@@ -194,7 +196,7 @@ impl Tree {
         self.remove_unreachable();
     }
 
-    /// Makes everything last.
+    /// Makes all changes durable.
     pub(crate) fn sync_all(&mut self) {
         self.unsynced.clear();
         for inode in self.inodes.values_mut() {
@@ -205,7 +207,7 @@ impl Tree {
         self.remove_unreachable();
     }
 
-    /// Takes back all that was not synced, or (with random numbers) any part of it.
+    /// Reverts all unsynced changes, or a random subset if `random` is given.
     pub(crate) fn lose(&mut self, mut random: Option<&mut Random>) -> Lost {
         let mut lost = Lost { pages: 0, names: self.lose_names(random.as_deref_mut()) };
         for inode in self.inodes.values_mut() {
@@ -219,12 +221,12 @@ impl Tree {
     }
 
     fn lose_names(&mut self, mut random: Option<&mut Random>) -> usize {
-        // Often hardly any are lost, or hardly any stay.
+        // Vary the loss rate, to cover both losing almost nothing and losing almost everything.
         let one_in = random.as_deref_mut().map_or(1, |random| [1, 2, 10, 100][random.up_to(3)]);
         let mut folders = BTreeSet::new();
         let mut undone = Vec::new();
         for step in mem::take(&mut self.unsynced) {
-            // Names in one folder change in order, on every file system.
+            // Every file system persists the changes to one directory in order.
             let is_behind_lost = step.iter().any(|changed| folders.contains(&changed.folder));
             if is_behind_lost || random.as_deref_mut().is_none_or(|random| random.one_in(one_in)) {
                 folders.extend(step.iter().map(|changed| changed.folder));
@@ -238,7 +240,7 @@ impl Tree {
         names
     }
 
-    /// Removes what has no name, will have none after a power cut, and is not open.
+    /// Removes the inodes that are not linked, not open, and cannot reappear after a power cut.
     fn remove_unreachable(&mut self) {
         let changed = self.unsynced.iter().flatten();
         let mut found: Vec<u64> =

@@ -29,7 +29,8 @@ struct Language {
     check: fn(&Workspace) -> Result<()>,
     /// Builds the package, and installs it outside the checkout.
     install: fn(&Workspace) -> Result<Vec<Client>>,
-    /// The command that lists the public API of the library, of a generated client and of the guest SDK, after `install`.
+    /// Returns the command that lists the public API of the library, of a generated client and of the guest
+    /// SDK. Requires `install`.
     surface: fn(&Workspace) -> Result<Vec<OsString>>,
     /// Runs the library's own tests, after `install`.
     test: fn(&Workspace, &Server) -> Result<()>,
@@ -42,11 +43,11 @@ struct Client {
     /// The name in the conformance suite, such as `python-asyncio`.
     name: &'static str,
     driver: Vec<OsString>,
-    /// Empty for a variant without a quickstart of its own.
+    /// The command line of the quickstart. Empty for a variant without its own.
     quickstart: Vec<OsString>,
 }
 
-/// What tests need to start a node.
+/// The binary and the plugins that tests need to start a node.
 pub(crate) struct Server {
     /// The `quorate` binary.
     pub(crate) binary: PathBuf,
@@ -58,7 +59,7 @@ pub(crate) struct Server {
 const VECTORS: &str = "tests/typed/vectors.json";
 
 impl Server {
-    /// Builds whatever the environment does not provide.
+    /// Uses `QUORATE_BINARY` and `QUORATE_PLUGINS` if they are set, and builds the rest.
     pub(crate) fn find_or_build() -> Result<Self> {
         let given = |name| env::var_os(name).filter(|value| !value.is_empty()).map(path::absolute);
         let binary = match given("QUORATE_BINARY") {

@@ -52,13 +52,13 @@ impl Workspace {
     }
 }
 
-/// The import root of the API's `.proto` files.
+/// Returns the import root of the API's `.proto` files.
 pub(super) fn protos() -> PathBuf {
     place::checkout().join("proto/proto")
 }
 
-/// Gives the directory `to` the same files as `from`. Unchanged files and build output are left alone, so
-/// builds in `to` stay incremental.
+/// Synchronizes the directory `to` with `from`. Unchanged files and build output are left alone, so builds in
+/// `to` stay incremental.
 pub(super) fn mirror(from: &Path, to: &Path) -> Result<()> {
     let mut old = if to.exists() { read_tree(to)? } else { BTreeMap::new() };
     for (path, content) in read_tree(from)? {

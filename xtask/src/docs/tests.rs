@@ -1,9 +1,12 @@
+//! Tests of the manual's table of contents and link rewriting.
+
 use super::book::{assemble, extension, files_below};
 use crate::place;
 use anyhow::Result;
 use std::{collections::BTreeMap, fs, path::Path};
 
-/// The summary itself, stubs at the former paths of pages, and the templates of `quorate plugin new`.
+/// The pages that the manual omits: the summary itself, stubs at the former paths of pages, and the templates
+/// of `quorate plugin new`.
 const NOT_IN_THE_MANUAL: [&str; 10] = [
     "docs/SUMMARY.md",
     "docs/book",

@@ -1,4 +1,4 @@
-//! The Debian package.
+//! Builds the Debian package.
 
 use super::{
     Build, PROGRAMS, output, source,
@@ -60,14 +60,14 @@ pub(super) fn build(build: &Build, out: &Path) -> Result<PathBuf> {
     Ok(package)
 }
 
-/// The person who builds the package, from the variables that Debian's own tools read.
+/// Returns the package's maintainer, from the variables that Debian's own tools read.
 fn maintainer() -> String {
     let name = env::var("DEBFULLNAME").unwrap_or_else(|_| "Quorate maintainers".to_owned());
     let address = env::var("DEBEMAIL").unwrap_or_else(|_| "maintainers@quorate.example".to_owned());
     format!("{name} <{address}>")
 }
 
-/// The packages with the shared libraries that the programs need, in the syntax of `Depends`.
+/// Returns the packages with the shared libraries that the programs need, in the syntax of `Depends`.
 fn libraries(tree: &Tree) -> Result<String> {
     // dpkg-shlibdeps only runs in a directory that looks like a source package.
     tree.write("debian/control", "")?;

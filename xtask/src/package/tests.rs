@@ -10,7 +10,8 @@ fn build() -> Build {
     Build { compress: false, ..Build::new(binary.parent().unwrap()).unwrap() }
 }
 
-/// Checks the files that both formats contain. `top` is where they were unpacked, `prefix` where they belong.
+/// Checks the files that both formats contain. `top` is the directory in which they were unpacked, and
+/// `prefix` their installation prefix.
 fn assert_complete(build: &Build, top: &Path, prefix: &str) {
     for program in PROGRAMS {
         let version = output(Command::new(top.join("bin").join(program)).arg("--version")).unwrap();

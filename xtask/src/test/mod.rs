@@ -19,18 +19,21 @@ use std::{env, fs, process::Command, thread::available_parallelism};
 use summary::Summary;
 
 const NEXTEST_VERSION: &str = "0.9.132";
-/// Where `.config/nextest.toml` has nextest write its results.
+/// The path of nextest's JUnit report, as set in `.config/nextest.toml`.
 const REPORT: &str = "target/nextest/default/junit.xml";
 
 /// Overrides the number of concurrent tests.
 const THREADS_VARIABLE: &str = "NEXTEST_TEST_THREADS";
-/// More than one, because tests with clusters also wait for elections, disks and processes.
+/// Concurrent tests per core. It exceeds one because tests with clusters also wait for elections, disks and
+/// processes.
 const TESTS_PER_CORE: usize = 2;
 
-/// The tests that need more than their own binary: the server, built plugins, client libraries or other tools.
+/// A filterset of the tests that need more than their own binary: the server, built plugins, client libraries
+/// or other tools.
 const SYSTEM: &str = "(package(/^quorate-(benchmarks|client-conformance|compatibility|conformance|end-to-end|execution|\
                       nacos-clients)$/) | binary_id(=xtask::example/xtask) | binary_id(=quorate-toolchain::plugins))";
-/// The tests that run earlier releases. Those of releases before the previous one are ignored by default.
+/// A filterset of the tests that run earlier releases. Those for releases before the previous one are ignored
+/// by default.
 const RELEASED: &str =
     "(package(=quorate-compatibility) & test(/^(data::unfinalized|released_nodes|rolling_upgrade)::/))";
 
@@ -55,7 +58,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
             return Ok(());
         };
         build()?;
-        // The quick tests go first, and a failure there ends the run.
+        // Run the quick tests first, and stop if one fails.
         let quick = format!("({}) - {SYSTEM}", affected.filter);
         if run.nextest(&mut nextest()?, &quick, "default")? && affected.has_system_tests {
             say("the affected unit tests have passed; continuing with the tests on real nodes and plugins");
@@ -125,20 +128,20 @@ fn nextest() -> Result<Command> {
     Ok(command)
 }
 
-/// Builds or installs what the [`SYSTEM`] tests need, and returns a nextest command that provides it. A test whose
-/// prerequisite is unavailable reports itself as skipped.
+/// Builds or installs the prerequisites of [`SYSTEM_TESTS`], and returns a nextest command that provides
+/// them. A test whose prerequisite is unavailable reports itself as skipped.
 fn prepare(releases: &[&str]) -> Result<Command> {
     setup::languages();
     let mut tests = nextest()?;
     let server = Server { binary: place::binary()?, plugins: plugins::build()? };
     server.provide(&mut tests).envs(Libraries::all().install()?);
-    // Hundreds of nodes run the same few plugins.
+    // Share a cache of compiled plugins, because hundreds of nodes run the same few.
     tests.env("QUORATE_COMPILED", place::cache()?.join("compiled"));
     for package in [unpacked::PROMETHEUS, unpacked::NGINX] {
         package.provide(&mut tests).unwrap_or_else(|why| say(&format!("{why:#}")));
     }
     seaweedfs::provide_or_skip(&mut tests);
-    // Two suites need it, and would otherwise install it concurrently.
+    // Two suites need Chromium, and would otherwise install it concurrently.
     if let Err(why) = typescript::ready().and_then(|()| typescript::chromium()) {
         say(&format!("cannot test in a browser: {why:#}"));
     }

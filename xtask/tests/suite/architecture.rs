@@ -1,4 +1,4 @@
-//! Holds the picture of the crates in ARCHITECTURE.md to their manifests.
+//! Checks the crates against the dependency list and the invariants in ARCHITECTURE.md.
 
 use serde_json::Value;
 use std::{
@@ -14,7 +14,7 @@ pub(crate) fn checkout() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask/ stands in the checkout")
 }
 
-/// The lines `crate → crates that it names` of the page.
+/// Parses the lines `crate → dependencies` of ARCHITECTURE.md.
 fn drawn() -> Arrows {
     let page = fs::read_to_string(checkout().join("ARCHITECTURE.md")).expect("the page is there");
     let lines = page.lines().filter_map(|line| line.split_once('→'));
@@ -22,7 +22,7 @@ fn drawn() -> Arrows {
     lines.map(|(name, names)| (name.trim().to_owned(), named(names))).collect()
 }
 
-/// The packages of this workspace, as cargo describes them.
+/// Returns the packages of this workspace from `cargo metadata`.
 fn packages() -> Vec<Value> {
     let output = Command::new(env!("CARGO"))
         .args(["metadata", "--no-deps", "--offline", "--format-version", "1"])
@@ -33,14 +33,14 @@ fn packages() -> Vec<Value> {
     metadata["packages"].as_array().expect("a list").clone()
 }
 
-/// What the manifests of the crates in the picture say.
+/// Returns the dependencies that the manifests declare, for the documented crates and all crates in `host/`.
 fn declared(drawn: &Arrows) -> Arrows {
     let short =
         |value: &Value| value.as_str().and_then(|name| name.strip_prefix("quorate-")).map(str::to_owned);
     let packages = packages();
     let arrows = packages.iter().filter_map(|package| {
         let dependencies = package["dependencies"].as_array()?.iter();
-        // Those that only tests name have a kind.
+        // Only dev and build dependencies have a kind.
         let named =
             dependencies.filter(|named| named["kind"].is_null()).filter_map(|named| short(&named["name"]));
         let name = short(&package["name"])?;
@@ -49,7 +49,7 @@ fn declared(drawn: &Arrows) -> Arrows {
     arrows.collect()
 }
 
-/// Whether the manifest of a package is below this directory of the repository.
+/// Returns whether the manifest of a package is below this directory of the repository.
 fn is_under(directory: &str, package: &Value) -> bool {
     let manifest = package["manifest_path"].as_str().expect("a package has a manifest");
     Path::new(manifest).starts_with(checkout().join(directory))
@@ -108,7 +108,7 @@ fn product_crates_export_no_test_support() {
     }
 }
 
-/// Libraries, and the crates of the host that may name each.
+/// Restricted libraries, each with the host crates that may depend on it.
 const WALLS: [(&str, &[&str]); 6] = [
     ("raft", &["consensus"]),
     ("rocksdb", &["storage"]),
@@ -135,7 +135,7 @@ fn each_library_is_named_only_behind_its_wall() {
 /// The crates that do no I/O, read no clock, draw no randomness and own no thread.
 const PURE: [&str; 5] = ["consensus", "replica", "catalog", "placement", "node"];
 
-/// The sources in a folder, tests aside.
+/// Returns the Rust source files below a directory, except `tests` modules.
 pub(crate) fn sources(folder: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).expect("the folder of a crate is there") {
@@ -156,7 +156,7 @@ pub(crate) fn read(source: &Path) -> String {
     fs::read_to_string(source).expect("a source is text")
 }
 
-/// The sources in a folder that have one of these words.
+/// Returns the source files below a directory that contain one of these identifiers.
 fn sources_with(words: &[&str], folder: &Path) -> Vec<PathBuf> {
     let has_one = |path: &PathBuf| {
         let source = read(path);
@@ -166,7 +166,7 @@ fn sources_with(words: &[&str], folder: &Path) -> Vec<PathBuf> {
     sources(folder).into_iter().filter(has_one).collect()
 }
 
-/// What a crate would have to name to reach a disk, a socket, a clock, chance or a thread.
+/// Identifiers that indicate the use of files, sockets, clocks, randomness or threads.
 const IMPURE: [&str; 11] = [
     "File",
     "HashMap",
@@ -190,12 +190,12 @@ fn pure_crates_reach_nothing_outside() {
     }
 }
 
-/// The crates in which each folder has types of its own for what it does.
+/// The crates whose types are subject to `METHODS_MAX`.
 const DIVIDED: [&str; 2] = ["node", "runtime"];
-/// The most methods that a type may have there: one with more does several things.
+/// The maximum number of inherent methods per type. A type with more has too many responsibilities.
 const METHODS_MAX: usize = 25;
 
-/// The type that an `impl` with this header is of, unless it is of a trait.
+/// Returns the name of the type in an `impl` header, or `None` for a trait implementation.
 fn type_of(header: &str) -> Option<&str> {
     let mut depth = 0;
     let is_behind_generics = |letter: char| {
@@ -212,11 +212,11 @@ fn is_method(line: &str) -> bool {
     before.is_some_and(|before| !before.starts_with(' ') && before.split_whitespace().all(is_qualifier))
 }
 
-/// How many methods each type in a folder has, and the files that hold them.
+/// Returns the number of methods of each type below a directory, and the files that define them.
 fn methods(folder: &Path) -> BTreeMap<String, (usize, BTreeSet<PathBuf>)> {
     let mut types = BTreeMap::<String, (usize, BTreeSet<PathBuf>)>::new();
     for path in sources(folder) {
-        // As sources are formatted, an `impl` begins and ends at the beginning of a line.
+        // In formatted code, a top-level `impl` starts and ends in the first column.
         for block in read(&path).split("\nimpl").skip(1) {
             let Some((header, body)) = block.split_once("{\n") else { continue };
             let Some(name) = type_of(header) else { continue };

@@ -1,5 +1,5 @@
-//! Holds `cargo install --git` to one answer: without a name, it takes the only package with a binary. It
-//! looks for packages in the whole repository, not only in the workspace of the product.
+//! Checks that `cargo install --git` is unambiguous. Without a package name, it requires that only one
+//! package has binaries, and it searches the whole repository, not just the main workspace.
 
 use serde_json::Value;
 use std::{
@@ -10,7 +10,7 @@ use std::{
     process::Command,
 };
 
-/// The manifests in a folder and below, but for what cargo has built there.
+/// Returns the manifests below a directory, excluding hidden directories and build output.
 fn manifests(folder: &Path) -> BTreeSet<PathBuf> {
     let mut found = BTreeSet::new();
     for entry in fs::read_dir(folder).expect("the folder is there") {
@@ -25,7 +25,7 @@ fn manifests(folder: &Path) -> BTreeSet<PathBuf> {
     found
 }
 
-/// The packages of the workspace to which a manifest belongs.
+/// Returns the packages of the workspace to which a manifest belongs.
 fn packages(manifest: &Path) -> Vec<Value> {
     let output = Command::new(env!("CARGO"))
         .args(["metadata", "--no-deps", "--offline", "--format-version", "1", "--manifest-path"])

@@ -1,4 +1,4 @@
-//! Holds the repository to what it says of itself.
+//! Repository-wide checks of the architecture, the manifests and the documentation.
 
 mod architecture;
 mod dependencies;

@@ -1,5 +1,5 @@
-//! Programs with the clients that people have, from their registries, all at once while nodes die and gateways are
-//! restarted.
+//! Runs programs that use published Nacos client libraries, concurrently, while nodes are killed and gateways
+//! restart.
 
 use super::programs::{Runtime, go, java, python, say};
 use quorate_cluster::wait::{self, PATIENCE};
@@ -9,7 +9,8 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 
-/// The node that is dead when they begin, and the one that dies when they have registered and subscribed.
+/// The node that is down when the programs start, and the node that is killed after they have registered and
+/// subscribed.
 const DEAD: [u64; 2] = [1, 2];
 
 struct Program {
@@ -39,7 +40,7 @@ impl Program {
         String::from_utf8_lossy(&fs::read(&self.log).unwrap_or_default()).into_owned()
     }
 
-    /// Waits until it says this line, or has ended.
+    /// Waits until the program has printed `line` or has exited.
     async fn says(&mut self, line: &str) {
         let what = format!("the program says \"{line}\"");
         let says = wait::until(&what, PATIENCE, async || {
@@ -49,7 +50,7 @@ impl Program {
         says.await.unwrap_or_else(|error| panic!("{}: {error}", self.name));
     }
 
-    /// Waits for its end, and returns what it said if that is not as it should be.
+    /// Waits for the program to exit. If it failed, the error contains its output.
     fn end(mut self) -> Result<(), String> {
         let status = self.process.wait().expect("it has a status");
         let said = self.said();
@@ -63,7 +64,7 @@ impl Program {
 
 impl Drop for Program {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may have exited already.
         self.process.kill().ok();
         self.process.wait().ok();
     }
@@ -71,7 +72,7 @@ impl Drop for Program {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn programs_with_the_clients_of_nacos_are_served_whatever_dies() {
-    // First, since that may take long.
+    // Install the clients before starting the cluster, because installation can be slow.
     let old_python = python("nacos-sdk-python==2.0.11", "old-python/accept.py");
     let runtimes = [
         ("Python 3", python("nacos-sdk-python==3.2.0", "python/accept.py")),
@@ -86,7 +87,7 @@ async fn programs_with_the_clients_of_nacos_are_served_whatever_dies() {
     };
     let folders = ["old-python", "python", "go", "java"].map(folder);
     running.cluster.node_mut(DEAD[0]).kill();
-    // The old client gives up when a connection breaks, so it has a gateway that stays.
+    // The old client does not reconnect, so it gets a gateway that is never restarted.
     let server = |gateway: usize| format!("127.0.0.1:{}", running.port(gateway));
     let others = format!("{},{}", server(0), server(1));
     let old = Program::start("Python 2.0", old_python, &server(2), &folders[0]);
@@ -101,8 +102,8 @@ async fn programs_with_the_clients_of_nacos_are_served_whatever_dies() {
     running.cluster.node_mut(DEAD[0]).start();
     running.cluster.ready().await.unwrap_or_else(|error| panic!("{error}"));
     running.cluster.node_mut(DEAD[1]).kill();
-    // The next one once all have come back from the one before: the client in Python 3 hears of nothing any more when
-    // it has to change its server twice at once.
+    // Restart the next gateway only after all clients have reconnected. The Python 3 client stops receiving
+    // notifications if it has to switch servers twice in quick succession.
     for (gateway, content) in [(0, "still"), (1, "on")] {
         running.restart_gateway(gateway).await;
         for language in ["python", "go", "java"] {

@@ -1,4 +1,4 @@
-//! Gray releases and listener summaries, through Nacos' APIs.
+//! Tests of gray (canary) releases and listener summaries, through the Nacos APIs.
 
 use super::checks::Checks;
 use super::programs::{accepts, java};
@@ -46,7 +46,8 @@ fn http(checks: &mut Checks) {
     checks.send(poll, "Long-Pulling-Timeout: 30000\r\nVipserver-Tag: blue", b"", 200, "only%02g%01");
 }
 
-/// Waits until the reported clients of a subject have these values of `current`.
+/// Waits until the `current` flags of the clients that listen to `subject`, a config or a service, equal
+/// `expected`.
 async fn assert_reported(running: &Running, subject: &Value, expected: Value) {
     let cluster = quorate_client::Client::connect(running.cluster.addresses()).await.expect("a client");
     let reported = wait::until("the clients are reported", PATIENCE, async || {

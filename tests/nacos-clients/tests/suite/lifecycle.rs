@@ -1,4 +1,4 @@
-//! Groups that run the released plugins are re-created, and then upgraded, under a running gateway.
+//! Tests of re-creating and then upgrading groups that run the released plugins, while a gateway is running.
 
 use super::checks::Checks;
 use lzma_rust2::LzmaReader;
@@ -63,7 +63,7 @@ async fn assert_resynchronizes(running: &Running, checks: &mut Checks) {
     checks.script("POST /v1/ns/instance?serviceName=old&ip=::1&port=1 -> 200 ok");
     let before = subscriber.subscribe("old").await;
 
-    // The gateway resumes when the new config group has reached the revision of the old one.
+    // Suspend the gateway until the new config group has reached the revision of the old one.
     running.signal_gateway(0, "STOP");
     for name in PLUGINS {
         cluster.delete_group(&format!("nacos/{name}")).await.expect("a deletion");
@@ -83,7 +83,7 @@ async fn assert_resynchronizes(running: &Running, checks: &mut Checks) {
         tokio::time::timeout(PATIENCE, emptied())
     );
     assert_eq!((notified, emptied), (Ok(()), Ok(true)));
-    // The new instance gets the number that the old one had.
+    // The new instance reuses the ID of the old one.
     checks.script("POST /v1/ns/instance?serviceName=new&ip=::1&port=2 -> 200 ok");
     checks.script(r#"PUT /v1/ns/instance/beat?serviceName=old&ip=::1&port=1 -> 200 "code":20404"#);
 }

@@ -1,13 +1,13 @@
-//! Namespaces that are spread over several groups.
+//! Tests of namespaces that are distributed over several groups.
 
 use quorate_nacos_clients::{Client, Running, ask, ports};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// As clients write them; the first is `public`.
+/// Namespace IDs as clients send them. The empty ID means `public`.
 const NAMESPACES: [&str; 6] = ["", "dev", "Prod_EU:1", "team-1", "team-2", "team-3"];
 
-/// Which groups hold any configuration.
+/// Returns the 1-based indexes of the config groups that hold a configuration.
 async fn groups_in_use(client: &quorate_client::Client, count: usize) -> BTreeSet<usize> {
     let mut in_use = BTreeSet::new();
     for place in 1..=count {
@@ -26,7 +26,7 @@ async fn groups_in_use(client: &quorate_client::Client, count: usize) -> BTreeSe
 async fn gateways_that_begin_at_once_agree_on_the_groups_and_serve_every_namespace() {
     let mut running = Running::start_nodes().await;
     running.add_gateways(&[&["--groups", "2"], &["--groups", "3"]]).await;
-    // It finds what was decided, whatever it is told.
+    // A later gateway uses the existing groups, regardless of its own `--groups` value.
     running.add_gateways(&[&[]]).await;
     let client = quorate_client::Client::connect(running.cluster.addresses()).await.expect("a client");
     let groups = client.list_groups(Some("nacos")).await.expect("a list");
@@ -73,7 +73,7 @@ async fn gateways_that_begin_at_once_agree_on_the_groups_and_serve_every_namespa
     let expected = ["public", "Prod_EU:1", "dev", "team-1", "team-2", "team-3"];
     assert_eq!(listed.collect::<Vec<_>>(), expected);
 
-    // A client's instances go with it, wherever they are.
+    // Closing a connection removes its instances from every group.
     drop(owner);
     for namespace in NAMESPACES {
         let asked = json!({ "namespace": namespace, "serviceName": "orders" });

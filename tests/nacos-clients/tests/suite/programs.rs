@@ -1,5 +1,5 @@
-//! Programs with the clients that people have, installed from their registries. Where a language is not on this machine,
-//! or its packages cannot be had, that is said and the program is skipped.
+//! Builds and runs test programs that use published Nacos client libraries, installed from their registries.
+//! If a toolchain or its packages are unavailable, the program is reported as skipped.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
@@ -7,11 +7,11 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Programs in Java live for seconds here: the second compiler and a collector with threads of its own would take more
-/// processor time than they give back.
+/// JVM options for programs that run for only seconds, where the optimizing compiler and a parallel garbage
+/// collector cost more CPU time than they save.
 const SHORT_LIVED: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
 
-/// What a program is started with; why not, where it cannot be.
+/// The command that starts a program, or the reason why the program is unavailable.
 pub(crate) type Runtime = Result<Command, String>;
 
 pub(crate) fn source(path: &str) -> PathBuf {
@@ -19,11 +19,12 @@ pub(crate) fn source(path: &str) -> PathBuf {
 }
 
 pub(crate) fn say(line: &str) {
-    // Not by a macro: the output of those is kept back when a test passes.
+    // Unlike `eprintln!`, a direct write is not captured by the test harness, so it is visible when the test
+    // passes.
     let _ = writeln!(io::stderr(), "{}", line.replace('\n', " "));
 }
 
-/// Runs a command that may fail, and says why it did.
+/// Runs a command. On failure, the error contains its output.
 fn try_run(command: &mut Command) -> Result<(), String> {
     let output = command.stdin(Stdio::null()).output().map_err(|error| format!("{command:?}: {error}"))?;
     if output.status.success() {
@@ -39,7 +40,8 @@ fn lock(tool: &str) -> File {
     file.and_then(|file| file.lock().map(|()| file)).expect("the lock file can be created and locked")
 }
 
-/// Installs something in a directory of its own, which is kept between runs.
+/// Runs the installation `steps` once, in a dedicated directory that is cached between runs. Returns that
+/// directory.
 fn install(name: &str, steps: impl FnOnce(&Path) -> Result<(), String>) -> Result<PathBuf, String> {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let done = folder.join("installed");
@@ -51,12 +53,13 @@ fn install(name: &str, steps: impl FnOnce(&Path) -> Result<(), String>) -> Resul
     Ok(folder)
 }
 
-/// A program in Python with a package of this version.
+/// Installs `package`, a pinned pip requirement, and returns the command that runs the Python script
+/// `program`.
 pub(crate) fn python(package: &str, program: &str) -> Runtime {
     let _lock = lock("pip");
     let folder = install(&format!("python-{package}"), |folder| {
         try_run(Command::new("python3").args(["-m", "venv"]).arg(folder))?;
-        // Of thousands of modules a program compiles the few that it needs by itself.
+        // Precompiling thousands of modules is wasteful, because a program imports only a few.
         let arguments = ["install", "--quiet", "--no-compile", package];
         try_run(Command::new(folder.join("bin/pip")).args(arguments))
     })?;
@@ -65,26 +68,26 @@ pub(crate) fn python(package: &str, program: &str) -> Runtime {
     Ok(python)
 }
 
-/// The program of a package of the module in `go`.
+/// Builds a package of the Go module in `programs/go`, and returns the command that runs it.
 pub(crate) fn go(package: &str) -> Runtime {
-    /// Optimising the client takes longer than all that it does here.
+    /// Disables optimization, which would take longer than running the program.
     const BUILD: [&str; 4] = ["build", "-gcflags=all=-N -l -dwarf=false", "-ldflags=-w", "-o"];
-    // Two at a time would each compile all that they share.
+    // Concurrent builds would each compile the shared dependencies.
     let _lock = lock("go");
     let source = source("go");
     try_run(Command::new("go").args(["mod", "download"]).current_dir(&source))?;
     let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("go-{package}"));
     let package = format!("./{package}");
     let built = try_run(Command::new("go").args(BUILD).arg(&program).arg(package).current_dir(source));
-    // All is there by now, so that it is the program that is wrong.
+    // The dependencies are installed, so a build failure is a bug and not a reason to skip.
     built.unwrap_or_else(|error| panic!("{error}"));
     Ok(Command::new(program))
 }
 
-/// A class of a project in Java, with what its `pom.xml` names.
+/// Builds a Java project with the dependencies in its `pom.xml`, and returns the command that runs `class`.
 pub(crate) fn java(project: &str, class: &str) -> Runtime {
     let _lock = lock("maven");
-    // Maven is content without a compiler.
+    // Maven can run without a JDK, so check for the compiler separately.
     try_run(Command::new("javac").arg("-version"))?;
     let source = source(project);
     let folder = install(&format!("java-{project}"), |folder| {
@@ -98,19 +101,19 @@ pub(crate) fn java(project: &str, class: &str) -> Runtime {
     let mut compile = Command::new("javac");
     compile.args(SHORT_LIVED.map(|argument| format!("-J{argument}")));
     compile.arg("-parameters").arg("-cp").arg(folder.join("lib/*")).arg("-d").arg(&classes).args(files);
-    // All is there by now, so that it is the program that is wrong.
+    // The dependencies are installed, so a build failure is a bug and not a reason to skip.
     try_run(&mut compile).unwrap_or_else(|error| panic!("{error}"));
     let mut path = OsString::from(classes);
     path.push(":");
     path.push(folder.join("lib/*"));
     let mut java = Command::new("java");
     java.args(SHORT_LIVED);
-    // The clients keep what they hear below the user's folder.
+    // The clients store their caches in the user's home directory.
     java.args([OsStr::new("-Duser.home=."), OsStr::new("-cp"), &path, OsStr::new(class)]);
     Ok(java)
 }
 
-/// The program in `rust`, which is a workspace of its own.
+/// Builds the separate workspace in `programs/rust`, and returns the command that runs its program.
 pub(crate) fn rust() -> Runtime {
     let manifest = source("rust/Cargo.toml");
     let target = Path::new(env!("CARGO_TARGET_TMPDIR")).join("rust");
@@ -121,12 +124,13 @@ pub(crate) fn rust() -> Runtime {
         cargo
     };
     try_run(&mut cargo("fetch"))?;
-    // All is there by now, so that it is the program that is wrong.
+    // The dependencies are installed, so a build failure is a bug and not a reason to skip.
     try_run(cargo("build").arg("--examples")).unwrap_or_else(|error| panic!("{error}"));
     Ok(Command::new(target.join("debug/examples/nacos-sdk-list")))
 }
 
-/// Runs a program in a new folder, which is its last argument, to its end. It must say `accepted`.
+/// Runs a program in a new directory, which is passed as its last argument. Asserts that it succeeds and
+/// prints `accepted`. Skips an unavailable program.
 pub(crate) fn accepts(name: &str, runtime: Runtime, arguments: &[&str], folder: &Path) {
     let mut program = match runtime {
         Ok(program) => program,

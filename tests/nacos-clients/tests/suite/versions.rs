@@ -1,11 +1,11 @@
-//! HTTP v2 and v3, as clients and scripts call them. The answers are wrapped.
+//! Tests of the HTTP APIs v2 and v3, which wrap each response in a JSON envelope.
 
 use quorate_cluster::wait::{self, PATIENCE};
 use quorate_nacos_clients::{Running, ask};
 use serde_json::{Value, json};
 use std::net::TcpListener;
 
-/// The `code` and the `data` of an answer.
+/// Sends `call`, a method and a path, and returns the `code` and the `data` of the response.
 fn call(port: u16, call: &str) -> (u64, Value) {
     let (method, path) = call.split_once(' ').expect("a method and a path");
     let (_, body) = ask(port, method, &format!("/nacos{path}")).expect("an answer");
@@ -14,7 +14,8 @@ fn call(port: u16, call: &str) -> (u64, Value) {
     (body["code"].as_u64().expect("a code"), body["data"].take())
 }
 
-/// What is answered is this; of lists and objects what is named.
+/// Asserts that each call succeeds with the expected data. For an object, only the expected fields are
+/// compared.
 fn answers(port: u16, calls: &[(&str, Value)]) {
     for (asked, expected) in calls {
         let (code, data) = call(port, asked);
@@ -80,7 +81,7 @@ async fn configurations_and_namespaces_are_served_in_versions_2_and_3() {
 async fn services_and_instances_are_served_in_versions_2_and_3() {
     let running = Running::start(1).await;
     let port = running.port(0);
-    // The gateway connects to it, to see whether it works.
+    // The gateway's health checks connect to this listener.
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let db =
         format!("serviceName=db&ip=127.0.0.1&port={}", listener.local_addr().expect("an address").port());
@@ -108,7 +109,7 @@ async fn services_and_instances_are_served_in_versions_2_and_3() {
             ("GET /v3/admin/core/state/readiness", json!("OK")),
         ],
     );
-    // The gateway connects to no such address, so that it is healthy or not by what others say.
+    // The gateway runs no health check for this address, so only the API sets its health.
     let cache = "serviceName=cache&ip=::1&port=80";
     answers(
         port,
@@ -122,7 +123,7 @@ async fn services_and_instances_are_served_in_versions_2_and_3() {
     );
     let (_, hosts) = call(port, "GET /v3/client/ns/instance/list?serviceName=web");
     assert_eq!((&hosts[0]["ip"], &hosts[0]["healthy"]), (&json!("127.0.0.8"), &json!(true)));
-    // It goes on as long as it beats.
+    // Heartbeats keep the ephemeral instance registered.
     let beat = "POST /v3/client/ns/instance?serviceName=web&ip=127.0.0.8&port=80&heartBeat=true";
     assert_eq!(call(port, beat).0, 0);
     answers(port, &[("DELETE /v3/client/ns/instance?serviceName=web&ip=127.0.0.8&port=80", json!("ok"))]);

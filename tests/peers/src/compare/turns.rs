@@ -1,18 +1,20 @@
-//! Two systems that have the machine in turns.
+//! Runs two systems in alternating time slices.
 //!
-//! The cores and the disk of a virtual machine may be twice as fast as they were some seconds before. Turns much shorter
-//! than that give both systems the same of it. Their processes are stopped meanwhile, or what one has left to do behind
-//! its replies would be done in the time of the other. What it has left to the kernel still is, and its clocks run on.
+//! The speed of a virtual machine's CPUs and disk can double within seconds. Much shorter slices expose both
+//! systems to the same conditions. The inactive system is suspended with `SIGSTOP`, so that its background
+//! work does not use the other system's time. Work that it has left to the kernel still continues, and its
+//! clocks keep running.
 
 use anyhow::{Context, Result};
 use rustix::process::{Pid, Signal, kill_process};
 use std::{convert::Infallible, time::Duration};
 use tokio::time::interval;
 
-/// Far below the election timeout of every system. Two of them divide two seconds, so each system has just half of a load.
+/// Far below every system's election timeout. Two seconds are a multiple of two slices, so each system runs
+/// for exactly half of a workload.
 const TURN: Duration = Duration::from_millis(200);
 
-/// Processes that stand still until this is dropped.
+/// A guard that keeps processes suspended until it is dropped.
 struct Stopped(Vec<Pid>);
 
 impl Stopped {
@@ -30,13 +32,14 @@ impl Stopped {
 impl Drop for Stopped {
     fn drop(&mut self) {
         for process in &self.0 {
-            // One that has ended is missed by whoever waits for its figures.
+            // If the process has exited, the code that collects its results reports that.
             let _ = kill_process(*process, Signal::CONT);
         }
     }
 }
 
-/// Has the processes of two systems run in turns until `work` is done. All run again when this ends or is dropped.
+/// Alternates between the processes of two systems until `work` completes. All processes resume when the
+/// future completes or is dropped.
 pub(super) async fn in_turns<T>(systems: [&[u32]; 2], work: impl Future<Output = Result<T>>) -> Result<T> {
     tokio::select! {
         done = work => done,
@@ -48,7 +51,7 @@ async fn alternate(mut systems: [&[u32]; 2]) -> Result<Infallible> {
     let (mut turns, mut _waiting) = (interval(TURN), None);
     loop {
         turns.tick().await;
-        // One is stopped before the other goes on.
+        // The assignment suspends one system before dropping the old guard resumes the other.
         _waiting = Some(Stopped::new(systems[1])?);
         systems.reverse();
     }
@@ -61,7 +64,7 @@ mod tests {
     use std::{fs, future::pending, process::Stdio};
     use tokio::process::{Child, Command};
 
-    /// A process that lives as long as this does.
+    /// Spawns a process that runs until its `Child` is dropped, and returns it with its PID.
     fn process() -> (Child, u32) {
         let child = Command::new("cat").stdin(Stdio::piped()).kill_on_drop(true).spawn().expect("cat");
         let number = child.id().expect("it runs");
@@ -98,7 +101,7 @@ mod tests {
     async fn a_process_that_is_gone_ends_the_turns_and_leaves_nobody_standing() {
         let children = [(); 2].map(|()| process());
         let [one, other] = children.each_ref().map(|(_, number)| *number);
-        // Above the highest number that Linux gives a process.
+        // Above Linux's maximum PID.
         let gone = 1 << 23;
         let ended = in_turns([&[one, gone], &[other]], pending::<Result<()>>()).await;
         assert_eq!(ended.expect_err("it is missed").to_string(), "a process has exited");

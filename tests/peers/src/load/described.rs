@@ -1,10 +1,10 @@
-//! Loads as people and the load generators write them.
+//! Workload specifications and their text format, which the command line and the load generators share.
 
 use std::{fmt, str::FromStr};
 
-/// The most callers, and commands on their way.
+/// The maximum number of callers, or of pipelined commands in flight.
 const AT_A_TIME_MAX: u32 = 10_000;
-/// The most operations a second of an open loop.
+/// The maximum rate of an open loop, in operations per second.
 const RATE_MAX: u32 = 1_000_000;
 
 /// The operation that a workload sends.
@@ -23,27 +23,27 @@ pub(crate) enum Operation {
     Mixed(u8),
 }
 
-/// How operations come.
+/// The arrival pattern of a workload's operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Arrival {
-    /// From so many callers, each of which waits for its answer.
+    /// A closed loop with this many callers, each of which waits for its response.
     Callers(usize),
-    /// From one caller with so many puts on their way.
+    /// A single caller with this many puts in flight.
     Pipeline(usize),
-    /// So many a second, whether or not others are answered.
+    /// An open loop with this many evenly spaced operations per second.
     Rate(u32),
-    /// This many per second on average, at independent random times.
+    /// An open loop with this many operations per second on average, at independent random times.
     Poisson(u32),
 }
 
-/// An operation, and how it comes: `put:callers:64`.
+/// A workload: an operation and its arrival pattern, written as `put:callers:64`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Load {
     pub(crate) operation: Operation,
     pub(crate) arrival: Arrival,
 }
 
-/// A load, and for how many seconds it counts: `put:callers:64:10`.
+/// A workload and its measured duration in seconds, written as `put:callers:64:10`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Timed {
     pub(crate) load: Load,
@@ -51,7 +51,7 @@ pub(crate) struct Timed {
 }
 
 impl Operation {
-    /// As people say it.
+    /// Returns the name used in reports.
     fn title(self) -> String {
         match self {
             Self::Put => self.to_string(),
@@ -97,7 +97,7 @@ impl Load {
         Self { operation, arrival }
     }
 
-    /// As people say it.
+    /// Returns the description used in reports.
     pub(crate) fn title(&self) -> String {
         let operation = self.operation.title();
         match self.arrival {

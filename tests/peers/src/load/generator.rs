@@ -1,4 +1,4 @@
-//! Carries out loads against any system.
+//! Runs closed-loop and open-loop workloads against any system that implements `Store`.
 
 use super::{
     Arrival, Dataset, KEYS, Operation, Timed,
@@ -19,18 +19,18 @@ use tokio::{
     time::sleep,
 };
 
-/// Initial puts in flight. With HTTP/1.1, each needs a connection.
+/// The number of puts in flight while the keys are first written. With HTTP/1.1, each needs a connection.
 const FILL_IN_FLIGHT: usize = 256;
-/// How far the keys of two callers are apart.
+/// The offset between the first keys of consecutive callers.
 const STRIDE: usize = 31;
 /// How long a caller waits after a failure.
 const PAUSE: Duration = Duration::from_millis(100);
-/// How often it is looked which operations of an open loop are due.
+/// The interval at which an open loop checks for due operations.
 const TICK: Duration = Duration::from_millis(1);
 
-/// A client of the system that is loaded.
+/// A client of the system under test.
 pub(super) trait Store: Clone + Send + Sync + 'static {
-    /// Carries out one operation. False when it fails.
+    /// Executes one operation, and returns whether it succeeded.
     fn ask(&self, caller: usize, operation: Operation, key: usize) -> impl Future<Output = bool> + Send;
 
     /// Keeps this many puts in flight: with concurrent callers, unless the protocol has a pipeline.
@@ -74,7 +74,7 @@ async fn fill<S: Store>(store: &S) -> Result<()> {
     Ok(())
 }
 
-/// Callers that wait for each answer.
+/// Runs a closed loop, in which each caller waits for a response before it sends its next operation.
 async fn closed<S: Store>(
     store: &S,
     operation: Operation,
@@ -113,7 +113,8 @@ pub(super) async fn sum(mut running: JoinSet<Tally>, period: Period) -> Tally {
     all
 }
 
-/// So many a second. One that is late because others take long counts from when it was due.
+/// Runs an open loop at `rate` operations per second. Latency counts from each operation's intended start, to
+/// avoid coordinated omission.
 async fn open<S: Store>(
     store: &S,
     operation: Operation,
@@ -168,7 +169,7 @@ async fn poisson<S: Store>(
     tally
 }
 
-/// The times of a Poisson process with `rate` events per second.
+/// Returns the arrival times of a Poisson process with `rate` events per second.
 fn arrivals(rate: u32, mut random: Rng) -> impl Iterator<Item = Duration> {
     let mut seconds = 0.0;
     iter::repeat_with(move || {
@@ -177,7 +178,8 @@ fn arrivals(rate: u32, mut random: Rng) -> impl Iterator<Item = Duration> {
     })
 }
 
-/// One operation of an open loop. Yields its intended start, its end and whether it succeeded.
+/// Returns a future that runs one open-loop operation, and yields its intended start, its end and whether it
+/// succeeded.
 fn scheduled<S: Store>(
     store: &S,
     operation: Operation,
@@ -210,7 +212,7 @@ mod tests {
         let times = draw();
         assert_eq!(times, draw());
         assert!((194..206).contains(&times[9_999].as_secs()));
-        // A fraction of 1/e exceeds the mean.
+        // In an exponential distribution, a fraction of 1/e of the gaps exceeds the mean.
         let long = times.windows(2).filter(|pair| pair[1] - pair[0] > Duration::from_millis(20)).count();
         assert!((3_530..3_830).contains(&long), "{long}");
     }

@@ -1,4 +1,4 @@
-//! Quorate by its own client.
+//! Sends load to Quorate through its Rust client.
 
 use super::{
     Dataset, KEYS, Operation,
@@ -17,23 +17,23 @@ use tokio::{
     task::JoinSet,
 };
 
-/// How long a client tries one command.
+/// The deadline of a command, including retries.
 const DEADLINE: Duration = Duration::from_secs(60);
-/// Bytes of a pipeline on their way: more than any load here has.
+/// The limit on a pipeline's bytes in flight, set so high that no workload reaches it.
 const PIPELINE_BYTES_MAX: usize = 256 << 20;
 /// Commands in flight during a bulk load.
 const BULK_IN_FLIGHT: usize = 1_000;
-/// How old what a bounded read sees may be.
+/// The maximum staleness of a bounded read.
 const STALENESS: Duration = Duration::from_secs(1);
 
-/// The name of a group.
+/// Returns the name of the benchmark group with this index.
 pub(crate) fn group(number: usize) -> String {
     format!("peers/pairs-{number}")
 }
 
 #[derive(Clone)]
 pub(super) struct Store {
-    /// Each has a connection of its own to each node.
+    /// Each client has its own connection to each node.
     clients: Arc<[Client]>,
     groups: Arc<[String]>,
     dataset: Dataset,
@@ -57,7 +57,7 @@ impl Store {
         Ok(Self { clients: clients?.into(), groups: groups.into(), dataset })
     }
 
-    /// One group's part of the pipeline.
+    /// Runs one group's share of a pipelined workload, with `puts` commands in flight.
     async fn pipe(self, group: usize, puts: usize, period: Period) -> Tally {
         let client = &self.clients[group % self.clients.len()];
         let client = client.with_config(ClientConfig { pipeline_commands_max: puts, ..*client.config() });
@@ -73,7 +73,7 @@ impl Store {
             }
             match given {
                 Ok(submission) => sent.send((begun, submission)).expect("it is read to the end"),
-                // It ends with the first command that fails.
+                // A pipeline ends at its first failed command, so open a new one.
                 Err(_) => pipeline = client.pipeline(&self.groups[group]),
             }
         }
@@ -101,7 +101,7 @@ pub(crate) async fn submit_all(client: &Client, commands: impl Iterator<Item = V
     Ok(())
 }
 
-/// Counts the answers of a pipeline, which come in order.
+/// Awaits a pipeline's submissions in order, and records their latencies.
 async fn tally(mut answers: UnboundedReceiver<(Instant, Submission)>, period: Period) -> Tally {
     let mut tally = Tally::new(period);
     while let Some((begun, submission)) = answers.recv().await {

@@ -1,4 +1,4 @@
-//! A flame graph of the node that leads, drawn from what `perf` sees while the node is loaded.
+//! Profiles Quorate under load with `perf`, and draws a flame graph of the leader.
 
 mod flat;
 
@@ -25,12 +25,12 @@ use std::{
 };
 use tokio::process::Command;
 
-/// Samples a second and core.
+/// Samples per second and core.
 const FREQUENCY: &str = "--freq=199";
-/// How callers are found: from as much of the stack as perf takes, since binaries keep no frame pointers.
+/// Uses DWARF unwinding with perf's maximum stack dump size, because the binaries have no frame pointers.
 const CALL_GRAPH: &str = "--call-graph=dwarf,65528";
 const WARM_UP_SECONDS: u32 = 2;
-/// The highest `kernel.perf_event_paranoid` with which users may look at their own processes.
+/// The highest `kernel.perf_event_paranoid` that lets users profile their own processes.
 const PARANOID_MAX: i32 = 2;
 
 #[derive(Args)]
@@ -87,7 +87,7 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-/// Says what is missing, before anything is started.
+/// Checks that `perf` is installed and permitted, before any node is started.
 async fn check_perf() -> Result<()> {
     match Command::new("perf").arg("--version").output().await {
         Err(error) if error.kind() == ErrorKind::NotFound => {
@@ -113,7 +113,7 @@ async fn record(process: u32, seconds: u32, samples: &Path) -> Result<()> {
     end(&mut perf).await
 }
 
-/// Runs perf to its end. What it says is of interest only when it fails.
+/// Runs `perf` to completion. Its standard error is reported only if it fails.
 async fn end(perf: &mut Command) -> Result<()> {
     let running = perf.stderr(Stdio::piped()).spawn().context("cannot start perf")?;
     let ended = running.wait_with_output().await?;
@@ -123,7 +123,7 @@ async fn end(perf: &mut Command) -> Result<()> {
     Ok(())
 }
 
-/// Draws the picture: threads at the bottom, what they called above them.
+/// Draws the flame graph, with the threads at the bottom and their call stacks above them.
 async fn draw(samples: &Path, folder: &Path, load: Load, output: &Path) -> Result<()> {
     say("drawing");
     let (stacks, folded) = (folder.join("stacks"), folder.join("folded"));

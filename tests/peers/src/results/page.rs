@@ -1,13 +1,13 @@
 //! Generates the tables of the manual's performance page from the published results.
 //!
-//! Each generated part stands between the lines `<!-- results: NAME -->` and `<!-- end -->`.
+//! Each generated part is enclosed by the lines `<!-- results: NAME -->` and `<!-- end -->`.
 
 use super::{Results, tables};
 use crate::{scenario::Section, systems::source};
 use anyhow::{Context, Result};
 use std::fs;
 
-/// Both are relative to this package.
+/// This path and the next are relative to this package.
 const RESULTS: &str = "results.json";
 const PAGE: &str = "../../docs/performance.md";
 

@@ -15,14 +15,14 @@ use anyhow::{Context, Result};
 use clap::builder::PossibleValue;
 use serde::{Deserialize, Serialize};
 
-/// The scenarios that measure Quorate alone.
+/// This scenario and the next measure Quorate without a peer.
 pub(crate) const THREADS: &str = "threads";
 pub(crate) const LOAD: &str = "load";
 const ALL: &str = "all";
 
 const KEY_VALUE_PEERS: &[System] = &[System::Etcd, System::Sofajraft, System::Rheakv, System::Dragonboat];
 
-/// Scenarios that share a table.
+/// A set of scenarios that share a table on the performance page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Section {
@@ -52,7 +52,7 @@ impl Section {
 #[derive(Clone)]
 pub(crate) struct Plan {
     pub(crate) name: String,
-    /// Its label in tables.
+    /// The plan's label in tables.
     pub(crate) title: String,
     pub(crate) section: Section,
     pub(crate) load: Load,
@@ -66,13 +66,13 @@ impl Plan {
         plan.with_context(|| format!("no scenario with a peer is named {name:?}"))
     }
 
-    /// A key-value workload from the command line.
+    /// Returns the plan for a key-value workload given on the command line.
     pub(crate) fn custom(load: Load, shape: &Shape) -> Self {
         let (name, title, shape) = (load.to_string(), load.title(), shape.clone());
         Self { name, title, section: Section::Basic, load, shape, peers: KEY_VALUE_PEERS }
     }
 
-    /// The plans that any of these names selects, in the order in which they run.
+    /// Returns the plans that any of these names selects, in execution order.
     pub(crate) fn selected(names: &[String], base: &Shape) -> Vec<Self> {
         let is_selected = |plan: &Self| selects(names, &plan.name) || selects(names, plan.section.name());
         plans::all(base).into_iter().filter(is_selected).collect()
@@ -83,7 +83,7 @@ impl Plan {
         cluster(self) == cluster(other)
     }
 
-    /// The shape of the measured Quorate, which includes the scenario's setting.
+    /// Returns the configuration of the measured Quorate, which includes the scenario's setting.
     pub(crate) fn measured_shape(&self) -> Shape {
         let mut shape = self.shape.clone();
         shape.settings.extend(shape.setup.setting.map(|text| setting(text).expect("a valid constant")));
@@ -91,12 +91,12 @@ impl Plan {
     }
 }
 
-/// Whether the values of `--scenario` include this name.
+/// Returns whether the values of `--scenario` include this name.
 pub(crate) fn selects(names: &[String], name: &str) -> bool {
     names.iter().any(|named| named == name || named == ALL)
 }
 
-/// The values of `--scenario`.
+/// Returns the valid values of `--scenario`.
 pub(crate) fn possible_values() -> Vec<PossibleValue> {
     let plans = plans::all(&Shape::default());
     let mut values = vec![PossibleValue::new(ALL).help("Every scenario")];

@@ -1,4 +1,4 @@
-//! Nodes of dragonboat, which load themselves.
+//! Builds and starts dragonboat nodes, which generate their load in-process.
 
 use super::{
     Nodes, Shape, Started,
@@ -8,7 +8,7 @@ use super::{
 use anyhow::Result;
 use std::{path::PathBuf, process::Command};
 
-/// The place of the first port that a load is asked for at; those for other nodes come first.
+/// The index of the first port on which a node accepts workload requests. The Raft ports come first.
 const LOADS: u64 = 1 + NODES;
 
 fn binary() -> Result<PathBuf> {

@@ -38,12 +38,12 @@ pub(crate) enum System {
 /// Builds the command line of a load generator.
 type LoadCommand = Box<dyn Fn(&Shape) -> Result<Command>>;
 
-/// Three nodes that run, and how they are loaded.
+/// A running cluster, and the command for its load generator.
 pub(crate) struct Started {
-    /// They end with it.
+    /// The nodes, which are killed on drop.
     pub(crate) nodes: Nodes,
     load: LoadCommand,
-    /// One in front of each node, if traffic between nodes is delayed.
+    /// One proxy in front of each node, if traffic between nodes is delayed.
     proxies: Vec<Proxy>,
 }
 
@@ -60,7 +60,8 @@ impl Nodes {
         }
     }
 
-    /// Memory of the node that holds most, in bytes: not every system says which one leads.
+    /// Returns the highest resident memory of any node, in bytes. Not every system reports which node is the
+    /// leader.
     pub(crate) fn memory_bytes(&self) -> Result<u64> {
         let held = self.processes().into_iter().map(resident_bytes).collect::<Result<Vec<_>>>()?;
         held.into_iter().max().context("no node is running")
@@ -79,7 +80,7 @@ impl System {
         }
     }
 
-    /// Builds it, and returns its version.
+    /// Builds the system, and returns its version.
     pub(crate) fn build(self) -> Result<String> {
         match self {
             Self::Quorate => quorate::version(),
@@ -91,7 +92,7 @@ impl System {
         }
     }
 
-    /// Starts three nodes on loopback with empty folders.
+    /// Starts three nodes on the loopback interface, with empty data directories.
     pub(crate) async fn start(self, shape: &Shape) -> Result<Started> {
         match self {
             Self::Quorate => quorate::start(shape).await,
@@ -103,7 +104,7 @@ impl System {
         }
     }
 
-    /// Whether the system's load generator implements this key-value workload.
+    /// Returns whether the system's load generator implements this key-value workload.
     pub(crate) fn supports(self, load: Load) -> bool {
         let is_poisson = matches!(load.arrival, Arrival::Poisson(_));
         match self {
@@ -114,12 +115,13 @@ impl System {
         }
     }
 
-    /// Whether it runs on a JVM or on Node.js, whose throughput rises until their compilers have finished.
+    /// Returns whether the system runs on a JVM or on Node.js, where throughput rises until JIT compilation
+    /// has finished.
     pub(crate) fn has_jit(self) -> bool {
         matches!(self, Self::Sofajraft | Self::Rheakv | Self::Restate)
     }
 
-    /// What it does in place of an operation that it lacks: the next that promises as much.
+    /// Replaces a kind of read that the system lacks with the next stronger one.
     pub(crate) fn nearest(self, load: Load) -> Load {
         let operation = match (self, load.operation) {
             (Self::Quorate, operation) => operation,

@@ -1,7 +1,7 @@
 //! A TCP proxy that adds a fixed delay in both directions.
 //!
 //! It uses threads because Tokio's timers round up to a millisecond. Reading and writing are separate, so
-//! data that is being delayed does not hold up the data behind it.
+//! that a delayed chunk does not block later ones.
 
 use anyhow::{Context, Result};
 use std::{
@@ -56,7 +56,7 @@ impl Proxy {
         self.address
     }
 
-    /// The total of both directions.
+    /// Returns the bytes forwarded in both directions together.
     pub(super) fn forwarded_bytes(&self) -> u64 {
         self.link.forwarded_bytes.load(Ordering::SeqCst)
     }

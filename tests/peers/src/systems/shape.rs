@@ -1,4 +1,4 @@
-//! How a system's nodes and its load generator are configured.
+//! The configuration of a system's nodes and of its load generator.
 
 use super::Language;
 use crate::load::{Dataset, Protocol};
@@ -50,7 +50,7 @@ pub(crate) struct Setup {
     pub(crate) template: Option<Language>,
     /// Whether commands have idempotency keys (typed templates and Restate).
     pub(crate) has_idempotency_keys: bool,
-    /// A `SECTION.KEY=VALUE` of the measured Quorate, but not of the other side.
+    /// A `SECTION.KEY=VALUE` setting for the measured Quorate, but not for the other side.
     pub(crate) setting: Option<&'static str>,
 }
 

@@ -1,30 +1,30 @@
-//! Misbehaves on command, so that tests can see what a cluster makes of it. It is a memory machine, whose
-//! traps cost the host most.
+//! A plugin that misbehaves on command, so that tests can check how a cluster reacts. It is a memory machine,
+//! because their traps are the most expensive for the host.
 //!
-//! Commands reply `ok` unless something else is said:
-//! - `set TEXT` keeps the text; `set-and TEXT FAULT` keeps one word, then lets the fault happen.
-//! - `note TEXT` adds a line to what is noted; `emit TOPIC PAYLOAD` emits an event.
-//! - `time` replies the command's time in milliseconds, `position` its index and ordinal.
-//! - `set-timer ID MILLISECONDS` sets a timer, due so long from now; `cancel-timer ID` cancels it.
-//! - `on-timer FAULT`, `on-leader-start FAULT` and `on-save FAULT` let the fault happen from now on when a
-//!   timer fires, in the callback `leader-start`, or when the state is to be saved. Without a fault a timer
-//!   notes `timer ID` and emits it.
+//! Commands reply `ok` unless stated otherwise:
+//! - `set TEXT` stores the text. `set-and TEXT FAULT` stores one word, then triggers the fault.
+//! - `note TEXT` appends a line to the notes. `emit TOPIC PAYLOAD` emits an event.
+//! - `time` returns the command's log time in milliseconds, and `position` its index and ordinal.
+//! - `set-timer ID MILLISECONDS` sets a timer with that delay. `cancel-timer ID` cancels it.
+//! - `on-timer FAULT`, `on-leader-start FAULT` and `on-save FAULT` trigger the fault from now on whenever a
+//!   timer fires, the callback `leader-start` runs, or the state is saved. Without a fault, a timer appends
+//!   `timer ID` to the notes and emits an event.
 //!
-//! Queries: `get` replies the text, `noted` what was noted, one a line, and `lifecycle` the callbacks that the
-//! instance which answers was given, one a line.
+//! Queries: `get` returns the text, `noted` the notes, and `lifecycle` the callbacks that the answering
+//! instance has received. Notes and callbacks are listed one per line.
 //!
-//! Both commands and queries: `random` replies two numbers of the host, `group` the group's number and name,
-//! and a fault happens:
-//! - `trap` traps without a word; `panic TEXT` logs the text and traps.
-//! - `spin` never ends; `recurse` calls itself until the stack is used up.
-//! - `allocate N` takes and fills N bytes of memory, `log N` logs N lines; both reply N.
-//! - `huge-reply N` and `huge-rejection N` answer with N bytes; `reject TEXT` rejects with the text.
+//! The remaining requests work as both commands and queries. `random` returns two random numbers from the
+//! host, and `group` the group's ID and name. The faults are:
+//! - `trap` traps without a message. `panic TEXT` logs the text and traps.
+//! - `spin` loops forever. `recurse` overflows the stack.
+//! - `allocate N` allocates and fills N bytes, and `log N` logs N lines. Both return N.
+//! - `huge-reply N` and `huge-rejection N` respond with N bytes. `reject TEXT` rejects with the text.
 //!
-//! Callbacks are also logged at level info, behind `lifecycle: `. They are `leader-start TERM`, `leader-stop
-//! TERM`, `start-following LEADER TERM`, `stop-following LEADER TERM`, `configuration-committed INDEX [VOTERS]
-//! [LEARNERS]`, `error MESSAGE` and `shutdown`. What an observer remembers is lost when the host drops it. In
-//! `leader-start` the plugin proposes `note leader-start TERM`, so that `noted` shows every leader on every
-//! replica.
+//! Callbacks are also logged at level info, with the prefix `lifecycle: `. They are `leader-start TERM`,
+//! `leader-stop TERM`, `start-following LEADER TERM`, `stop-following LEADER TERM`,
+//! `configuration-committed INDEX [VOTERS] [LEARNERS]`, `error MESSAGE` and `shutdown`. An observer's list of
+//! callbacks is lost when the host drops the instance. In `leader-start`, the plugin proposes
+//! `note leader-start TERM`, so that `noted` shows every leader on every replica.
 
 mod fault;
 mod state;
@@ -42,12 +42,12 @@ use std::fmt::Display;
 use std::{io, str};
 
 thread_local! {
-    /// The callbacks this instance was given. Not part of the state: nothing of it reaches the log or a
-    /// snapshot.
+    /// The callbacks that this instance has received. They are not replicated state, and never reach the log
+    /// or a snapshot.
     static SEEN: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
 
-/// The machine.
+/// The state machine of the `faulty` plugin.
 #[derive(Debug, Default)]
 pub struct Faulty {
     state: State,
@@ -137,7 +137,7 @@ impl MemoryMachine for Faulty {
     }
 }
 
-/// What commands and queries have in common.
+/// Handles the requests that are valid as both commands and queries.
 fn common(host: &Host, verb: &str, rest: &str) -> Result<Reply, Rejection> {
     match verb {
         "random" => Ok([host.random(), host.random()].map(|number| number.to_string()).join(" ").into()),

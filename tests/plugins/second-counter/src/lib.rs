@@ -1,5 +1,5 @@
-//! The next version of `counter`, which saves its state otherwise: for tests of upgrades. It does what
-//! `counter` does, and knows whence it came.
+//! A second version of `counter`, for upgrade tests. It behaves like `counter`, but has a different snapshot
+//! format and migrates the old one.
 
 #[path = "../../../../plugins/counter/src/command.rs"]
 mod command;
@@ -14,13 +14,13 @@ use quorate_guest::{
 use state::{Leader, State};
 use std::io::{self, Read, Write};
 
-/// What stands before the state, in which the first version has nothing.
+/// The prefix of a snapshot. The first version has none.
 const MARK: &[u8; 6] = b"second";
 
-/// At this value the migration panics.
+/// The counter value that makes the migration panic.
 const TRAPS_AT: u64 = 13;
 
-/// The machine.
+/// The state machine of the second version of `counter`.
 #[derive(Debug, Default)]
 pub struct SecondCounter {
     state: State,

@@ -1,9 +1,9 @@
-//! A store machine with next to nothing to do: for benchmarks only.
+//! A store machine that does almost no work, for benchmarks.
 
 use quorate_guest::{Context, Host, Rejection, Reply, Store, StoreMachine, StoreView};
 use tally::Cells;
 
-/// The machine.
+/// Runs the `tally` workload with its state in the store.
 #[derive(Debug, Default)]
 pub struct TallyStore;
 

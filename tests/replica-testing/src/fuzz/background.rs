@@ -1,6 +1,8 @@
+//! Simulates a replica's background checkpoint thread, one step at a time.
+
 use quorate_replica::{BackgroundCheckpoint, PreparedCheckpoint, Replica, ReplicaFault};
 
-/// What one replica's other thread is at.
+/// The progress of one replica's background checkpoint.
 #[derive(Default)]
 pub(super) struct Background {
     work: Option<BackgroundCheckpoint>,
@@ -8,8 +10,8 @@ pub(super) struct Background {
 }
 
 impl Background {
-    /// Does one step of what goes on beside apply: a checkpoint is taken up, prepared, or handed back. What
-    /// was done.
+    /// Advances the checkpoint by one step: fetches it, prepares it, or returns it to the replica. Returns
+    /// the name of the action.
     pub(super) fn step(&mut self, replica: &mut Replica) -> Result<&'static str, ReplicaFault> {
         if let Some(prepared) = self.prepared.take() {
             replica.checkpoint_prepared(prepared)?;
@@ -19,7 +21,8 @@ impl Background {
             self.work = replica.background_checkpoint();
             return Ok(if self.work.is_some() { "take up a checkpoint" } else { "find no checkpoint" });
         };
-        // The snapshot and the log it needs may be gone, when it comes too late.
+        // An obsolete checkpoint may fail, because the snapshot and the log that it needs may have been
+        // deleted.
         let is_under_way = replica.checkpoint_under_way().is_some_and(|(index, _)| index == work.index());
         match work.run() {
             Ok(prepared) => self.prepared = Some(prepared),

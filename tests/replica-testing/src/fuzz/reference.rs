@@ -1,8 +1,10 @@
+//! Records the expected result of each entry, against which all replicas are checked.
+
 use quorate_replica::{EntryResult, ports::AppliedPoint};
 use std::collections::BTreeMap;
 
-/// What the first replica that applied an entry made of it: so must all others, and the same one when it
-/// applies it again.
+/// The result of each entry on the first replica that applied it. Every later execution of the entry, on any
+/// replica, must match.
 #[derive(Default)]
 pub(super) struct Reference(BTreeMap<u64, (EntryResult, AppliedPoint)>);
 
@@ -24,7 +26,7 @@ impl Reference {
         Ok(())
     }
 
-    /// Where a replica must stand at an entry, if one came there by applying it.
+    /// Returns the expected applied point at `index`, if any replica has applied that entry.
     pub(super) fn point(&self, index: u64) -> Option<&AppliedPoint> {
         self.0.get(&index).map(|(_, point)| point)
     }

@@ -1,4 +1,4 @@
-//! The record that the vectors set.
+//! The record that the test vectors fill in, to check the encoding of each value type.
 
 use quorate_typed::{Bytes, Decimal, Int64, Time, Uint64};
 use schemars::JsonSchema;
