@@ -102,7 +102,7 @@ pub(crate) fn succeeds(command: &mut Command) -> bool {
 }
 
 /// Prints a progress message to standard error.
-#[expect(clippy::print_stderr, reason = "these commands speak to the person who started them")]
+#[expect(clippy::print_stderr, reason = "progress messages are for the user")]
 pub(crate) fn say(line: &str) {
     eprintln!("xtask: {line}");
 }

@@ -7,7 +7,7 @@ use std::{collections::VecDeque, sync::Mutex, thread};
 /// item is started.
 pub(crate) fn on_all_cores<T: Send>(things: Vec<T>, work: impl Fn(T) -> Result<()> + Sync) -> Result<()> {
     let waiting = Mutex::new(VecDeque::from(things));
-    let queue = || waiting.lock().expect("nothing panics with this lock");
+    let queue = || waiting.lock().expect("the lock is not poisoned");
     let work_on = || -> Result<()> {
         loop {
             let Some(thing) = queue().pop_front() else { return Ok(()) };
@@ -17,6 +17,6 @@ pub(crate) fn on_all_cores<T: Send>(things: Vec<T>, work: impl Fn(T) -> Result<(
     thread::scope(|scope| {
         let cores = thread::available_parallelism().map_or(1, usize::from);
         let threads: Vec<_> = (0..cores).map(|_| scope.spawn(work_on)).collect();
-        threads.into_iter().try_for_each(|thread| thread.join().expect("the work does not panic"))
+        threads.into_iter().try_for_each(|thread| thread.join().expect("the worker does not panic"))
     })
 }

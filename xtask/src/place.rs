@@ -8,7 +8,7 @@ use std::{
 
 /// Returns the root of the checkout.
 pub(crate) fn checkout() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask/ stands in the checkout")
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask/ is inside the checkout")
 }
 
 /// Returns the cache directory: `$XDG_CACHE_HOME/quorate`, or `~/.cache/quorate`.

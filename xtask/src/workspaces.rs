@@ -47,7 +47,7 @@ pub(crate) fn cargo_on(manifest: &str, subcommand: &str, arguments: &[&str]) -> 
 pub(crate) fn format(arguments: &[&str]) -> Result<()> {
     for manifest in all() {
         let manifest = place::checkout().join(manifest);
-        let folder = manifest.parent().expect("a manifest stands in a folder");
+        let folder = manifest.parent().expect("a manifest has a parent directory");
         cargo::run(plain_cargo("fmt", arguments)?.current_dir(folder))?;
     }
     Ok(())

@@ -48,7 +48,7 @@ pub fn ports(service_info: &Value) -> Vec<u64> {
 
 async fn open(host: &str, port: u16) -> Channel {
     let endpoint = Endpoint::from_shared(format!("http://{host}:{}", port + 1000)).expect("an address");
-    endpoint.connect().await.expect("the server takes connections")
+    endpoint.connect().await.expect("the server accepts connections")
 }
 
 /// Sends a `ServerCheckRequest`, a client's first request, to the local gateway whose HTTP port is `port`.
@@ -82,7 +82,7 @@ impl Client {
         // A Nacos server accepts instances only from a client that has these labels.
         let labels = json!({ "source": "sdk", "module": "naming" });
         let setup = json!({ "clientVersion": "test", "labels": labels, "abilityTable": {} });
-        answers.send(payload("ConnectionSetupRequest", &setup)).await.expect("there is room");
+        answers.send(payload("ConnectionSetupRequest", &setup)).await.expect("the channel has capacity");
         let mut streams = BiRequestStreamClient::new(channel.clone());
         let stream = streams.request_bi_stream(ReceiverStream::new(told)).await.expect("a stream");
         let mut stream = stream.into_inner();
@@ -115,7 +115,7 @@ impl Client {
         if let Some(metadata) = asked.metadata.as_mut().filter(|_| !self.token.is_empty()) {
             metadata.headers.insert("accessToken".to_owned(), self.token.clone());
         }
-        read(self.requests.clone().request(asked).await.expect("an answer").into_inner()).1
+        read(self.requests.clone().request(asked).await.expect("a response").into_inner()).1
     }
 
     /// Returns the type and the body of the next push from the server.
@@ -123,8 +123,8 @@ impl Client {
     /// # Panics
     /// If the connection breaks or the wait times out.
     pub async fn next_push(&mut self) -> (String, Value) {
-        let push = timeout(PATIENCE, self.pushes.recv()).await.expect("something is pushed");
-        push.expect("the connection holds")
+        let push = timeout(PATIENCE, self.pushes.recv()).await.expect("a push arrives in time");
+        push.expect("the connection is open")
     }
 
     /// Waits until the server has closed the connection.
@@ -155,7 +155,7 @@ impl Client {
     /// # Panics
     /// If the wait times out.
     pub async fn finds(&self, service: &str, expected: &[u64]) {
-        let found = wait::until("the instances are found", PATIENCE, async || {
+        let found = wait::until("the expected instances are listed", PATIENCE, async || {
             let now = self.ports_of(service).await;
             if now == expected { Ok(()) } else { Err(format!("{service}: {now:?}")) }
         });

@@ -48,7 +48,7 @@ fn program() -> PathBuf {
 /// concurrent tests, even while the gateway is down.
 fn claim_port() -> (u16, UdpSocket) {
     static NEXT: AtomicU16 = AtomicU16::new(0);
-    let begin = u16::try_from(process::id() * 7 % u32::from(PORTS)).expect("it is less than a port");
+    let begin = u16::try_from(process::id() * 7 % u32::from(PORTS)).expect("the offset fits in a u16");
     loop {
         let port = FIRST_PORT + (begin + NEXT.fetch_add(1, Ordering::Relaxed)) % PORTS;
         let is_free = |port| TcpListener::bind(("127.0.0.1", port)).is_ok();
@@ -200,7 +200,7 @@ impl Running {
     pub fn stop_gateway(&mut self, gateway: usize) {
         let process = &mut self.gateways[gateway].process;
         drop(process.stdin.take());
-        let status = process.wait().expect("it has a status");
+        let status = process.wait().expect("an exit status");
         assert!(status.success(), "{status}\n{}", self.logs());
     }
 
@@ -231,9 +231,9 @@ impl Drop for Gateway {
 pub fn ask(port: u16, method: &str, path: &str) -> Result<(u16, String), String> {
     let answer = exchange(port, &format!("{method} {path}"), "Content-Length: 0", b"")
         .map_err(|error| error.to_string())?;
-    let (head, body) = answer.split_once("\r\n\r\n").ok_or("the answer has no end")?;
+    let (head, body) = answer.split_once("\r\n\r\n").ok_or("the response has incomplete headers")?;
     let status = head.split(' ').nth(1).and_then(|status| status.parse().ok());
-    Ok((status.ok_or("the answer has no status")?, body.to_owned()))
+    Ok((status.ok_or("the response has no status")?, body.to_owned()))
 }
 
 /// Sends `call`, a method and a path, with at least one header line. Returns the whole response.

@@ -25,7 +25,7 @@ impl Running {
         if admin.exists() {
             quorate.arg("--token-file").arg(admin);
         }
-        let output = quorate.output().expect("it starts");
+        let output = quorate.output().expect("quorate starts");
         assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
@@ -37,9 +37,9 @@ impl Running {
     #[must_use]
     pub fn make_token(&self, name: &str, of: &[&str]) -> String {
         let file = self.file_of(name);
-        let create = ["token", "create", name, "--out", file.to_str().expect("a path of ours")];
+        let create = ["token", "create", name, "--out", file.to_str().expect("a UTF-8 path")];
         self.administer(&[&create, of].concat());
-        fs::read_to_string(&file).expect("it was written").trim().to_owned()
+        fs::read_to_string(&file).expect("the token file exists").trim().to_owned()
     }
 
     /// Enables authentication in the cluster, and adds gateways that have their own token.
@@ -52,7 +52,7 @@ impl Running {
         let _ = self.make_token("gateway", &["--tenant", "nacos", "--role", "publish"]);
         self.administer(&["cluster", "secure", "--quiet", "1ms"]);
         let file = self.file_of("gateway");
-        let arguments = ["--token-file", file.to_str().expect("a path of ours")];
+        let arguments = ["--token-file", file.to_str().expect("a UTF-8 path")];
         self.add_gateways(&vec![&arguments[..]; gateways]).await;
     }
 }

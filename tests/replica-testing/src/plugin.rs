@@ -216,7 +216,7 @@ fn number(text: Option<&Bytes>) -> Result<i64, End> {
     std::str::from_utf8(text)
         .ok()
         .and_then(|text| text.parse().ok())
-        .ok_or_else(|| End::Fault(HostFault::because("the store holds something that was never put there")))
+        .ok_or_else(|| End::Fault(HostFault::because("the store contains a value that the plugin never wrote")))
 }
 
 /// The fuel and the side effects of a call in progress.

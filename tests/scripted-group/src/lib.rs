@@ -56,7 +56,7 @@ impl ScriptedGroup {
     /// If the lock is poisoned.
     #[must_use]
     pub fn given(&self) -> Vec<String> {
-        self.given.lock().expect("no panic").clone()
+        self.given.lock().expect("the lock is not poisoned").clone()
     }
 
     /// Waits for the command `held` to arrive, and then releases its reply.
@@ -71,7 +71,7 @@ impl ScriptedGroup {
             b"full" => errors::OVERLOADED,
             b"large" => errors::COMMAND_TOO_LARGE,
             given => {
-                self.given.lock().expect("no panic").push(String::from_utf8_lossy(given).into_owned());
+                self.given.lock().expect("the lock is not poisoned").push(String::from_utf8_lossy(given).into_owned());
                 if given != b"lost" {
                     let result = Some(v1::outcome::Result::Reply(command));
                     let outcome = Some(v1::Outcome { result, fuel: 5 });
@@ -99,7 +99,7 @@ fn failure(kind: &ErrorKind) -> v1::Failure {
 
 /// Returns the error for the methods that this mock does not implement.
 fn unasked<T>() -> Result<T, Status> {
-    Err(Status::unimplemented("commands are submitted by streams"))
+    Err(Status::unimplemented("this mock only implements SubmitStream"))
 }
 
 #[tonic::async_trait]

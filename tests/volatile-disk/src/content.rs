@@ -175,11 +175,11 @@ mod tests {
             file
         };
         let any = |holds: fn(&Content) -> bool| (0..1000).any(|seed| holds(&after(seed)));
-        assert!(any(|file| file.length() == 100), "all of it");
+        assert!(any(|file| file.length() == 100), "no seed loses everything");
         assert!(any(|file| file.length() == 8192 && file.read(100, 8092) == [2; 8092]), "nothing");
-        assert!(any(|file| file.length() == 8192 && file.read(100, 8092) == [0; 8092]), "all but its length");
-        assert!(any(|file| file.read(4096, 512) == [2; 512] && file.read(1024, 512) == [0; 512]), "a middle");
-        assert!(any(|file| file.length() > 100 && file.length() < 8192), "some of its length");
+        assert!(any(|file| file.length() == 8192 && file.read(100, 8092) == [0; 8092]), "no seed loses the data but keeps the length");
+        assert!(any(|file| file.read(4096, 512) == [2; 512] && file.read(1024, 512) == [0; 512]), "no seed leaves a hole");
+        assert!(any(|file| file.length() > 100 && file.length() < 8192), "no seed keeps a partial length");
     }
 
     #[test]

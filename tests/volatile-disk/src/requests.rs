@@ -105,7 +105,7 @@ impl Disk {
             Ok(reply) => (0, reply),
             Err(error) => (-error.raw_os_error(), Reply::default()),
         };
-        let length = u32::try_from(reply.0.len() + 16).expect("a reply is short");
+        let length = u32::try_from(reply.0.len() + 16).expect("the reply length fits in a u32");
         let header = Reply::default().u32s([length]).bytes(&error.to_ne_bytes()).u64s([request]);
         Some(header.bytes(&reply.0).0)
     }

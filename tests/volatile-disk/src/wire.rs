@@ -42,7 +42,7 @@ pub(crate) struct Fields<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Fields<'a> {
     pub(crate) fn bytes<const LENGTH: usize>(&mut self) -> [u8; LENGTH] {
-        let (field, rest) = self.0.split_first_chunk().expect("the kernel keeps to the protocol");
+        let (field, rest) = self.0.split_first_chunk().expect("the kernel sends well-formed requests");
         self.0 = rest;
         *field
     }

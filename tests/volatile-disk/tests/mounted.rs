@@ -14,49 +14,49 @@ fn programs_find_after_a_cut_what_they_had_synced() {
         Err(error) => return quorate_skip::say_skipped("mounting a file system", &error.to_string()),
     };
     let folder = disk.path().join("folder");
-    fs::create_dir(&folder).expect("room");
+    fs::create_dir(&folder).expect("created");
     // More entries than fit in one `READDIR` reply.
     for number in 0..300 {
-        fs::write(folder.join(format!("file-{number}")), [1; 100]).expect("room");
+        fs::write(folder.join(format!("file-{number}")), [1; 100]).expect("written");
     }
-    fs::remove_file(folder.join("file-7")).expect("it is there");
-    fs::rename(folder.join("file-8"), folder.join("file-9")).expect("it is there");
-    fs::hard_link(folder.join("file-10"), folder.join("linked")).expect("it is there");
-    assert_eq!(fs::read_dir(&folder).expect("a folder").count(), 299);
+    fs::remove_file(folder.join("file-7")).expect("removed");
+    fs::rename(folder.join("file-8"), folder.join("file-9")).expect("renamed");
+    fs::hard_link(folder.join("file-10"), folder.join("linked")).expect("linked");
+    assert_eq!(fs::read_dir(&folder).expect("listed").count(), 299);
 
     let path = folder.join("long");
-    let mut file = File::options().read(true).write(true).create_new(true).open(&path).expect("room");
+    let mut file = File::options().read(true).write(true).create_new(true).open(&path).expect("created");
     let long: Vec<u8> = (0..3 << 20).map(|place: u32| place.to_le_bytes()[1]).collect();
-    file.write_all(&long).expect("room");
-    file.seek(SeekFrom::Start(0)).expect("a file");
+    file.write_all(&long).expect("written");
+    file.seek(SeekFrom::Start(0)).expect("rewound");
     let mut read = Vec::new();
-    file.read_to_end(&mut read).expect("a file");
+    file.read_to_end(&mut read).expect("read");
     assert!(read == long);
-    file.sync_all().expect("a disk");
-    file.write_all_at(&[255; 5000], 10).expect("room");
+    file.sync_all().expect("synced");
+    file.write_all_at(&[255; 5000], 10).expect("written");
     for synced in [disk.path(), &folder] {
-        File::open(synced).and_then(|folder| folder.sync_all()).expect("a disk");
+        File::open(synced).and_then(|folder| folder.sync_all()).expect("synced");
     }
-    fs::write(folder.join("late"), "late").expect("room");
+    fs::write(folder.join("late"), "late").expect("written");
 
     disk.cut_power();
     assert!(file.sync_all().is_err() && fs::write(&path, "more").is_err());
     drop(file);
-    let lost = disk.restore_power(Loss::Everything).expect("it was mounted before");
+    let lost = disk.restore_power(Loss::Everything).expect("remounted");
     assert_eq!(lost, Lost { pages: 2 + 299, names: 1 });
-    assert!(fs::read(&path).expect("it was synced") == long);
-    assert_eq!(fs::read_dir(&folder).expect("a folder").count(), 300);
-    assert_eq!(fs::read(folder.join("linked")).expect("its name was synced"), b"");
+    assert!(fs::read(&path).expect("the file was synced") == long);
+    assert_eq!(fs::read_dir(&folder).expect("listed").count(), 300);
+    assert_eq!(fs::read(folder.join("linked")).expect("the directory entry was synced"), b"");
 
-    fs::write(disk.path().join("old"), "old").expect("room");
+    fs::write(disk.path().join("old"), "old").expect("written");
     disk.sync();
     disk.ignore_syncs();
-    let file = File::create(disk.path().join("file")).expect("room");
-    file.sync_all().and_then(|()| File::open(disk.path())?.sync_all()).expect("it says so");
+    let file = File::create(disk.path().join("file")).expect("created");
+    file.sync_all().and_then(|()| File::open(disk.path())?.sync_all()).expect("an ignored sync reports success");
     disk.cut_power();
     drop(file);
-    disk.restore_power(Loss::Everything).expect("it was mounted before");
+    disk.restore_power(Loss::Everything).expect("remounted");
     assert!(!disk.path().join("file").exists());
-    assert_eq!(fs::read(disk.path().join("old")).expect("it was synced"), b"old");
-    fs::remove_dir_all(&folder).expect("it is there");
+    assert_eq!(fs::read(disk.path().join("old")).expect("the file was synced"), b"old");
+    fs::remove_dir_all(&folder).expect("removed");
 }

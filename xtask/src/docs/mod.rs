@@ -15,7 +15,7 @@ pub(crate) fn run() -> Result<()> {
     let staging = tempfile::tempdir()?;
     for (path, content) in book::assemble(place::checkout())? {
         let path = staging.path().join("src").join(path);
-        fs::create_dir_all(path.parent().expect("it is below the staging directory"))?;
+        fs::create_dir_all(path.parent().expect("the file is below the staging directory"))?;
         fs::write(path, content)?;
     }
     fs::write(staging.path().join("book.toml"), include_str!("book.toml"))?;

@@ -103,7 +103,7 @@ impl Run<'_> {
 
     #[expect(clippy::print_stdout, reason = "the summary is the command's output")]
     fn finish(self) -> Result<()> {
-        ensure!(self.names.is_empty() || !self.summary.is_empty(), "no test has such a name");
+        ensure!(self.names.is_empty() || !self.summary.is_empty(), "no test matches the given names");
         println!("{}", self.summary);
         ensure!(!self.summary.has_failures(), "tests have failed; their output is above");
         Ok(())

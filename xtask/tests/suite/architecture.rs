@@ -11,12 +11,12 @@ use std::{
 type Arrows = BTreeMap<String, BTreeSet<String>>;
 
 pub(crate) fn checkout() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask/ stands in the checkout")
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask/ is inside the checkout")
 }
 
 /// Parses the lines `crate → dependencies` of ARCHITECTURE.md.
 fn drawn() -> Arrows {
-    let page = fs::read_to_string(checkout().join("ARCHITECTURE.md")).expect("the page is there");
+    let page = fs::read_to_string(checkout().join("ARCHITECTURE.md")).expect("ARCHITECTURE.md is readable");
     let lines = page.lines().filter_map(|line| line.split_once('→'));
     let named = |names: &str| names.split_whitespace().map(str::to_owned).collect();
     lines.map(|(name, names)| (name.trim().to_owned(), named(names))).collect()
@@ -29,7 +29,7 @@ fn packages() -> Vec<Value> {
         .current_dir(checkout())
         .output()
         .expect("cargo runs");
-    let metadata: Value = serde_json::from_slice(&output.stdout).expect("cargo speaks JSON");
+    let metadata: Value = serde_json::from_slice(&output.stdout).expect("cargo prints JSON");
     metadata["packages"].as_array().expect("a list").clone()
 }
 
@@ -127,7 +127,7 @@ fn each_library_is_named_only_behind_its_wall() {
         for dependency in dependencies.filter(|named| named["kind"].is_null()) {
             let wall = WALLS.iter().find(|(library, _)| dependency["name"] == *library);
             let may = wall.is_none_or(|(_, may)| may.contains(&name));
-            assert!(may || !is_under("host", &package), "{name} names {}", dependency["name"]);
+            assert!(may || !is_under("host", &package), "{name} must not depend on {}", dependency["name"]);
         }
     }
 }
@@ -138,8 +138,8 @@ const PURE: [&str; 5] = ["consensus", "replica", "catalog", "placement", "node"]
 /// Returns the Rust source files below a directory, except `tests` modules.
 pub(crate) fn sources(folder: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder).expect("the folder of a crate is there") {
-        let path = entry.expect("the folder can be read").path();
+    for entry in fs::read_dir(folder).expect("the source directory exists") {
+        let path = entry.expect("the directory is readable").path();
         if path.file_stem().is_some_and(|name| name == "tests") {
             continue;
         }
@@ -153,7 +153,7 @@ pub(crate) fn sources(folder: &Path) -> Vec<PathBuf> {
 }
 
 pub(crate) fn read(source: &Path) -> String {
-    fs::read_to_string(source).expect("a source is text")
+    fs::read_to_string(source).expect("the source file is readable UTF-8")
 }
 
 /// Returns the source files below a directory that contain one of these identifiers.
@@ -232,7 +232,7 @@ fn methods(folder: &Path) -> BTreeMap<String, (usize, BTreeSet<PathBuf>)> {
 fn each_type_of_a_node_does_one_thing() {
     for name in DIVIDED {
         let types = methods(&checkout().join("host").join(name).join("src"));
-        assert!(types.values().any(|(count, _)| *count > 1), "no methods are found in {name}");
+        assert!(types.values().any(|(count, _)| *count > 1), "found no methods in {name}");
         let too_large: Vec<_> = types.iter().filter(|(_, (count, _))| *count > METHODS_MAX).collect();
         assert!(too_large.is_empty(), "more than {METHODS_MAX} methods: {too_large:#?}");
     }

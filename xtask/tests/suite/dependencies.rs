@@ -28,15 +28,15 @@ fn list(value: &Value) -> impl Iterator<Item = &Value> {
 /// Removes from `names` every identifier that appears in a Rust source file below the directory. This is
 /// cheaper than collecting the millions of words in the sources.
 fn remove_named(folder: &Path, names: &mut BTreeMap<String, &str>) {
-    for entry in fs::read_dir(folder).expect("the folder of a target is there") {
+    for entry in fs::read_dir(folder).expect("the target's directory exists") {
         if names.is_empty() {
             return;
         }
-        let path = entry.expect("the folder can be read").path();
+        let path = entry.expect("the directory is readable").path();
         if path.is_dir() {
             remove_named(&path, names);
         } else if path.extension().is_some_and(|extension| extension == "rs") {
-            let source = fs::read_to_string(&path).expect("a source is text");
+            let source = fs::read_to_string(&path).expect("the source file is readable UTF-8");
             let is_of_word = |letter: char| letter.is_alphanumeric() || letter == '_';
             for word in source.split(|letter| !is_of_word(letter)) {
                 names.remove(word);
@@ -52,19 +52,19 @@ fn every_dependency_is_called() {
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .output()
         .expect("cargo runs");
-    let metadata: Value = serde_json::from_slice(&output.stdout).expect("cargo speaks JSON");
+    let metadata: Value = serde_json::from_slice(&output.stdout).expect("cargo prints JSON");
     let mut uncalled = BTreeSet::new();
     for package in list(&metadata["packages"]) {
         let mut names = BTreeMap::new();
         for dependency in list(&package["dependencies"]) {
-            let name = dependency["rename"].as_str().or(dependency["name"].as_str()).expect("it has a name");
+            let name = dependency["rename"].as_str().or(dependency["name"].as_str()).expect("a dependency has a name");
             names.insert(name.replace('-', "_"), name);
         }
         for target in list(&package["targets"]) {
             let source = Path::new(target["src_path"].as_str().expect("a target has a source"));
-            remove_named(source.parent().expect("a source is in a folder"), &mut names);
+            remove_named(source.parent().expect("a source file has a parent directory"), &mut names);
         }
-        let package = package["name"].as_str().expect("it has a name");
+        let package = package["name"].as_str().expect("a package has a name");
         uncalled.extend(names.into_values().map(|name| (package, name)));
     }
     assert_eq!(uncalled, BTreeSet::from(CALLED_BY_NO_SOURCE));

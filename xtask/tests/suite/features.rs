@@ -10,7 +10,7 @@ fn dependencies(packages: &str, edges: &str) -> BTreeSet<String> {
         .output()
         .expect("cargo runs");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let tree = String::from_utf8(output.stdout).expect("cargo speaks UTF-8");
+    let tree = String::from_utf8(output.stdout).expect("cargo prints UTF-8");
     let of_elsewhere = tree.lines().filter(|line| !line.contains("(/"));
     // Cargo marks repeated packages with `(*)`.
     of_elsewhere.map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
@@ -22,7 +22,8 @@ fn nothing_is_compiled_again(edges_of_server: &str, edges_of_tests: &str) {
     let again: Vec<_> = server.difference(&tests).collect();
     assert!(
         again.is_empty(),
-        "tests need these with more features, so give them to quorate-server: {again:?}"
+        "the tests enable more features of these dependencies; enable them in quorate-server too: \
+             {again:?}"
     );
     assert!(server.iter().any(|name| name.starts_with("wasmtime ")), "{server:?}");
 }
@@ -41,8 +42,8 @@ fn a_build_script_with_the_same_dependency_hides_no_difference() {
 fn build_scripts_and_macros_share_no_dependency_with_the_programs() {
     let manifest = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../Cargo.toml"));
     let manifest = manifest.expect("the workspace has a manifest");
-    let (_, own) = manifest.split_once("\n[profile.dev.build-override]\n").expect("they have a profile");
+    let (_, own) = manifest.split_once("\n[profile.dev.build-override]\n").expect("the manifest has a build-override profile");
     // The profile must differ from the dev profile in some value, or Cargo treats them as one. This value is
     // the compiler's default, so it has no other effect.
-    assert!(own.starts_with("codegen-units = 16\n"), "nothing sets it apart from that of the programs");
+    assert!(own.starts_with("codegen-units = 16\n"), "the build-override profile does not differ from the dev profile");
 }

@@ -13,8 +13,8 @@ use std::{
 /// Returns the manifests below a directory, excluding hidden directories and build output.
 fn manifests(folder: &Path) -> BTreeSet<PathBuf> {
     let mut found = BTreeSet::new();
-    for entry in fs::read_dir(folder).expect("the folder is there") {
-        let path = entry.expect("the folder can be read").path();
+    for entry in fs::read_dir(folder).expect("the directory exists") {
+        let path = entry.expect("the directory is readable").path();
         let name = path.file_name().and_then(OsStr::to_str).unwrap_or_default();
         if name == "Cargo.toml" {
             found.insert(path);
@@ -32,17 +32,17 @@ fn packages(manifest: &Path) -> Vec<Value> {
         .arg(manifest)
         .output()
         .expect("cargo runs");
-    let metadata: Value = serde_json::from_slice(&output.stdout).expect("cargo speaks JSON");
+    let metadata: Value = serde_json::from_slice(&output.stdout).expect("cargo prints JSON");
     metadata["packages"].as_array().expect("a list").clone()
 }
 
 fn text(value: &Value) -> &str {
-    value.as_str().expect("a text")
+    value.as_str().expect("a string")
 }
 
 #[test]
 fn one_package_has_binaries() {
-    let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask/ stands in the checkout");
+    let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask/ is inside the checkout");
     let mut unread = manifests(checkout);
     let mut binaries = BTreeSet::new();
     while let Some(manifest) = unread.pop_first() {
@@ -56,5 +56,5 @@ fn one_package_has_binaries() {
         }
     }
     let expected = ["quorate", "quorate-nacos"].map(|name| ("quorate-server".to_owned(), name.to_owned()));
-    assert_eq!(binaries, BTreeSet::from(expected), "the others have to be examples");
+    assert_eq!(binaries, BTreeSet::from(expected), "other programs must be example targets");
 }

@@ -9,8 +9,8 @@ use std::{
 const TEMPLATES: &str = "template";
 
 fn pages(folder: &Path, found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).expect("the folder can be read") {
-        let path = entry.expect("the folder can be read").path();
+    for entry in fs::read_dir(folder).expect("the directory is readable") {
+        let path = entry.expect("the directory is readable").path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         if path.is_dir() && !name.starts_with('.') && !["target", "node_modules", TEMPLATES].contains(&name) {
             pages(&path, found);
@@ -53,7 +53,7 @@ fn every_link_leads_somewhere() {
     pages(&Path::new(env!("CARGO_MANIFEST_DIR")).join(".."), &mut found);
     let mut dead = Vec::new();
     for page in found {
-        let text = fs::read_to_string(&page).expect("a page is text");
+        let text = fs::read_to_string(&page).expect("the page is readable UTF-8");
         let text = prose(&text).collect::<Vec<_>>().join("\n");
         let links = text.split("](").skip(1).filter_map(|behind| behind.split(')').next());
         let dead_links = links.filter(|link| !link.starts_with("http") && !leads_somewhere(&page, link));

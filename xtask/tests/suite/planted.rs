@@ -8,13 +8,13 @@ use std::{
 };
 
 fn metadata() -> Value {
-    let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask/ stands in the checkout");
+    let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask/ is inside the checkout");
     let output = Command::new(env!("CARGO"))
         .args(["metadata", "--locked", "--format-version=1", "--filter-platform=host-tuple"])
         .current_dir(checkout)
         .output()
         .expect("cargo runs");
-    serde_json::from_slice(&output.stdout).expect("cargo speaks JSON")
+    serde_json::from_slice(&output.stdout).expect("cargo prints JSON")
 }
 
 fn list(value: &Value) -> impl Iterator<Item = &Value> {
@@ -22,7 +22,7 @@ fn list(value: &Value) -> impl Iterator<Item = &Value> {
 }
 
 fn text(value: &Value) -> &str {
-    value.as_str().expect("a text")
+    value.as_str().expect("a string")
 }
 
 #[test]
@@ -45,7 +45,7 @@ fn the_server_is_built_of_no_package_with_planted_bugs() {
         found
     };
     let has_bugs = |root: &str| packages_of(root).iter().any(|name| name.ends_with("-planted"));
-    assert!(has_bugs("quorate-simulation"), "the simulator plants them");
+    assert!(has_bugs("quorate-simulation"), "the simulator must depend on a planted package");
     assert!(!has_bugs("quorate-server"));
 }
 
@@ -54,7 +54,7 @@ fn both_packages_of_one_source_have_the_same_dependencies() {
     let metadata = metadata();
     let dependencies = |name: &str| {
         let package =
-            list(&metadata["packages"]).find(|package| package["name"] == name).expect("it is there");
+            list(&metadata["packages"]).find(|package| package["name"] == name).expect("the package exists");
         let named =
             list(&package["dependencies"]).map(|named| (text(&named["name"]), named["kind"].to_string()));
         named.collect::<BTreeSet<_>>()

@@ -13,8 +13,8 @@ fn list(value: &Value) -> impl Iterator<Item = &Value> {
 }
 
 fn add_sources(folder: &Path, found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).expect("the folder of a library is there") {
-        let path = entry.expect("the folder can be read").path();
+    for entry in fs::read_dir(folder).expect("the library's directory exists") {
+        let path = entry.expect("the directory is readable").path();
         if path.is_dir() {
             add_sources(&path, found);
         } else if path.extension().is_some_and(|extension| extension == "rs") {
@@ -24,7 +24,7 @@ fn add_sources(folder: &Path, found: &mut Vec<PathBuf>) {
 }
 
 fn read(source: &Path) -> String {
-    fs::read_to_string(source).expect("a source is text")
+    fs::read_to_string(source).expect("the source file is readable UTF-8")
 }
 
 /// Returns the source directories of these libraries.
@@ -43,17 +43,17 @@ fn sources_without(what: &str) -> Vec<PathBuf> {
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .output()
         .expect("cargo runs");
-    let metadata: Value = serde_json::from_slice(&output.stdout).expect("cargo speaks JSON");
+    let metadata: Value = serde_json::from_slice(&output.stdout).expect("cargo prints JSON");
     let targets = list(&metadata["packages"]).flat_map(|package| list(&package["targets"]));
     let libraries = targets.filter(|target| target["kind"][0] == "lib");
     let (with, without): (Vec<_>, Vec<_>) =
-        libraries.partition(|library| library[what].as_bool().expect("cargo says yes or no"));
+        libraries.partition(|library| library[what].as_bool().expect("the setting is a boolean"));
     let mut found = Vec::new();
     // A simulator package shares its source with another package, in which the tests do run.
     for folder in folders(&without).difference(&folders(&with)) {
         add_sources(folder, &mut found);
     }
-    assert!(!found.is_empty(), "no library is without {what}");
+    assert!(!found.is_empty(), "no library disables {what}");
     found
 }
 

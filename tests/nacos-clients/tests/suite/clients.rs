@@ -32,7 +32,7 @@ impl Program {
         let file = File::create(&log).expect("a log");
         command.arg(servers).arg(folder).current_dir(folder).stdin(Stdio::null());
         command.stdout(file.try_clone().expect("a log")).stderr(file);
-        let process = command.spawn().unwrap_or_else(|error| panic!("{name} does not start: {error}"));
+        let process = command.spawn().unwrap_or_else(|error| panic!("cannot start {name}: {error}"));
         Some(Self { name, process, log })
     }
 
@@ -44,7 +44,7 @@ impl Program {
     async fn says(&mut self, line: &str) {
         let what = format!("the program says \"{line}\"");
         let says = wait::until(&what, PATIENCE, async || {
-            let has_ended = self.process.try_wait().expect("it has a status").is_some();
+            let has_ended = self.process.try_wait().expect("the process status is readable").is_some();
             if has_ended || self.said().lines().any(|said| said == line) { Ok(()) } else { Err(self.said()) }
         });
         says.await.unwrap_or_else(|error| panic!("{}: {error}", self.name));
@@ -52,13 +52,13 @@ impl Program {
 
     /// Waits for the program to exit. If it failed, the error contains its output.
     fn end(mut self) -> Result<(), String> {
-        let status = self.process.wait().expect("it has a status");
+        let status = self.process.wait().expect("an exit status");
         let said = self.said();
         if status.success() && said.contains("accepted") {
             say(&format!("the client in {} is served while nodes die", self.name));
             return Ok(());
         }
-        Err(format!("{} ended with {status}:\n{said}", self.name))
+        Err(format!("{} exited with {status}:\n{said}", self.name))
     }
 }
 
@@ -82,7 +82,7 @@ async fn programs_with_the_clients_of_nacos_are_served_whatever_dies() {
     let mut running = Running::start(3).await;
     let folder = |name: &str| {
         let folder = running.cluster.folder().join(name);
-        fs::create_dir(&folder).expect("a folder");
+        fs::create_dir(&folder).expect("the directory is created");
         folder
     };
     let folders = ["old-python", "python", "go", "java"].map(folder);

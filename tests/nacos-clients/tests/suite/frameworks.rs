@@ -9,7 +9,7 @@ async fn programs_with_spring_and_with_dubbo_find_each_other() {
     // Install the frameworks before starting the cluster, because installation can be slow.
     let (spring, dubbo) = (java("spring", "clients.Shop"), java("dubbo", "clients.Greeting"));
     if let (Err(why), _) | (_, Err(why)) = (&spring, &dubbo) {
-        return quorate_skip::say_skipped("programs with Spring and with Dubbo", why);
+        return quorate_skip::say_skipped("the Spring and Dubbo applications", why);
     }
     let running = Running::start(2).await;
     let publish =
@@ -20,9 +20,9 @@ async fn programs_with_spring_and_with_dubbo_find_each_other() {
     let folder = running.cluster.folder();
     thread::scope(|scope| {
         scope.spawn(|| {
-            accepts("a program with Spring Cloud Alibaba", spring, &[&servers[0]], &folder.join("spring"));
+            accepts("the Spring Cloud Alibaba application", spring, &[&servers[0]], &folder.join("spring"));
         });
-        accepts("a program with Dubbo", dubbo, &[&servers[1]], &folder.join("dubbo"));
+        accepts("the Dubbo application", dubbo, &[&servers[1]], &folder.join("dubbo"));
     });
 }
 

@@ -12,10 +12,10 @@ async fn a_gateway_dies_and_subscribers_of_others_see_no_shorter_list() {
     let mut subscriber = Client::connect(running.port(1)).await;
     assert_eq!(subscriber.abilities, json!({ "supportPersistentInstanceByGrpc": true }));
     let empty = subscriber.subscribe("orders").await;
-    assert_eq!(empty["hosts"], json!([]), "an unknown service is no error");
+    assert_eq!(empty["hosts"], json!([]), "an unknown service is not an error");
     let page = json!({ "namespace": "public", "groupName": "DEFAULT_GROUP", "pageNo": 1, "pageSize": 10 });
     let listed = subscriber.ask("ServiceListRequest", &page).await;
-    assert_eq!(listed["count"], json!(0), "whoever asks for a service does not create it");
+    assert_eq!(listed["count"], json!(0), "subscribing must not create the service");
     owner.register("orders", 80).await;
     // This instance will not be registered again after the crash.
     owner.register("orphans", 83).await;
@@ -30,7 +30,7 @@ async fn a_gateway_dies_and_subscribers_of_others_see_no_shorter_list() {
             }
             let info = &push["serviceInfo"];
             let now = info["lastRefTime"].as_u64().expect("a time");
-            assert!(now >= last, "clients drop what is older");
+            assert!(now >= last, "clients would discard a push with an older timestamp");
             last = now;
             assert!(ports(info).len() >= longest, "{info}");
             longest = ports(info).len();
@@ -46,7 +46,7 @@ async fn a_gateway_dies_and_subscribers_of_others_see_no_shorter_list() {
     owner.register("orders", 80).await;
     owner.register("other", 81).await;
     for (service, port) in [("orders", 80), ("orphans", 83)] {
-        assert_eq!(subscriber.ports_of(service).await, [port], "clients have a minute to come back");
+        assert_eq!(subscriber.ports_of(service).await, [port], "clients have a minute to reconnect");
     }
     let second = Client::connect(running.port(1)).await;
     second.register("orders", 82).await;
@@ -99,7 +99,7 @@ async fn nodes_die_and_nobody_misses_an_instance_or_the_last_change() {
         running.cluster.ready().await.unwrap_or_else(|error| panic!("{error}"));
     }
     (1..=3).for_each(|node| running.cluster.node_mut(node).kill());
-    assert_eq!(client.ports_of("orders").await, [80], "the gateway knows it all the same");
+    assert_eq!(client.ports_of("orders").await, [80], "the gateway answers from its cache");
     (1..=3).for_each(|node| running.cluster.node_mut(node).start());
     publish(running.port(1), "again").await;
     client.hears_of("app", "again").await;
@@ -124,7 +124,7 @@ async fn nodes_die_and_nobody_misses_an_instance_or_the_last_change() {
             continue;
         }
         let now = ports(&push["serviceInfo"]);
-        assert!(now.contains(&80), "never is a shorter list pushed: {push}");
+        assert!(now.contains(&80), "a pushed list lacks the instance: {push}");
         if now == [80, 82] {
             return;
         }
@@ -132,7 +132,7 @@ async fn nodes_die_and_nobody_misses_an_instance_or_the_last_change() {
 }
 
 fn json_of(port: u16, method: &str, path: &str) -> Value {
-    let (status, body) = ask(port, method, path).expect("an answer");
+    let (status, body) = ask(port, method, path).expect("a response");
     assert_eq!(status, 200, "{method} {path}: {body}");
     serde_json::from_str(&body).unwrap_or(Value::String(body))
 }
@@ -148,7 +148,7 @@ async fn scripts_are_served_over_http_in_every_version() {
     assert_eq!(ask(port, "GET", "/nacos/v1/cs/configs?dataId=a.json&group=g"), Ok((200, "{}".to_owned())));
     let all = json_of(port, "GET", "/nacos/v1/cs/configs?dataId=a.json&group=g&show=all");
     assert_eq!((&all["content"], &all["type"]), (&json!("{}"), &json!("json")));
-    let (status, why) = ask(port, "GET", "/nacos/v1/cs/configs?dataId=b&group=g").expect("an answer");
+    let (status, why) = ask(port, "GET", "/nacos/v1/cs/configs?dataId=b&group=g").expect("a response");
     assert_eq!((status, why.as_str()), (404, "config data not exist"));
     let found = json_of(port, "GET", "/nacos/v3/client/cs/config?dataId=a.json&groupName=g");
     assert_eq!((&found["code"], &found["data"]["contentType"]), (&json!(0), &json!("json")));
@@ -162,17 +162,17 @@ async fn scripts_are_served_over_http_in_every_version() {
     let register = format!("/nacos/v1/ns/instance?serviceName=db&{instance}&ephemeral=false&healthy=true");
     assert_eq!(json_of(port, "POST", &register), json!("ok"));
     let refused =
-        ask(port, "POST", &register.replace("ephemeral=false", "ephemeral=true")).expect("an answer");
+        ask(port, "POST", &register.replace("ephemeral=false", "ephemeral=true")).expect("a response");
     assert_eq!(refused.0, 400, "{refused:?}");
     let health = |expected: bool| {
-        wait::until("the health is as it should be", PATIENCE, async move || {
+        wait::until("the instance has the expected health", PATIENCE, async move || {
             let list = json_of(port, "GET", "/nacos/v1/ns/instance/list?serviceName=db");
             if list["hosts"][0]["healthy"] == json!(expected) { Ok(()) } else { Err(list.to_string()) }
         })
     };
     health(true).await.unwrap_or_else(|error| panic!("{error}"));
     drop(listener);
-    health(false).await.unwrap_or_else(|error| panic!("nothing listens there any more: {error}"));
+    health(false).await.unwrap_or_else(|error| panic!("the instance's port is closed: {error}"));
     let beat = json_of(port, "PUT", "/nacos/v1/ns/instance/beat?serviceName=unknown&ip=127.0.0.1&port=80");
     assert_eq!(beat["code"], json!(20404));
     let listed = json_of(port, "GET", "/nacos/v2/ns/service/list?pageNo=1&pageSize=10");
@@ -197,7 +197,7 @@ async fn what_one_server_has_is_imported_into_another_tenant() {
     let client = quorate_client::Client::connect(running.cluster.addresses()).await.expect("a client");
     let ask = async |group: &str, query: &str| {
         let queried = client.query(group, query.to_owned(), quorate_client::Consistency::Linearizable).await;
-        match queried.expect("an answer").outcome {
+        match queried.expect("a response").outcome {
             quorate_client::Outcome::Reply(reply) => String::from_utf8_lossy(&reply).into_owned(),
             other => panic!("{other:?}"),
         }
@@ -207,5 +207,5 @@ async fn what_one_server_has_is_imported_into_another_tenant() {
     assert!(config.ends_with("\na: 1") && config.contains(r#""encrypted_data_key":"k""#), "{config}");
     let service = ask("copy/naming", r#"{"services":{"names":[{"name":"db"},{"name":"web"}]}}"#).await;
     assert!(service.contains(r#""threshold":0.5"#) && service.contains(r#""port":80"#), "{service}");
-    assert!(service.contains(r#""exists":false"#), "ephemeral instances come by themselves: {service}");
+    assert!(service.contains(r#""exists":false"#), "ephemeral instances must not be imported: {service}");
 }

@@ -71,7 +71,7 @@ fn serve(case: Case) -> String {
                 respond(case, head[0].split(' ').nth(1).expect("a target"), head == previous);
             stream
                 .write_all(format!("HTTP/1.1 {status} -\r\nConnection: close\r\n\r\n{body}").as_bytes())
-                .expect("a reader");
+                .expect("the importer reads the response");
             previous = head;
         }
     });

@@ -18,23 +18,23 @@ async fn a_client_that_is_too_many_is_told_so_until_there_is_a_place() {
     let port = running.port(0);
     let served = [Client::connect(port).await, Client::connect(port).await];
     for _ in 0..TOO_MANY {
-        let refused = greet(port).await.expect_err("all places are taken");
+        let refused = greet(port).await.expect_err("the connection limit is reached");
         assert_eq!(refused.code(), Code::ResourceExhausted, "{refused}");
         assert!(refused.message().contains("limit of 2 connections over gRPC"), "{refused}");
     }
-    let (_, metrics) = ask(port, "GET", "/metrics").expect("an answer");
+    let (_, metrics) = ask(port, "GET", "/metrics").expect("a response");
     let counted = format!("quorate_nacos_connections_refused_total{{protocol=\"grpc\"}} {TOO_MANY}");
     assert!(metrics.lines().any(|line| line == counted), "{metrics}");
     let logs = running.logs();
     let lines = logs.matches("connections over gRPC").count();
-    assert!((1..TOO_MANY).contains(&lines), "not one for each client: {logs}");
+    assert!((1..TOO_MANY).contains(&lines), "refusals must be logged, but not once per client: {logs}");
     drop(served);
     let greeted = wait::until("there is a place", PATIENCE, async || {
         greet(port).await.map(drop).map_err(|refused| refused.to_string())
     });
     greeted.await.unwrap_or_else(|error| panic!("{error}"));
 
-    let refused = wait::until("all places for HTTP are taken", PATIENCE, async || {
+    let refused = wait::until("the HTTP connection limit is reached", PATIENCE, async || {
         let connect = || TcpStream::connect(("127.0.0.1", port)).map_err(|error| error.to_string());
         let served = [connect()?, connect()?];
         match ask(port, "GET", CONFIG)? {
@@ -44,7 +44,7 @@ async fn a_client_that_is_too_many_is_told_so_until_there_is_a_place() {
     });
     let (served, why) = refused.await.unwrap_or_else(|error| panic!("{error}"));
     assert!(why.contains("limit of 2 connections over HTTP"), "{why}");
-    assert_eq!(ask(port, "GET", READINESS), Ok((200, "OK".to_owned())), "that is no reason to restart it");
+    assert_eq!(ask(port, "GET", READINESS), Ok((200, "OK".to_owned())), "the connection limit must not fail the readiness probe");
     drop(served);
     let answered =
         wait::until("there is a place for HTTP", PATIENCE, async || match ask(port, "GET", CONFIG)? {
@@ -79,7 +79,7 @@ async fn a_gateway_that_starts_in_a_full_tenant_serves_readers_and_everybody_onc
 
     running.add_gateways(&[&[]]).await;
     let started = running.port(1);
-    let (_, ready) = ask(started, "GET", READINESS).expect("an answer");
+    let (_, ready) = ask(started, "GET", READINESS).expect("a response");
     for said in ["1 for stored_bytes", "an admin has raised the quota"] {
         assert!(ready.contains(said), "{ready}");
         assert!(running.logs().contains(said), "{}", running.logs());
@@ -106,7 +106,7 @@ async fn a_gateway_that_starts_in_a_full_tenant_serves_readers_and_everybody_onc
 
     running.administer(&["tenant", "quota", "nacos", "--stored-bytes", "100000000"]);
     register["type"] = json!("registerInstance");
-    let registered = wait::until("there is room", PATIENCE, async || {
+    let registered = wait::until("the registration succeeds", PATIENCE, async || {
         let answer = client.ask("InstanceRequest", &register).await;
         if answer["resultCode"] == 200 { Ok(()) } else { Err(answer.to_string()) }
     });

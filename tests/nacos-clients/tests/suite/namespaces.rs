@@ -13,7 +13,7 @@ async fn groups_in_use(client: &quorate_client::Client, count: usize) -> BTreeSe
     for place in 1..=count {
         let (group, query) = (format!("nacos/config-{place}-of-{count}"), r#""namespaces""#);
         let queried = client.query(&group, query, quorate_client::Consistency::Linearizable).await;
-        match queried.expect("an answer").outcome {
+        match queried.expect("a response").outcome {
             quorate_client::Outcome::Reply(reply) if reply.as_ref() == b"[]" => {}
             quorate_client::Outcome::Reply(_) => drop(in_use.insert(place)),
             other => panic!("{other:?}"),
@@ -62,14 +62,14 @@ async fn gateways_that_begin_at_once_agree_on_the_groups_and_serve_every_namespa
             }
         }
     }
-    assert!(groups_in_use(&client, count).await.len() > 1, "all are in one group");
-    let (_, listed) = ask(running.port(1), "GET", "/nacos/v2/console/namespace/list").expect("an answer");
+    assert!(groups_in_use(&client, count).await.len() > 1, "all namespaces are in one group");
+    let (_, listed) = ask(running.port(1), "GET", "/nacos/v2/console/namespace/list").expect("a response");
     let listed: Value = serde_json::from_str(&listed).expect("JSON");
     let listed = listed["data"]
         .as_array()
         .expect("a list")
         .iter()
-        .map(|one| one["namespace"].as_str().expect("an id"));
+        .map(|one| one["namespace"].as_str().expect("an ID"));
     let expected = ["public", "Prod_EU:1", "dev", "team-1", "team-2", "team-3"];
     assert_eq!(listed.collect::<Vec<_>>(), expected);
 

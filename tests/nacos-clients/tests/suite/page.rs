@@ -49,7 +49,7 @@ async fn the_calls_of_the_page_are_answered() {
     let binary = PathBuf::from(env::var_os("QUORATE_BINARY").expect("`cargo xtask test` runs these tests"));
     let settings = Settings { nodes: 1, ..Settings::default() };
     let cluster = Cluster::prepare("nacos", &binary, &settings).unwrap_or_else(|error| panic!("{error}"));
-    let _dev = Dev::start(&cluster, &binary).expect("it starts");
+    let _dev = Dev::start(&cluster, &binary).expect("quorate dev starts");
     let ready = wait::until("the gateway is ready", PATIENCE, async || {
         match ask(PORTS[0], "GET", "/nacos/v1/console/health/readiness")? {
             (200, _) => Ok(()),

@@ -96,7 +96,7 @@ pub(crate) fn java(project: &str, class: &str) -> Runtime {
         try_run(Command::new("mvn").args(maven).current_dir(&source))
     })?;
     let classes = folder.join(format!("classes-of-{class}"));
-    let files = fs::read_dir(&source).expect("the project is there").map(|file| file.expect("a file").path());
+    let files = fs::read_dir(&source).expect("the project directory exists").map(|file| file.expect("a file").path());
     let files = files.filter(|file| file.extension().is_some_and(|extension| extension == "java"));
     let mut compile = Command::new("javac");
     compile.args(SHORT_LIVED.map(|argument| format!("-J{argument}")));
@@ -136,15 +136,15 @@ pub(crate) fn accepts(name: &str, runtime: Runtime, arguments: &[&str], folder: 
         Ok(program) => program,
         Err(why) => return quorate_skip::say_skipped(name, &why),
     };
-    fs::create_dir(folder).expect("a folder");
+    fs::create_dir(folder).expect("the directory is created");
     let run = program.args(arguments).arg(folder).current_dir(folder).stdin(Stdio::null()).output();
-    let output = run.unwrap_or_else(|error| panic!("{name} does not start: {error}"));
+    let output = run.unwrap_or_else(|error| panic!("cannot start {name}: {error}"));
     let said = [output.stdout, output.stderr].concat();
     let said = String::from_utf8_lossy(&said);
     assert!(
         output.status.success() && said.contains("accepted"),
-        "{name} ended with {}:\n{said}",
+        "{name} exited with {}:\n{said}",
         output.status
     );
-    say(&format!("{name} is served"));
+    say(&format!("{name} passed"));
 }

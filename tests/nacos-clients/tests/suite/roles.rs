@@ -47,7 +47,7 @@ const READING: [&str; 5] = [
 /// ones automatically.
 fn source(file: &str) -> String {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../gateways/nacos/src");
-    fs::read_to_string(folder.join(file)).expect("the source is there")
+    fs::read_to_string(folder.join(file)).expect("the source file exists")
 }
 
 /// Returns the string literals in `source`.
@@ -98,7 +98,7 @@ async fn each_call_lets_in_whom_the_token_lets_and_nobody_else() {
             for (who, token, may) in &callers {
                 // Use the gateway's own address as the instance address.
                 let asked = format!("/nacos{path}?{PARAMETERS}&port={port}{variant}&accessToken={token}");
-                let (status, said) = ask(port, method, &asked).expect("an answer");
+                let (status, said) = ask(port, method, &asked).expect("a response");
                 assert_eq!(status == 403, *may < needs, "{method} {path}{variant} by {who}: {status} {said}");
             }
         }

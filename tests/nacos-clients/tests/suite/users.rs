@@ -6,7 +6,7 @@ use quorate_nacos_clients::{Client, Running, ask};
 use serde_json::{Value, json};
 
 fn answer(port: u16, method: &str, path: &str) -> (u16, Value) {
-    let (status, body) = ask(port, method, path).expect("an answer");
+    let (status, body) = ask(port, method, path).expect("a response");
     (status, serde_json::from_str(&body).unwrap_or(Value::String(body)))
 }
 
@@ -115,7 +115,7 @@ async fn whoever_logs_in_may_do_what_the_token_may_and_hears_why_not() {
     assert_eq!(answer(port, "DELETE", &remove), (200, json!(true)));
 
     for token in [&writer, &reader, &foreign] {
-        assert!(!running.logs().contains(token.as_str()), "a log has a token");
+        assert!(!running.logs().contains(token.as_str()), "a log contains a token");
     }
 }
 
@@ -137,7 +137,7 @@ async fn a_revoked_token_ends_connections_and_takes_their_instances_along() {
         serde_json::from_str(&running.administer(&["token", "list", "--output", "json"])).expect("JSON");
     let listed = listed["tokens"].as_array().expect("a list");
     let revoke = |name: &str| {
-        let token = listed.iter().find(|token| token["name"] == name).expect("it is there");
+        let token = listed.iter().find(|token| token["name"] == name).expect("the token is listed");
         running.administer(&["token", "revoke", &token["id"].to_string()]);
     };
     revoke("ada");
@@ -179,5 +179,5 @@ async fn clients_log_in_and_tell_their_callers_what_is_refused() {
         let name = format!("a user with the client in {language}");
         accepts(&name, runtime, &[&server, &writer, &reader], &running.cluster.folder().join(language));
     }
-    assert!(!running.logs().contains(&writer) && !running.logs().contains(&reader), "a log has a token");
+    assert!(!running.logs().contains(&writer) && !running.logs().contains(&reader), "a log contains a token");
 }

@@ -8,7 +8,7 @@ use std::net::TcpListener;
 /// Sends `call`, a method and a path, and returns the `code` and the `data` of the response.
 fn call(port: u16, call: &str) -> (u64, Value) {
     let (method, path) = call.split_once(' ').expect("a method and a path");
-    let (_, body) = ask(port, method, &format!("/nacos{path}")).expect("an answer");
+    let (_, body) = ask(port, method, &format!("/nacos{path}")).expect("a response");
     let mut body: Value =
         serde_json::from_str(&body).unwrap_or_else(|error| panic!("{call}: {error}: {body}"));
     (body["code"].as_u64().expect("a code"), body["data"].take())

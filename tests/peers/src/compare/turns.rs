@@ -67,15 +67,15 @@ mod tests {
     /// Spawns a process that runs until its `Child` is dropped, and returns it with its PID.
     fn process() -> (Child, u32) {
         let child = Command::new("cat").stdin(Stdio::piped()).kill_on_drop(true).spawn().expect("cat");
-        let number = child.id().expect("it runs");
+        let number = child.id().expect("the process is running");
         (child, number)
     }
 
     async fn until_stopped<const N: usize>(processes: [u32; N], wanted: [bool; N]) -> Result<()> {
         let is_stopped = |process| {
-            fs::read_to_string(format!("/proc/{process}/status")).expect("it lives").contains("(stopped)")
+            fs::read_to_string(format!("/proc/{process}/status")).expect("the process exists").contains("(stopped)")
         };
-        until("those are stopped that should be", PATIENCE, async || {
+        until("the expected processes are suspended", PATIENCE, async || {
             let found = processes.map(is_stopped);
             if found == wanted { Ok(()) } else { Err(format!("{found:?}")) }
         })
@@ -93,8 +93,8 @@ mod tests {
             }
             Ok(())
         };
-        in_turns([&all[..2], &all[2..]], seen).await.expect("they take turns");
-        until_stopped(all, [false; 4]).await.expect("all go on");
+        in_turns([&all[..2], &all[2..]], seen).await.expect("the systems alternate");
+        until_stopped(all, [false; 4]).await.expect("all processes resume");
     }
 
     #[tokio::test]
@@ -104,7 +104,7 @@ mod tests {
         // Above Linux's maximum PID.
         let gone = 1 << 23;
         let ended = in_turns([&[one, gone], &[other]], pending::<Result<()>>()).await;
-        assert_eq!(ended.expect_err("it is missed").to_string(), "a process has exited");
-        until_stopped([one, other], [false; 2]).await.expect("all go on");
+        assert_eq!(ended.expect_err("the missing process is detected").to_string(), "a process has exited");
+        until_stopped([one, other], [false; 2]).await.expect("all processes resume");
     }
 }

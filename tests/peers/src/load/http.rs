@@ -33,7 +33,7 @@ impl Pool {
         connection.ready().await?;
         let (head, body) = connection.send_request(request).await?.into_parts();
         let body = body.collect().await?;
-        self.idle.lock().expect("no caller panics").push(connection);
+        self.idle.lock().expect("the lock is not poisoned").push(connection);
         ensure!(head.status.is_success(), "{}: {}", head.status, String::from_utf8_lossy(&body.to_bytes()));
         Ok(())
     }
@@ -44,7 +44,7 @@ impl Pool {
     }
 
     async fn connection(&self) -> Result<Connection> {
-        if let Some(idle) = self.idle.lock().expect("no caller panics").pop() {
+        if let Some(idle) = self.idle.lock().expect("the lock is not poisoned").pop() {
             return Ok(idle);
         }
         let stream = TcpStream::connect(&self.address).await?;

@@ -72,7 +72,7 @@ impl Store {
                 break;
             }
             match given {
-                Ok(submission) => sent.send((begun, submission)).expect("it is read to the end"),
+                Ok(submission) => sent.send((begun, submission)).expect("the receiver outlives the sender"),
                 // A pipeline ends at its first failed command, so open a new one.
                 Err(_) => pipeline = client.pipeline(&self.groups[group]),
             }

@@ -38,7 +38,7 @@ pub(super) struct Tally {
 
 impl Tally {
     pub(super) fn new(period: Period) -> Self {
-        let microseconds = Histogram::new(DIGITS).expect("so many digits are allowed");
+        let microseconds = Histogram::new(DIGITS).expect("a valid precision");
         Self { period, microseconds, failed: 0 }
     }
 
@@ -55,14 +55,14 @@ impl Tally {
         if done {
             let took = ended.saturating_duration_since(begun).as_micros();
             let took = u64::try_from(took).unwrap_or(u64::MAX);
-            self.microseconds.record(took).expect("it grows");
+            self.microseconds.record(took).expect("the histogram resizes automatically");
         } else {
             self.failed += 1;
         }
     }
 
     pub(super) fn add(&mut self, other: &Self) {
-        self.microseconds.add(&other.microseconds).expect("it grows");
+        self.microseconds.add(&other.microseconds).expect("the histogram resizes automatically");
         self.failed += other.failed;
     }
 

@@ -91,7 +91,8 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
 async fn check_perf() -> Result<()> {
     match Command::new("perf").arg("--version").output().await {
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            bail!("perf is missing: install Debian's package linux-perf, or linux-tools-generic of Ubuntu")
+            bail!("perf is missing: install the package linux-perf (Debian) or linux-tools-generic \
+                 (Ubuntu)")
         }
         output => output.context("cannot start perf")?,
     };

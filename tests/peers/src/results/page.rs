@@ -55,7 +55,7 @@ mod tests {
         let page = read(PAGE)?;
         assert!(
             page == render(&page, &results)?,
-            "it is out of date: run this test with QUORATE_WRITE_DOCS=1"
+            "the page is out of date: run this test with QUORATE_WRITE_DOCS=1"
         );
         Ok(())
     }
@@ -63,7 +63,7 @@ mod tests {
     #[test]
     fn the_page_is_short() -> Result<()> {
         let words = read(PAGE)?.split_whitespace().count();
-        assert!(words <= WORDS_MAX, "it has {words} words");
+        assert!(words <= WORDS_MAX, "the page has {words} words");
         Ok(())
     }
 }

@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn a_process_holds_memory_while_it_runs() {
-        assert!(resident_bytes(std::process::id()).expect("this one runs") > 0);
+        assert!(resident_bytes(std::process::id()).expect("this process is running") > 0);
         assert!(resident_bytes(u32::MAX).is_err());
     }
 
@@ -192,8 +192,8 @@ mod tests {
     fn a_process_that_has_ended_holds_none_before_it_is_waited_for() {
         let mut child = Command::new("true").spawn().expect("true");
         let ended = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
-        waitid(WaitId::Pid(Pid::from_child(&child)), ended).expect("it ends");
+        waitid(WaitId::Pid(Pid::from_child(&child)), ended).expect("the child exits");
         assert!(resident_bytes(child.id()).is_err());
-        child.wait().expect("it has ended");
+        child.wait().expect("the child is reaped");
     }
 }

@@ -38,7 +38,7 @@ impl Quorate {
     /// Returns the PID of the node that leads the first group.
     pub(crate) async fn leader(&self) -> Result<u32> {
         let described = self.client.describe_group(&group(0)).await?;
-        let leader = described.group.context("the group is described")?.leader_node;
+        let leader = described.group.context("the response contains no group")?.leader_node;
         let node = self.cluster.nodes().iter().find(|node| node.id() == leader);
         node.and_then(Node::process).context("the group has no leader")
     }

@@ -25,7 +25,7 @@ fn faults_of_a_size_have_that_size() {
     assert_eq!(faulty.apply("allocate 100000").reply_text(), "100000");
     assert_eq!(faulty.apply("huge-reply 1000").reply().len(), 1000);
     assert_eq!(faulty.apply("huge-rejection 1000").rejection().len(), 1000);
-    assert_eq!(faulty.query("huge-reply 1000").reply().len(), 1000, "queries misbehave likewise");
+    assert_eq!(faulty.query("huge-reply 1000").reply().len(), 1000, "queries can trigger faults too");
     assert_eq!(faulty.apply("log 5").reply_text(), "5");
     assert_eq!(faulty.logs().len(), 5);
     assert_eq!(faulty.apply("allocate much").rejection_text(), "not a number: `much`");

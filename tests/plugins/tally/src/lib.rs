@@ -130,11 +130,11 @@ mod tests {
         tally.apply(b"one");
         tally.apply(b"keep this");
         let mut saved = Vec::new();
-        tally.save(&mut saved).expect("a vector takes all");
-        let mut loaded = Tally::load(&mut saved.as_slice()).expect("a whole state");
+        tally.save(&mut saved).expect("writing to a vector cannot fail");
+        let mut loaded = Tally::load(&mut saved.as_slice()).expect("the state is complete");
         assert_eq!(loaded.apply(b"two"), tally.apply(b"two"));
         assert_eq!(loaded.kept, [b"keep this".to_vec()]);
-        assert!(Tally::load(&mut &saved[..saved.len() - 1]).is_err(), "cut off");
+        assert!(Tally::load(&mut &saved[..saved.len() - 1]).is_err(), "a truncated state must not load");
     }
 
     #[test]

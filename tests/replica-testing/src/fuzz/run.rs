@@ -44,7 +44,7 @@ impl<'a> Run<'a> {
         while self.replicas.iter().any(|replica| replica.memory.index() < self.fuzz.entries + 1) {
             steps += 1;
             if steps > STEPS_PER_ENTRY_MAX * self.fuzz.entries {
-                return Err("the replicas get nowhere".into());
+                return Err("the replicas make no progress".into());
             }
             let who = self.random.length(self.replicas.len());
             let done = self.step(who, misplace)?;

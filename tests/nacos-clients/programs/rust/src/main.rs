@@ -18,7 +18,7 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 async fn until(what: &str, holds: impl AsyncFn() -> bool) {
     let begun = Instant::now();
     while !holds().await {
-        assert!(begun.elapsed() < PATIENCE, "waited in vain until {what}");
+        assert!(begun.elapsed() < PATIENCE, "timed out waiting until {what}");
         sleep(Duration::from_millis(300)).await;
     }
 }
@@ -32,13 +32,13 @@ struct Heard {
 
 impl ConfigChangeListener for Heard {
     fn notify(&self, config: ConfigResponse) {
-        *self.content.lock().expect("nobody panicked") = config.content().clone();
+        *self.content.lock().expect("the lock is not poisoned") = config.content().clone();
     }
 }
 
 impl NamingEventListener for Heard {
     fn event(&self, event: Arc<NamingChangeEvent>) {
-        *self.instances.lock().expect("nobody panicked") = event.instances.as_ref().map_or(0, Vec::len);
+        *self.instances.lock().expect("the lock is not poisoned") = event.instances.as_ref().map_or(0, Vec::len);
     }
 }
 
@@ -48,21 +48,21 @@ async fn configs(service: &ConfigService, other: &ConfigService) -> Result<()> {
         service.publish_config(id(), group(), content.to_owned(), Some("yaml".to_owned())).await
     };
     assert!(publish("a: 1").await?);
-    until("it is read", async || {
+    until("the config is readable", async || {
         service.get_config(id(), group()).await.is_ok_and(|config| config.content() == "a: 1")
     })
     .await;
     let heard = Arc::new(Heard::default());
     service.add_listener(id(), group(), heard.clone()).await?;
     assert!(publish("a: 2").await?);
-    until("the listener has heard of it", async || *heard.content.lock().expect("nobody panicked") == "a: 2")
+    until("the listener has heard of it", async || *heard.content.lock().expect("the lock is not poisoned") == "a: 2")
         .await;
     let md5 = "0cc175b9c0f1b6a831c399e269772661".to_owned();
     let refused = service.publish_config_cas(id(), group(), "a: 3".to_owned(), None, md5).await;
-    assert!(!refused.is_ok_and(|published| published), "the config has another md5");
+    assert!(!refused.is_ok_and(|published| published), "a publish with a mismatched MD5 must be refused");
     assert!(service.remove_config(id(), group()).await?);
     // Read through the other client, because one that listens to a config answers from its cache.
-    until("it is gone", async || {
+    until("the config is removed", async || {
         matches!(other.get_config(id(), group()).await, Err(Error::ConfigNotFound(_)))
     })
     .await;
@@ -83,14 +83,14 @@ async fn naming(service: &NamingService, other: &NamingService) -> Result<()> {
     service.subscribe("rust".to_owned(), group(), Vec::new(), heard.clone()).await?;
     service.register_instance("rust".to_owned(), group(), instance(80)).await?;
     other.register_instance("rust".to_owned(), group(), instance(81)).await?;
-    until("the subscriber sees both", async || *heard.instances.lock().expect("nobody panicked") == 2).await;
+    until("the subscriber sees both instances", async || *heard.instances.lock().expect("the lock is not poisoned") == 2).await;
     let batch = vec![instance(1), instance(2), instance(3)];
     service.batch_register_instance("rust-batch".to_owned(), group(), batch).await?;
-    until("all three are there", async || count("rust-batch").await == 3).await;
+    until("all three instances are listed", async || count("rust-batch").await == 3).await;
     let (services, _) = other.get_service_list(1, 100, group()).await?;
     assert!(services.contains(&"rust-batch".to_owned()), "{services:?}");
     service.deregister_instance("rust".to_owned(), group(), instance(80)).await?;
-    until("one is gone", async || count("rust").await == 1).await;
+    until("the deregistered instance is removed", async || count("rust").await == 1).await;
     Ok(())
 }
 
