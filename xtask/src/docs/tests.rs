@@ -7,11 +7,9 @@ use std::{collections::BTreeMap, fs, path::Path};
 
 /// The pages that the manual omits: the summary itself, stubs at the former paths of pages, and the templates
 /// of `quorate plugin new`.
-const NOT_IN_THE_MANUAL: [&str; 10] = [
+const NOT_IN_THE_MANUAL: [&str; 8] = [
     "docs/SUMMARY.md",
     "docs/book",
-    "docs/decisions",
-    "docs/errors",
     "guest-sdk/go/template",
     "guest-sdk/js/template",
     "guest-sdk/python/template",
