@@ -5,31 +5,31 @@
 //! and sends heartbeats only for the last. This does not affect safety, because leases are measured by the
 //! clock and not in ticks.
 
-use crate::{ShardConfig, replica::election_ticks};
+use crate::{RaftWorkerConfig, replica::election_ticks};
 use quorate_types::GroupId;
 use std::{collections::BTreeMap, mem};
 
 /// An election timeout spans at least this many tick batches plus one tick. A leader that misses a batch is
 /// thus not considered dead, and a delayed heartbeat does not trigger a `Wake` message.
-const TURNS_PER_ELECTION_MIN: usize = 3;
+const BATCHES_PER_ELECTION_MIN: usize = 3;
 
 /// The tick state of one replica.
 #[derive(Default)]
-struct Ticks {
+struct TickState {
     /// The elapsed ticks that have not been delivered to the replica.
-    owed: usize,
+    pending: usize,
     /// Whether the replica's ticks may be batched.
     is_steady: bool,
 }
 
 #[derive(Default)]
-pub(crate) struct Awake {
-    replicas: BTreeMap<GroupId, Ticks>,
+pub(crate) struct AwakeReplicas {
+    replicas: BTreeMap<GroupId, TickState>,
     /// The number of ticks so far, which determines the replicas that are due.
-    passed: u64,
+    tick_count: u64,
 }
 
-impl Awake {
+impl AwakeReplicas {
     pub(crate) fn len(&self) -> usize {
         self.replicas.len()
     }
@@ -39,7 +39,7 @@ impl Awake {
     }
 
     /// Marks a replica as awake. Its ticks are batched only if it is steady.
-    pub(crate) fn note(&mut self, group: GroupId, is_steady: bool) {
+    pub(crate) fn insert(&mut self, group: GroupId, is_steady: bool) {
         self.replicas.entry(group).or_default().is_steady = is_steady;
     }
 
@@ -49,22 +49,22 @@ impl Awake {
     }
 
     /// Caps every replica's pending ticks at `pending_max`.
-    pub(crate) fn limit_owed(&mut self, owed_max: usize) {
-        self.replicas.values_mut().for_each(|ticks| ticks.owed = ticks.owed.min(owed_max));
+    pub(crate) fn limit_pending_ticks(&mut self, pending_max: usize) {
+        self.replicas.values_mut().for_each(|ticks| ticks.pending = ticks.pending.min(pending_max));
     }
 
     /// Advances by one tick. Returns the replicas that are due, each with its number of pending ticks.
-    pub(crate) fn tick(&mut self, config: &ShardConfig) -> impl Iterator<Item = (GroupId, usize)> {
-        self.passed += 1;
-        let number = self.passed;
-        let period_max = ((election_ticks(config) - 1) / TURNS_PER_ELECTION_MIN).max(1);
+    pub(crate) fn tick(&mut self, config: &RaftWorkerConfig) -> impl Iterator<Item = (GroupId, usize)> {
+        self.tick_count += 1;
+        let tick_number = self.tick_count;
+        let period_max = ((election_ticks(config) - 1) / BATCHES_PER_ELECTION_MIN).max(1);
         let period = self.len().div_ceil(config.replicas_per_tick).clamp(1, period_max);
         self.replicas.iter_mut().filter_map(move |(group, ticks)| {
-            ticks.owed += 1;
+            ticks.pending += 1;
             // The group ID staggers groups that were created or woken together. The second condition covers a
             // change of the period.
-            let has_turn = number.wrapping_add(group.0).is_multiple_of(period as u64) || ticks.owed >= period;
-            (has_turn || !ticks.is_steady).then(|| (*group, mem::take(&mut ticks.owed)))
+            let is_due = tick_number.wrapping_add(group.0).is_multiple_of(period as u64) || ticks.pending >= period;
+            (is_due || !ticks.is_steady).then(|| (*group, mem::take(&mut ticks.pending)))
         })
     }
 }

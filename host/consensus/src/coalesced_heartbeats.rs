@@ -13,7 +13,7 @@ fn is_heartbeat(message: &RaftMessage) -> bool {
 /// receive a beat even if it is empty.
 pub(crate) fn coalesce(
     from: NodeId,
-    run: u64,
+    incarnation: u64,
     now: Now,
     due: impl Iterator<Item = NodeId>,
     first: usize,
@@ -30,7 +30,7 @@ pub(crate) fn coalesce(
     effects.extend(heartbeats.into_iter().map(|(node, merged)| {
         let (from_node, to_node, wall_ms) = (from.0, node.0, now.wall_ms);
         let mut coalesced =
-            RaftMessage { from_node, to_node, run, merged, wall_ms, ..RaftMessage::default() };
+            RaftMessage { from_node, to_node, run: incarnation, merged, wall_ms, ..RaftMessage::default() };
         coalesced.set_type(RaftMessageType::Beat);
         Effect::Send(coalesced)
     }));

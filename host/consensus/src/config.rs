@@ -6,7 +6,7 @@ use std::time::Duration;
 /// The timeouts and limits of a Raft worker. All nodes of a cluster use the same values, except for `node`,
 /// `tick_phase` and `seed`.
 #[derive(Clone, Debug)]
-pub struct ShardConfig {
+pub struct RaftWorkerConfig {
     /// The ID of the local node.
     pub node: NodeId,
     /// The minimum time without a leader after which a replica campaigns. The randomized timeout is up to 1.5
@@ -22,7 +22,7 @@ pub struct ShardConfig {
     pub lease_margin: Duration,
     /// If the log's disk completes no write for this long, the node transfers its leaderships away. Its
     /// followers could still commit, but it could not answer any client.
-    pub disk_patience: Duration,
+    pub disk_stall_timeout: Duration,
     /// A group hibernates once it has been idle for this long and its members have the whole log. It then
     /// needs no ticks or messages until a request or message wakes it. `None` disables hibernation.
     pub hibernate_after: Option<Duration>,
@@ -51,7 +51,7 @@ pub struct ShardConfig {
     pub inflight_entries_max: usize,
     /// The tolerated queuing delay for [throttled](crate::Input::Throttle) groups. Their window shrinks when
     /// a commit takes longer than twice the minimum latency plus this delay.
-    pub neighbour_delay_max: Duration,
+    pub neighbor_delay_max: Duration,
     /// The maximum lag, in entries, at which a learner may become a voter.
     pub promotion_lag_entries_max: u64,
     /// The maximum bytes of queued and uncommitted commands per group. Further proposals are refused.
@@ -73,7 +73,7 @@ pub struct ShardConfig {
     pub seed: u64,
 }
 
-impl ShardConfig {
+impl RaftWorkerConfig {
     #[must_use]
     pub fn new(node: NodeId, seed: u64) -> Self {
         const KIB: usize = 1 << 10;
@@ -84,7 +84,7 @@ impl ShardConfig {
             heartbeat_interval: Duration::from_millis(100),
             tick_phase: Duration::ZERO,
             lease_margin: Duration::from_millis(100),
-            disk_patience: Duration::from_secs(10),
+            disk_stall_timeout: Duration::from_secs(10),
             hibernate_after: Some(Duration::from_secs(10)),
             wakes_per_tick_max: 128,
             replicas_per_tick: 128,
@@ -95,7 +95,7 @@ impl ShardConfig {
             inflight_messages_max: 64,
             inflight_bytes_max: 16 * MIB,
             inflight_entries_max: 64,
-            neighbour_delay_max: Duration::from_millis(1),
+            neighbor_delay_max: Duration::from_millis(1),
             promotion_lag_entries_max: 1_000,
             waiting_bytes_max: 32 * MIB,
             waiting_reads_max: 16 * 1_024,
@@ -121,15 +121,15 @@ impl ShardConfig {
     pub fn check(&self) -> Result<(), ConfigError> {
         /// A leader that misses one heartbeat must not be considered dead.
         const HEARTBEATS_PER_ELECTION_MIN: u32 = 3;
-        let refuse = |field, cause| Err(ConfigError { field, cause });
+        let invalid = |field, cause| Err(ConfigError { field, cause });
         if self.heartbeat_interval.is_zero() {
-            return refuse("heartbeat_interval", "must be greater than zero");
+            return invalid("heartbeat_interval", "must be greater than zero");
         }
         if self.election_timeout < self.heartbeat_interval * HEARTBEATS_PER_ELECTION_MIN {
-            return refuse("election_timeout", "must be at least three heartbeat intervals");
+            return invalid("election_timeout", "must be at least three heartbeat intervals");
         }
         if self.lease_margin.is_zero() || self.lease_margin >= self.election_timeout {
-            return refuse("lease_margin", "must be greater than zero and shorter than the election timeout");
+            return invalid("lease_margin", "must be greater than zero and shorter than the election timeout");
         }
         for (field, value) in [
             ("entry_bytes_max", self.entry_bytes_max),
@@ -147,11 +147,11 @@ impl ShardConfig {
             ("log_cache_bytes_max", self.log_cache_bytes_max),
         ] {
             if value == 0 {
-                return refuse(field, "must be at least 1");
+                return invalid(field, "must be at least 1");
             }
         }
         if self.waiting_bytes_max < self.entry_bytes_max {
-            return refuse(
+            return invalid(
                 "waiting_bytes_max",
                 "must be at least entry_bytes_max, or the largest command never fits",
             );

@@ -24,7 +24,7 @@ pub(crate) fn conf_state(configuration: &Configuration) -> ConfState {
 }
 
 /// Whether the raft-rs state `state` represents `configuration`.
-pub(crate) fn is_in(state: &ConfState, configuration: &Configuration) -> bool {
+pub(crate) fn matches_conf_state(state: &ConfState, configuration: &Configuration) -> bool {
     let sorted = |state: &ConfState| {
         [&state.voters, &state.learners, &state.voters_outgoing, &state.learners_next].map(|replicas| {
             let mut replicas = replicas.clone();
@@ -53,20 +53,20 @@ pub(crate) fn next(
         if known.insert(member.replica, *member).is_some() {
             return Err(format!("replica {} is listed twice", member.replica));
         }
-        if let Some(now) = current.member(member.replica)
-            && now.node != member.node
+        if let Some(existing) = current.member(member.replica)
+            && existing.node != member.node
         {
             return Err(format!(
                 "replica {} is on node {}: a replica on node {} needs a new replica ID",
-                member.replica, now.node, member.node
+                member.replica, existing.node, member.node
             ));
         }
-        if let Some(now) = current.member(member.replica)
-            && now.role.is_witness() != member.role.is_witness()
+        if let Some(existing) = current.member(member.replica)
+            && existing.role.is_witness() != member.role.is_witness()
         {
             return Err(format!(
                 "replica {} is a {} and cannot become a {}: remove it, and add a replica with a new ID",
-                member.replica, now.role, member.role
+                member.replica, existing.role, member.role
             ));
         }
     }
@@ -80,10 +80,10 @@ pub(crate) fn next(
     target.epoch = current.epoch;
     target.priorities = current.priorities.clone();
     target.priorities.retain(|replica, _| known.contains_key(replica));
-    keep_node_priorities(current, &mut target, replacing);
-    keep_moved_priority(current, &mut target);
+    inherit_node_priorities(current, &mut target, replacing);
+    inherit_moved_priority(current, &mut target);
     check_priorities(&target)?;
-    match changes(current, &target).len() {
+    match diff_members(current, &target).len() {
         0 => return Err("the group already has these members".into()),
         // A single change needs no joint configuration.
         1 => {}
@@ -95,7 +95,7 @@ pub(crate) fn next(
 }
 
 /// A new replica inherits the priority of its predecessor on the same node.
-fn keep_node_priorities(current: &Configuration, target: &mut Configuration, replacing: Option<NodeId>) {
+fn inherit_node_priorities(current: &Configuration, target: &mut Configuration, replacing: Option<NodeId>) {
     let priority_on = |node: NodeId| {
         let mut on_node = current.members.iter().filter(|member| member.node == node);
         let reserved = current.reserved_priority.filter(|(reserved, _)| *reserved == node);
@@ -114,7 +114,7 @@ fn keep_node_priorities(current: &Configuration, target: &mut Configuration, rep
 
 /// When exactly one voter replaces another, as in a drain, the new voter inherits the priority unless it has
 /// its own.
-fn keep_moved_priority(current: &Configuration, target: &mut Configuration) {
+fn inherit_moved_priority(current: &Configuration, target: &mut Configuration) {
     let voters_only_in = |one: &Configuration, other: &Configuration| -> Vec<ReplicaId> {
         let voters = one.members.iter().filter(|member| member.role == MemberRole::Voter);
         voters.filter(|voter| !other.members.contains(voter)).map(|voter| voter.replica).collect()
@@ -137,8 +137,8 @@ pub(crate) fn with_priorities(
     current: &Configuration,
     priorities: &BTreeMap<ReplicaId, u32>,
 ) -> Result<Configuration, String> {
-    if let Some(stranger) = priorities.keys().find(|replica| current.member(**replica).is_none()) {
-        return Err(format!("replica {stranger} is not a member"));
+    if let Some(non_member) = priorities.keys().find(|replica| current.member(**replica).is_none()) {
+        return Err(format!("replica {non_member} is not a member"));
     }
     if let Some(witness) = priorities.keys().find(|replica| current.is_witness(**replica)) {
         return Err(format!("replica {witness} is a witness, which never leads"));
@@ -159,33 +159,33 @@ fn check_priorities(configuration: &Configuration) -> Result<(), String> {
 
 /// Returns the raft-rs change that transforms `current` into `next`.
 pub(crate) fn change(current: &Configuration, next: &Configuration) -> ConfChangeV2 {
-    let mut change = ConfChangeV2::default();
+    let mut conf_change = ConfChangeV2::default();
     if current.is_joint() && !next.is_joint() {
         // An empty change leaves the joint configuration.
-        return change;
+        return conf_change;
     }
     if next.is_joint() {
         // Any later leader proposes the exit explicitly. The automatic exit of raft-rs is lost if the leader
         // changes.
-        change.set_transition(ConfChangeTransition::Explicit);
+        conf_change.set_transition(ConfChangeTransition::Explicit);
     }
-    let mut changes = changes(current, next);
+    let mut changes = diff_members(current, next);
     if changes.is_empty() {
         // The members are unchanged, but raft-rs interprets an empty change as leaving a joint configuration.
         // Adding an existing voter is a no-op.
-        changes.extend(next.voters().next().map(|voter| single(voter, ConfChangeType::AddNode)));
+        changes.extend(next.voters().next().map(|voter| single_change(voter, ConfChangeType::AddNode)));
     }
-    change.set_changes(changes.into());
-    change
+    conf_change.set_changes(changes.into());
+    conf_change
 }
 
-fn single(replica: ReplicaId, kind: ConfChangeType) -> ConfChangeSingle {
-    let mut single = ConfChangeSingle { node_id: replica.0, ..ConfChangeSingle::default() };
-    single.set_change_type(kind);
-    single
+fn single_change(replica: ReplicaId, kind: ConfChangeType) -> ConfChangeSingle {
+    let mut single_change = ConfChangeSingle { node_id: replica.0, ..ConfChangeSingle::default() };
+    single_change.set_change_type(kind);
+    single_change
 }
 
-fn changes(current: &Configuration, next: &Configuration) -> Vec<ConfChangeSingle> {
+fn diff_members(current: &Configuration, next: &Configuration) -> Vec<ConfChangeSingle> {
     let role = |members: &[Member], replica| {
         members.iter().find(|member| member.replica == replica).map(|member| member.role)
     };
@@ -193,14 +193,14 @@ fn changes(current: &Configuration, next: &Configuration) -> Vec<ConfChangeSingl
     for member in &next.members {
         if role(&current.members, member.replica) != Some(member.role) {
             changes.push(match member.role {
-                role if role.votes() => single(member.replica, ConfChangeType::AddNode),
-                _ => single(member.replica, ConfChangeType::AddLearnerNode),
+                role if role.votes() => single_change(member.replica, ConfChangeType::AddNode),
+                _ => single_change(member.replica, ConfChangeType::AddLearnerNode),
             });
         }
     }
     for member in &current.members {
         if role(&next.members, member.replica).is_none() {
-            changes.push(single(member.replica, ConfChangeType::RemoveNode));
+            changes.push(single_change(member.replica, ConfChangeType::RemoveNode));
         }
     }
     changes
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn one_change_needs_no_joint_configuration() {
+    fn single_change_needs_no_joint_configuration() {
         let current = Configuration::new(voters(&[1, 2, 3]));
         for members in [voters(&[1, 2]), voters(&[1, 2, 3, 4])] {
             assert!(!next(&current, &members, None).expect("members").is_joint());
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn members_that_no_group_can_have_are_refused() {
+    fn invalid_members_are_refused() {
         let current = Configuration::new(voters(&[1, 2]));
         let moved = Member { node: NodeId(9), ..member(2, MemberRole::Voter) };
         for (members, cause) in [

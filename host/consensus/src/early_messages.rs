@@ -13,30 +13,30 @@ const MESSAGES_MAX: usize = 512;
 #[derive(Default)]
 pub(crate) struct EarlyMessages {
     /// The buffered messages in order of arrival, each with its expiry time.
-    held: VecDeque<(Duration, RaftMessage)>,
+    buffered: VecDeque<(Duration, RaftMessage)>,
 }
 
 impl EarlyMessages {
     /// Buffers a message if it belongs to a group's first election.
-    pub(crate) fn hold(&mut self, message: RaftMessage, until: Duration) {
+    pub(crate) fn hold(&mut self, message: RaftMessage, expires_at: Duration) {
         use RaftMessageType::{Append, RequestPreVote, RequestVote};
         // The entry after the bootstrap point is a leader's first, which has no commands.
         let is_first = message.index == RaftState::BOOTSTRAP.index && message.entries.len() <= 1;
         if is_first && matches!(message.r#type(), RequestPreVote | RequestVote | Append) {
-            if self.held.len() == MESSAGES_MAX {
-                self.held.pop_front();
+            if self.buffered.len() == MESSAGES_MAX {
+                self.buffered.pop_front();
             }
-            self.held.push_back((until, message));
+            self.buffered.push_back((expires_at, message));
         }
     }
 
     pub(crate) fn expire(&mut self, now: Duration) {
-        while self.held.pop_front_if(|(until, _)| *until <= now).is_some() {}
+        while self.buffered.pop_front_if(|(expires_at, _)| *expires_at <= now).is_some() {}
     }
 
     /// Removes and returns the oldest message for a group.
     pub(crate) fn pop(&mut self, group: GroupId) -> Option<RaftMessage> {
-        let position = self.held.iter().position(|(_, message)| message.group == group.0)?;
-        self.held.remove(position).map(|(_, message)| message)
+        let position = self.buffered.iter().position(|(_, message)| message.group == group.0)?;
+        self.buffered.remove(position).map(|(_, message)| message)
     }
 }

@@ -1,7 +1,7 @@
 //! Defines the inputs that a host passes to a Raft worker.
 
 use crate::{
-    Command, EntryBody, GivingWay, LogEntry, LogPoint, Order, RaftMessage, RaftState, SnapshotTransferId,
+    Command, EntryBody, ThrottledGroups, LogEntry, LogPoint, Order, RaftMessage, RaftState, SnapshotTransferId,
 };
 use quorate_types::{GroupId, Member, NodeId, ReplicaId};
 use std::{collections::BTreeMap, time::Duration};
@@ -35,7 +35,7 @@ pub enum Input {
     /// Replaces the set of throttled groups. The groups of one tenant append commands and timers round-robin,
     /// with only as many entries in flight as commit [without queuing
     /// delay](crate::RaftWorkerConfig::neighbor_delay_max).
-    GiveWay(GivingWay),
+    Throttle(ThrottledGroups),
     /// An event for the group's replica. If the replica is no longer open, requests are refused and other
     /// events are ignored.
     Group { group: GroupId, event: GroupInput },
@@ -88,7 +88,7 @@ pub enum GroupInput {
     /// All of the group's [`Persist`](crate::Persist) writes up to `sequence` are durable.
     Persisted {
         /// The sequence number of the last durable write.
-        number: u64,
+        sequence: u64,
     },
     /// The state machine has applied the log up to `index`.
     Applied { index: u64 },
@@ -118,7 +118,7 @@ pub enum GroupInput {
     /// The host can stream a snapshot at this or a later applied position without writing it to disk first.
     /// This answers [`Effect::SnapshotWanted`](crate::Effect::SnapshotWanted), but does not allow compaction.
     /// The snapshot that is sent may be newer than the one that Raft requested.
-    SnapshotSendable(LogPoint),
+    SnapshotStreamable(LogPoint),
     /// Delays log compaction, for a backup. The hold replaces the previous one, and survives closing the replica. It
     /// does not wake the group, and does not prevent a snapshot from the leader from replacing the log.
     HoldLog {
@@ -129,7 +129,7 @@ pub enum GroupInput {
 
 impl GroupInput {
     /// Returns the IDs of the requests in this input, each of which needs a response.
-    pub(crate) fn requests(&self) -> impl Iterator<Item = RequestId> + use<> {
+    pub(crate) fn request_ids(&self) -> impl Iterator<Item = RequestId> + use<> {
         let (first, count) = match self {
             Self::Request { id, .. } => (id.0, 1),
             Self::Commands { first, commands } => (first.0, commands.len()),

@@ -56,10 +56,10 @@ mod shard;
 mod slot;
 mod status;
 
-pub use admission::GivingWay;
+pub use admission::ThrottledGroups;
 pub use clock_reading::ClockReading;
-pub use clocks::{CLOCKS_APART_MAX, ClockReport};
-pub use config::{ConfigError, ShardConfig};
+pub use clocks::{CLOCK_SKEW_MAX, ClockReport};
+pub use config::{ConfigError, RaftWorkerConfig};
 pub use effect::{Effect, Persist, RestoredLog, SnapshotTransferId};
 pub use input::{GroupInput, Input, Now, ReadMode, Request, RequestId};
 pub use log_index::LogIndex;

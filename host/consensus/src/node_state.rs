@@ -14,23 +14,23 @@ use std::{
 
 /// The status that a Raft worker last reported.
 #[derive(Clone, Default)]
-pub(crate) struct ShardReport {
+pub(crate) struct RaftWorkerReport {
     /// The monotonic time at which the worker's next report is due. `None` until any worker has stepped.
     pub(crate) due: Option<Duration>,
     /// The longest time for which one of the worker's replicas has been waiting for the disk, in ticks.
-    pub(crate) unwritten_ticks: usize,
+    pub(crate) disk_wait_ticks: usize,
     /// The peers that need a beat (a coalesced heartbeat) in every tick.
-    pub(crate) beats_to: Vec<NodeId>,
+    pub(crate) beat_targets: Vec<NodeId>,
 }
 
 #[derive(Default)]
 pub(crate) struct NodeState {
     /// The latest report of each Raft worker, by worker index.
-    pub(crate) reports: Vec<ShardReport>,
+    pub(crate) reports: Vec<RaftWorkerReport>,
     /// The latest contact of any Raft worker with each peer.
     pub(crate) contacts: BTreeMap<NodeId, Contact>,
     /// The primary worker's ticks since any worker reported a completed write.
-    pub(crate) unfinished_ticks: usize,
+    pub(crate) ticks_since_write: usize,
     /// Whether the log's disk has stalled, as determined by the primary worker.
     pub(crate) is_disk_stalled: bool,
     /// The wall clock skew in the cluster, as determined by the primary worker.
@@ -39,15 +39,15 @@ pub(crate) struct NodeState {
 
 impl NodeState {
     /// Whether the report of any Raft worker is more than `timeout` overdue.
-    pub(crate) fn has_stuck_shard(&mut self, now: Duration, patience: Duration) -> bool {
-        self.reports.iter_mut().any(|report| now > *report.due.get_or_insert(now) + patience)
+    pub(crate) fn has_stuck_raft_worker(&mut self, now: Duration, timeout: Duration) -> bool {
+        self.reports.iter_mut().any(|report| now > *report.due.get_or_insert(now) + timeout)
     }
 
     /// Returns the ticks for which the disk has completed no write although a replica was waiting. A single
     /// write's wait is not enough, because it may be queued behind those of other groups.
     pub(crate) fn stalled_ticks(&self) -> usize {
-        let waited = self.reports.iter().map(|report| report.unwritten_ticks).max();
-        waited.unwrap_or(0).min(self.unfinished_ticks)
+        let waited = self.reports.iter().map(|report| report.disk_wait_ticks).max();
+        waited.unwrap_or(0).min(self.ticks_since_write)
     }
 }
 
@@ -57,7 +57,7 @@ pub(crate) struct SharedNodeState(Arc<Mutex<NodeState>>);
 
 impl SharedNodeState {
     pub(crate) fn new(partition: Partition) -> Self {
-        let reports = vec![ShardReport::default(); partition.shards()];
+        let reports = vec![RaftWorkerReport::default(); partition.shards()];
         Self(Arc::new(Mutex::new(NodeState { reports, ..NodeState::default() })))
     }
 

@@ -41,7 +41,7 @@ impl Partition {
     /// of the input.
     pub fn route(self, input: Input, mut deliver: impl FnMut(usize, Input)) {
         let group = match input {
-            Input::Tick | Input::Unreachable { .. } | Input::GiveWay(_) => {
+            Input::Tick | Input::Unreachable { .. } | Input::Throttle(_) => {
                 return (0..self.shards).for_each(|shard| deliver(shard, input.clone()));
             }
             Input::Message(beat) if beat.r#type() == RaftMessageType::Beat => {

@@ -35,11 +35,11 @@ impl RoundTrips {
     }
 
     /// The round trip to the nearest majority of `voters`. Zero until a majority has answered.
-    pub(crate) fn to_quorum(&self, own: NodeId, voters: impl Iterator<Item = NodeId>) -> Duration {
+    pub(crate) fn to_quorum(&self, local_node: NodeId, voters: impl Iterator<Item = NodeId>) -> Duration {
         let shortest =
             |node| self.current.get(&node).into_iter().chain(self.previous.get(&node)).min().copied();
         let mut times: Vec<_> =
-            voters.map(|node| if node == own { Some(Duration::ZERO) } else { shortest(node) }).collect();
+            voters.map(|node| if node == local_node { Some(Duration::ZERO) } else { shortest(node) }).collect();
         times.sort_unstable_by_key(|time| time.unwrap_or(Duration::MAX));
         times.get(times.len() / 2).copied().flatten().unwrap_or_default()
     }
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nearest_majority_counts() {
+    fn quorum_round_trip_uses_the_nearest_majority() {
         let mut trips = RoundTrips::default();
         for (node, ms) in [(2, 80), (3, 30), (3, 500)] {
             trips.record(NodeId(node), Duration::from_millis(ms), Duration::ZERO);

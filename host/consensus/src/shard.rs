@@ -4,9 +4,9 @@ mod node_wide;
 
 use crate::{
     ConfigError, Effect, GroupInput, Input, Now, Partition, RaftMessage, RaftMessageType, RaftState, Refusal,
-    ReplicaLag, ReplicaStatus, ShardConfig,
-    admission::{Admission, Admitted},
-    awake::Awake,
+    ReplicaLag, ReplicaStatus, RaftWorkerConfig,
+    admission::{Admission, AppendAllowance},
+    awake::AwakeReplicas,
     coalesced_heartbeats,
     early_messages::EarlyMessages,
     node_state::SharedNodeState,
@@ -26,12 +26,12 @@ use std::{
 /// Runs the replicas of many groups on one thread. The crate documentation lists what the host must
 /// guarantee.
 pub struct Shard {
-    config: Arc<ShardConfig>,
+    config: Arc<RaftWorkerConfig>,
     partition: Partition,
     index: usize,
     slots: BTreeMap<GroupId, Slot>,
     /// The running replicas that are not hibernating.
-    awake: Awake,
+    awake: AwakeReplicas,
     peers: Peers,
     admission: Admission,
     early: EarlyMessages,
@@ -72,7 +72,7 @@ impl Shard {
     ///
     /// # Errors
     /// Fails if the configuration is [invalid](RaftWorkerConfig::check).
-    pub fn new(config: ShardConfig) -> Result<Self, ConfigError> {
+    pub fn new(config: RaftWorkerConfig) -> Result<Self, ConfigError> {
         Ok(Self::for_node(config, Partition::new(1))?.remove(Partition::PRIMARY))
     }
 
@@ -82,7 +82,7 @@ impl Shard {
     ///
     /// # Errors
     /// Fails if the configuration is [invalid](RaftWorkerConfig::check).
-    pub fn for_node(mut config: ShardConfig, partition: Partition) -> Result<Vec<Self>, ConfigError> {
+    pub fn for_node(mut config: RaftWorkerConfig, partition: Partition) -> Result<Vec<Self>, ConfigError> {
         config.check()?;
         config.wakes_per_tick_max = config.wakes_per_tick_max.div_ceil(partition.shards());
         config.replicas_per_tick = config.replicas_per_tick.div_ceil(partition.shards());
@@ -92,7 +92,7 @@ impl Shard {
             partition,
             index,
             slots: BTreeMap::new(),
-            awake: Awake::default(),
+            awake: AwakeReplicas::default(),
             peers: Peers::new(&config),
             admission: Admission::default(),
             early: EarlyMessages::default(),
@@ -107,7 +107,7 @@ impl Shard {
     /// Returns this worker's load counters.
     #[must_use]
     pub fn work(&self) -> ShardWork {
-        ShardWork { awake: self.awake.len(), hibernating: self.peers.hibernating(), ..self.work }
+        ShardWork { awake: self.awake.len(), hibernating: self.peers.hibernating_count(), ..self.work }
     }
 
     /// Processes all `inputs` in order, and appends the resulting effects to `effects`, in order for each
@@ -132,11 +132,11 @@ impl Shard {
         touched.sort_unstable();
         touched.dedup();
         for group in touched {
-            let admitted = if self.admission.holds(group) { Admitted::Nothing } else { Admitted::Everything };
+            let admitted = if self.admission.is_throttled(group) { AppendAllowance::Nothing } else { AppendAllowance::Unlimited };
             self.settle(now, group, admitted, effects);
         }
-        while let Some(group) = self.admission.next(now.monotonic) {
-            self.settle(now, group, Admitted::OneEntry, effects);
+        while let Some(group) = self.admission.next_group(now.monotonic) {
+            self.settle(now, group, AppendAllowance::OneEntry, effects);
         }
         // This must follow the replicas' work: a stalled disk must also wake those that have just hibernated.
         self.report(now.monotonic, ticks, effects);
@@ -147,7 +147,7 @@ impl Shard {
     /// should step again then, even before the next tick.
     #[must_use]
     pub fn next_admission(&self) -> Option<Duration> {
-        self.admission.due()
+        self.admission.next_admission()
     }
 
     /// Changes [`RaftWorkerConfig::log_margin_entries`]. It applies to each replica from its next snapshot
@@ -162,26 +162,26 @@ impl Shard {
     }
 
     /// Runs a replica until it can make no more progress, and updates admission control.
-    fn settle(&mut self, now: Now, group: GroupId, admitted: Admitted, effects: &mut Vec<Effect>) {
+    fn settle(&mut self, now: Now, group: GroupId, admitted: AppendAllowance, effects: &mut Vec<Effect>) {
         self.work.replica_settles += 1;
         if let Some(slot) = self.slots.get_mut(&group) {
             let (peers, admission, delay_max) =
-                (&self.peers, &mut self.admission, self.config.neighbour_delay_max);
+                (&self.peers, &mut self.admission, self.config.neighbor_delay_max);
             run(group, slot, effects, |replica, effects| {
-                let last = (admitted == Admitted::OneEntry).then(|| replica.log_progress().last);
+                let last = (admitted == AppendAllowance::OneEntry).then(|| replica.log_progress().last_index);
                 replica.set_now(now);
-                replica.settle(admitted, peers, effects)?;
-                if admitted == Admitted::Everything {
+                replica.advance(admitted, peers, effects)?;
+                if admitted == AppendAllowance::Unlimited {
                     return Ok(());
                 }
                 let progress = replica.log_progress();
                 match last {
                     // Nothing could be appended. The next tick retries.
-                    Some(last) if last == progress.last => return Ok(()),
-                    Some(_) => admission.appended(group, &progress, now.monotonic),
+                    Some(last) if last == progress.last_index => return Ok(()),
+                    Some(_) => admission.record_append(group, &progress, now.monotonic),
                     None => {}
                 }
-                admission.note(group, &progress, || replica.nodes(), now.monotonic, delay_max);
+                admission.record_progress(group, &progress, || replica.nodes(), now.monotonic, delay_max);
                 Ok(())
             });
         }
@@ -194,7 +194,7 @@ impl Shard {
             touched.push(group);
             self.wake(group, effects);
         }
-        self.admission.forget_before(now.monotonic.saturating_sub(self.config.heartbeat_interval));
+        self.admission.expire_before(now.monotonic.saturating_sub(self.config.heartbeat_interval));
         let mut unwritten_ticks = 0;
         for (group, ticks) in self.awake.tick(&self.config) {
             let Some(slot) = self.slots.get_mut(&group) else { continue };
@@ -239,7 +239,7 @@ impl Shard {
             None => {
                 self.peers.wake(group);
                 if let Some(replica) = running {
-                    self.awake.note(group, replica.is_steady());
+                    self.awake.insert(group, replica.is_steady());
                 } else {
                     self.awake.remove(group);
                 }
@@ -260,7 +260,7 @@ impl Shard {
         // The ticks that an idle worker skipped must not be delivered to a replica that wakes now.
         let ticks = passed.min(if self.idle_until().is_some() { 1 } else { at_once_max });
         if ticks > 1 {
-            self.awake.limit_owed(usize::try_from(at_once_max - ticks).unwrap_or(usize::MAX));
+            self.awake.limit_pending_ticks(usize::try_from(at_once_max - ticks).unwrap_or(usize::MAX));
         }
         ticks
     }
@@ -269,7 +269,7 @@ impl Shard {
         match input {
             Input::Tick => {}
             Input::Unreachable { node } => self.unreachable(node, touched, effects),
-            Input::GiveWay(groups) => touched.extend(self.admission.set(groups, self.partition)),
+            Input::Throttle(groups) => touched.extend(self.admission.set_throttled(groups, self.partition)),
             Input::Open(start) => {
                 touched.push(start.group);
                 self.open(now, *start, effects);
@@ -308,7 +308,7 @@ impl Shard {
         let group = GroupId(message.group);
         self.peers.round_trips.observe(&message, now.monotonic);
         touched.push(group);
-        self.peers.note_wall_clock(NodeId(message.from_node), message.wall_ms, now.monotonic);
+        self.peers.record_wall_clock(NodeId(message.from_node), message.wall_ms, now.monotonic);
         self.deliver(now, message, effects);
     }
 
@@ -342,7 +342,7 @@ impl Shard {
             None => Refusal::NotHere,
         };
         // Only requests are refused. Other events for a closed or failed replica are ignored.
-        refuse(group, event.requests(), &reason, effects);
+        refuse(group, event.request_ids(), &reason, effects);
     }
 
     fn wake_if(

@@ -36,7 +36,7 @@ mod tests {
         configuration.priorities.insert(ReplicaId(2), 0);
         let clocks = |wrong: &[u64]| ClockReport {
             is_undecided: false,
-            off_ms: wrong.iter().map(|node| (NodeId(*node), 9_000)).collect(),
+            offsets_ms: wrong.iter().map(|node| (NodeId(*node), 9_000)).collect(),
         };
         let successor = |wrong: &[u64], heard: &[u64]| {
             let is_reachable = |node: NodeId| heard.contains(&node.0);

@@ -109,7 +109,7 @@ impl LogWriter {
         let persisted = mem::take(&mut self.writing).into_iter();
         outcome
             .inputs
-            .extend(persisted.map(|(group, number)| Input::group(group, GroupInput::Persisted { number })));
+            .extend(persisted.map(|(group, number)| Input::group(group, GroupInput::Persisted { sequence: number })));
         outcome
     }
 
@@ -144,7 +144,7 @@ mod tests {
     }
 
     fn persisted(group: GroupId, number: u64) -> Input {
-        Input::group(group, GroupInput::Persisted { number })
+        Input::group(group, GroupInput::Persisted { sequence: number })
     }
 
     fn unfit(group: GroupId) -> (GroupId, RefusedWrite) {

@@ -4,7 +4,7 @@ use crate::{
     archive::TIME_SCALE,
     random::{Random, mix},
 };
-use quorate_consensus::{Partition, ShardConfig};
+use quorate_consensus::{Partition, RaftWorkerConfig};
 use quorate_node::{applying::ApplyPolicy, control::ControlPolicy, requests::ReadAttempts};
 use quorate_replica::{CheckpointPolicy, ports::GroupLimits};
 use quorate_types::NodeId;
@@ -78,13 +78,13 @@ pub(crate) struct Plan {
     pub(crate) backups: Option<BackupPlan>,
     /// Whether groups retain events, and clients use consumers and idempotency keys.
     pub(crate) uses_retention: bool,
-    shard: ShardConfig,
+    shard: RaftWorkerConfig,
 }
 
 impl Plan {
     pub(crate) fn draw(seed: u64) -> Self {
         let mut random = Random::new(mix(&[seed, 77]), crate::random::Stream::Plan);
-        let mut shard = ShardConfig::new(NodeId(0), seed);
+        let mut shard = RaftWorkerConfig::new(NodeId(0), seed);
         let bytes = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
         shard.heartbeat_interval = Duration::from_millis(100);
         shard.election_timeout = Duration::from_millis(100 * random.between(3, 8));
@@ -112,7 +112,7 @@ impl Plan {
         shard.log_cache_bytes_max = bytes(random.between(300, 4_000));
         shard.log_margin_entries = random.below(20);
         // This is longer than any write to a working disk takes.
-        shard.disk_patience = Duration::from_secs(2);
+        shard.disk_stall_timeout = Duration::from_secs(2);
         let nodes = random.between(3, 5);
         let mut ways = Random::new(mix(&[seed, 79]), crate::random::Stream::Plan);
         let members_by_catalog = ways.chance(600);
@@ -160,8 +160,8 @@ impl Plan {
     }
 
     /// Returns the Raft worker configuration for this incarnation of the node.
-    pub(crate) fn shard(&self, node: NodeId, life: u64) -> ShardConfig {
-        ShardConfig { node, seed: mix(&[self.seed, node.0, life]), ..self.shard.clone() }
+    pub(crate) fn shard(&self, node: NodeId, life: u64) -> RaftWorkerConfig {
+        RaftWorkerConfig { node, seed: mix(&[self.seed, node.0, life]), ..self.shard.clone() }
     }
 
     /// Returns the assignment of groups to one to four Raft workers, drawn again for each node and restart.
@@ -192,7 +192,7 @@ impl Plan {
 
     /// Returns how long a disk must stall before its node transfers its leaderships.
     pub(crate) fn disk_patience(&self) -> Duration {
-        self.shard.disk_patience
+        self.shard.disk_stall_timeout
     }
 
     /// Returns the shortest time after which a follower starts an election.

@@ -48,7 +48,7 @@ impl GroupTime {
     /// Records the latest timestamp in the log.
     fn note_stamp(&mut self, time_ms: u64, now: Duration) {
         let time = Duration::from_millis(time_ms);
-        if self.stamp.shown() == time {
+        if self.stamp.value() == time {
             return;
         }
         self.stamp = ClockReading::new(time, now);
@@ -61,7 +61,7 @@ impl GroupTime {
     /// Adopts the leader's time, but no less than the latest timestamp. Otherwise timestamps would stand
     /// still under this replica's leadership until the time had caught up.
     fn follow(&mut self, time_ms: u64, now: Duration) {
-        let time = Duration::from_millis(time_ms).max(self.stamp.shown());
+        let time = Duration::from_millis(time_ms).max(self.stamp.value());
         self.known = Some(ClockReading::new(time, now));
         self.corrected_until = None;
     }
@@ -81,7 +81,7 @@ impl GroupTime {
 
     /// Whether the leader should compare the time with the wall clocks now.
     fn is_due(&self, now: Duration) -> bool {
-        let elapsed = self.known.map(|known| now.saturating_sub(known.taken()));
+        let elapsed = self.known.map(|known| now.saturating_sub(known.read_at()));
         self.corrected_until.is_some() || elapsed.is_some_and(|elapsed| elapsed >= DRAW_INTERVAL)
     }
 
@@ -98,7 +98,7 @@ impl GroupTime {
             self.corrected_until = Some(until).filter(|until| now < *until);
             return;
         }
-        let drawn = now.saturating_sub(known.taken()) / DRAWN_PART;
+        let drawn = now.saturating_sub(known.read_at()) / DRAWN_PART;
         self.known = Some(ClockReading::new(wall.clamp(time.saturating_sub(drawn), time + drawn), now));
     }
 

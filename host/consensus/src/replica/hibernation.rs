@@ -66,7 +66,7 @@ pub(crate) fn wakes(event: &GroupInput) -> bool {
         | GroupInput::SnapshotSent { .. }
         | GroupInput::HoldLog { .. }
         | GroupInput::SnapshotTaken(_)
-        | GroupInput::SnapshotSendable(_) => false,
+        | GroupInput::SnapshotStreamable(_) => false,
     }
 }
 

@@ -18,28 +18,28 @@ impl Replica {
         let before = self.checked_commit;
         assert!(committed >= before, "the commit index moved back from {before} to {committed}");
         // This replica may have learned of commits in earlier terms before it was elected.
-        let is_own = || self.raw.raft.raft_log.term(committed).is_ok_and(|term| term == self.raw.raft.term);
-        if committed > before && self.is_leader() && is_own() {
+        let is_current_term = || self.raw.raft.raft_log.term(committed).is_ok_and(|term| term == self.raw.raft.term);
+        if committed > before && self.is_leader() && is_current_term() {
             let incoming = self.configuration.members.iter().filter(|member| member.role.votes());
-            let is_held = self.has_majority(incoming, committed)
+            let is_replicated = self.has_majority(incoming, committed)
                 && self.has_majority(self.configuration.outgoing.iter(), committed);
-            assert!(is_held, "entry {committed} is committed, and no majority has it on disk");
+            assert!(is_replicated, "entry {committed} is committed, and no majority has it on disk");
         }
         self.checked_commit = committed;
     }
 
     /// Whether a majority of `voters` has the log on disk up to `index`, as far as the leader knows.
     fn has_majority<'a>(&self, voters: impl Iterator<Item = &'a Member>, index: u64) -> bool {
-        let (mut holders, mut all) = (0, 0);
+        let (mut holders, mut total) = (0, 0);
         for voter in voters {
-            all += 1;
+            total += 1;
             holders += usize::from(self.held_by(voter.replica) >= index);
         }
-        all == 0 || holders > all / 2
+        total == 0 || holders > total / 2
     }
 
     /// Asserts that `entry` is the next entry to dispatch, and that it matches the log.
-    pub(super) fn check_handed(&self, entry: &LogEntry) {
+    pub(super) fn check_dispatch(&self, entry: &LogEntry) {
         let next = self.applying.handed + 1;
         assert!(entry.index == next, "entry {} is about to be applied, and {next} is next", entry.index);
         let term = self.raw.store().term_at(next);
@@ -53,7 +53,7 @@ impl Replica {
     /// Asserts that the state on which a message depends is durable before it is sent: entries before their
     /// acknowledgment, and the term and vote before a vote request, a vote, or a leader's message. Messages
     /// of earlier terms are exempt, because Raft allows their entries to have been overwritten since.
-    pub(super) fn check_promise(&self, message: &Message) {
+    pub(super) fn check_durable_before_send(&self, message: &Message) {
         let raft = &self.raw.raft;
         if message.term != raft.term || message.reject {
             return;
@@ -69,8 +69,8 @@ impl Replica {
             | MessageType::MsgAppend
             | MessageType::MsgSnapshot
             | MessageType::MsgTimeoutNow => {
-                let is_kept = self.disk.keeps_vote(hard_state(&raft.hard_state()));
-                assert!(is_kept, "a message relies on the vote in term {}, which is not yet on disk", raft.term);
+                let is_durable = self.disk.keeps_vote(hard_state(&raft.hard_state()));
+                assert!(is_durable, "a message relies on the vote in term {}, which is not yet on disk", raft.term);
             }
             _ => {}
         }
@@ -80,7 +80,7 @@ impl Replica {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{HardState, LogPoint, Now, RaftState, ShardConfig};
+    use crate::{HardState, LogPoint, Now, RaftState, RaftWorkerConfig};
     use quorate_types::{GroupId, MemberRole, NodeId, ReplicaId};
     use std::{
         panic::{AssertUnwindSafe, catch_unwind},
@@ -91,45 +91,45 @@ mod tests {
     fn leader() -> Replica {
         let member = |id| Member { replica: ReplicaId(id), node: NodeId(id), role: MemberRole::Voter };
         let start = RaftState::bootstrap(GroupId(1), ReplicaId(1), (1..=3).map(member).collect());
-        let config = Arc::new(ShardConfig::new(NodeId(1), 1));
+        let config = Arc::new(RaftWorkerConfig::new(NodeId(1), 1));
         let mut replica = Replica::open(&config, start, Now::default()).expect("a new group");
         replica.raw.raft.become_candidate();
         replica.raw.raft.become_leader();
         replica
     }
 
-    fn stops(replica: &mut Replica, check: impl FnOnce(&mut Replica)) -> bool {
+    fn panics(replica: &mut Replica, check: impl FnOnce(&mut Replica)) -> bool {
         catch_unwind(AssertUnwindSafe(|| check(replica))).is_err()
     }
 
     #[test]
-    fn an_entry_that_is_committed_without_a_majority_stops_its_leader() {
+    fn commit_without_a_majority_stops_the_leader() {
         let mut replica = leader();
-        assert!(!stops(&mut replica, Replica::check_commit));
+        assert!(!panics(&mut replica, Replica::check_commit));
         replica.raw.raft.raft_log.committed += 1;
-        assert!(stops(&mut replica, Replica::check_commit));
+        assert!(panics(&mut replica, Replica::check_commit));
     }
 
     #[test]
-    fn a_commit_that_is_taken_back_stops_a_replica() {
+    fn decreasing_commit_index_stops_the_replica() {
         let mut replica = leader();
         replica.raw.raft.raft_log.committed -= 1;
-        assert!(stops(&mut replica, Replica::check_commit));
+        assert!(panics(&mut replica, Replica::check_commit));
     }
 
     #[test]
-    fn an_entry_out_of_turn_is_not_applied() {
+    fn out_of_order_entry_is_not_applied() {
         let mut replica = leader();
         for LogPoint { index, term } in
             [RaftState::BOOTSTRAP, LogPoint { index: 3, term: 2 }, LogPoint { index: 2, term: 7 }]
         {
             let entry = LogEntry { index, term, ..LogEntry::default() };
-            assert!(stops(&mut replica, |replica| replica.check_handed(&entry)), "{entry:?}");
+            assert!(panics(&mut replica, |replica| replica.check_dispatch(&entry)), "{entry:?}");
         }
     }
 
     #[test]
-    fn nothing_is_promised_before_it_is_on_disk() {
+    fn messages_require_durable_state() {
         let mut replica = leader();
         let message = |kind, index| {
             let mut message = Message { term: 2, index, ..Message::default() };
@@ -137,16 +137,16 @@ mod tests {
             message
         };
         let heartbeat = message(MessageType::MsgHeartbeat, 0);
-        assert!(stops(&mut replica, |replica| replica.check_promise(&heartbeat)), "the vote is not on disk");
+        assert!(panics(&mut replica, |replica| replica.check_durable_before_send(&heartbeat)), "the vote is not on disk");
         let vote = HardState { term: 2, vote: Some(ReplicaId(1)), commit: 1 };
         replica.disk.write(1, Some(2), vote);
         replica.disk.made(1);
-        assert!(stops(&mut replica, |replica| replica.check_promise(&heartbeat)), "the vote is still being written");
+        assert!(panics(&mut replica, |replica| replica.check_durable_before_send(&heartbeat)), "the vote is still being written");
         let acknowledged = |index| message(MessageType::MsgAppendResponse, index);
-        assert!(!stops(&mut replica, |replica| replica.check_promise(&acknowledged(1))));
-        assert!(stops(&mut replica, |replica| replica.check_promise(&acknowledged(2))), "the entry is still being written");
+        assert!(!panics(&mut replica, |replica| replica.check_durable_before_send(&acknowledged(1))));
+        assert!(panics(&mut replica, |replica| replica.check_durable_before_send(&acknowledged(2))), "the entry is still being written");
         replica.disk.persisted(1);
-        assert!(!stops(&mut replica, |replica| replica.check_promise(&heartbeat)));
-        assert!(!stops(&mut replica, |replica| replica.check_promise(&acknowledged(2))));
+        assert!(!panics(&mut replica, |replica| replica.check_durable_before_send(&heartbeat)));
+        assert!(!panics(&mut replica, |replica| replica.check_durable_before_send(&acknowledged(2))));
     }
 }

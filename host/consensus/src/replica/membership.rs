@@ -125,7 +125,7 @@ impl Replica {
         let state = self.raw.apply_conf_change(&change).map_err(|error| {
             ReplicaFault(format!("failed to apply a committed membership change: {error}"))
         })?;
-        if !configuration::is_in(&state, next) {
+        if !configuration::matches_conf_state(&state, next) {
             return Err(ReplicaFault(format!(
                 "a committed membership change resulted in {state:?} instead of {next:?}"
             )));

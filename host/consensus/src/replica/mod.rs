@@ -32,7 +32,7 @@ mod witness;
 
 use crate::{
     ClockReport, Command, Configuration, Effect, GroupInput, Now, ReadMode, Refusal, ReplicaStatus, Request,
-    RequestId, Role, ShardConfig, log_window::LogWindow, peers::Peers,
+    RequestId, Role, RaftWorkerConfig, log_window::LogWindow, peers::Peers,
 };
 pub(crate) use hibernation::{HibernatedGroup, saturated, wakes};
 pub(crate) use proposals::refuse;
@@ -90,7 +90,7 @@ pub(crate) struct Replica {
     group: GroupId,
     replica: ReplicaId,
     is_witness: bool,
-    pub(crate) config: Arc<ShardConfig>,
+    pub(crate) config: Arc<RaftWorkerConfig>,
     raw: RawNode<LogWindow>,
     /// The configuration as of the last entry dispatched to apply.
     configuration: Configuration,
@@ -139,7 +139,7 @@ pub(crate) struct Replica {
 }
 
 /// Returns the minimum election timeout in ticks.
-pub(crate) fn election_ticks(config: &ShardConfig) -> usize {
+pub(crate) fn election_ticks(config: &RaftWorkerConfig) -> usize {
     let ticks = config.election_timeout.as_nanos().div_ceil(config.heartbeat_interval.as_nanos().max(1));
     // raft-rs requires the election timeout to exceed the heartbeat interval.
     usize::try_from(ticks).unwrap_or(usize::MAX / 4).clamp(2, usize::MAX / 4)
@@ -168,13 +168,13 @@ impl Replica {
             GroupInput::ProposeTimers if self.is_leader() => self.proposals.push_timers(),
             GroupInput::ProposeEntry(body) if self.is_leader() => self.proposals.push_own(body),
             GroupInput::ProposeCheckpoint | GroupInput::ProposeTimers | GroupInput::ProposeEntry(_) => {}
-            GroupInput::Persisted { number } => self.persisted(number, effects),
+            GroupInput::Persisted { sequence: number } => self.on_persisted(number, effects),
             GroupInput::Applied { index } => self.applied(index, effects),
             GroupInput::Restored { index, time_ms } => self.restored(index, time_ms),
             GroupInput::Fetched { first, entries } => self.fetched(first, entries)?,
             GroupInput::SnapshotSent { id, delivered } => self.snapshot_sent(id, delivered),
             GroupInput::SnapshotTaken(point) => self.snapshot_taken(point, effects),
-            GroupInput::SnapshotSendable(point) => self.snapshot_sendable(point),
+            GroupInput::SnapshotStreamable(point) => self.snapshot_sendable(point),
             GroupInput::HoldLog { after } => self.hold_log(after, effects),
         }
         Ok(())

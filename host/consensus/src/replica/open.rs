@@ -7,7 +7,7 @@ use super::{
     witness::Witnesses,
 };
 use crate::{
-    Configuration, LogIndex, LogPoint, Now, RaftState, ShardConfig, log_window::LogWindow, logger,
+    Configuration, LogIndex, LogPoint, Now, RaftState, RaftWorkerConfig, log_window::LogWindow, logger,
     random::mix,
 };
 use quorate_types::ReplicaId;
@@ -20,17 +20,17 @@ fn fault<T>(cause: String) -> Result<T, ReplicaFault> {
 
 impl Replica {
     pub(crate) fn open(
-        config: &Arc<ShardConfig>,
+        config: &Arc<RaftWorkerConfig>,
         mut start: RaftState,
         now: Now,
     ) -> Result<Self, ReplicaFault> {
-        let mut index = whole_log(&mut start)?;
+        let mut index = take_log_index(&mut start)?;
         let RaftState { group, replica, is_witness, truncated, configuration, .. } = start;
         let RaftState { entries, applied_time_ms, .. } = start;
         let last = index.last().unwrap_or(truncated);
         // The state machine may be behind the snapshot at which the log begins. That snapshot is then loaded
         // again first.
-        let restores = start.applied < truncated.index && !is_witness;
+        let needs_restore = start.applied < truncated.index && !is_witness;
         let applied = start.applied.max(truncated.index);
         // Applied and compacted entries are committed, even if the persisted commit index is lower.
         let commit = start.hard_state.commit.max(applied);
@@ -53,10 +53,10 @@ impl Replica {
         let mut log = LogWindow::new(hard_state, truncated, configuration, index, applied);
         log.fill(entries);
         let configuration = log.configuration_at(applied).clone();
-        let raw = RawNode::new(&raft_config(config, replica.0, applied), log, &logger::silent())
+        let raw = RawNode::new(&raft_config(config, replica.0, applied), log, &logger::discarding_logger())
             .map_err(|error| ReplicaFault(error.to_string()))?;
 
-        let election = election(config, replica, &configuration, is_new.then_some(raw.raft.term));
+        let election_timer = election_timer(config, replica, &configuration, is_new.then_some(raw.raft.term));
         let voters: Vec<ReplicaId> = configuration.voters().collect();
         let is_sole_voter = voters == [replica] && !configuration.is_joint();
         let hibernates =
@@ -70,7 +70,7 @@ impl Replica {
             raw,
             configuration: configuration.clone(),
             addresses: BTreeMap::new(),
-            election,
+            election: election_timer,
             disk: Disk::new(written, commit),
             applying: Applying::new(applied),
             restoring: None,
@@ -108,7 +108,7 @@ impl Replica {
             campaigns_now: is_sole_voter,
         };
         opened.check_own_role(&configuration)?;
-        if restores {
+        if needs_restore {
             opened.applying.applied = start.applied;
             opened.restoring = Some(Restoring::on_disk(truncated, configuration));
         }
@@ -120,7 +120,7 @@ impl Replica {
 ///
 /// # Errors
 /// Fails if part of the log is missing.
-fn whole_log(start: &mut RaftState) -> Result<LogIndex, ReplicaFault> {
+fn take_log_index(start: &mut RaftState) -> Result<LogIndex, ReplicaFault> {
     let (mut index, entries, truncated) = (mem::take(&mut start.log), &start.entries, start.truncated);
     if index.last().is_none() && !entries.is_empty() {
         index = LogIndex::of(entries).map_err(|error| ReplicaFault(error.to_string()))?;
@@ -149,22 +149,22 @@ fn whole_log(start: &mut RaftState) -> Result<LogIndex, ReplicaFault> {
 
 /// Creates the replica's election timer. For a new group, `new_in_term` is its initial term, in which the
 /// preferred voter campaigns without waiting for a timeout.
-fn election(
-    config: &ShardConfig,
+fn election_timer(
+    config: &RaftWorkerConfig,
     replica: ReplicaId,
     configuration: &Configuration,
     new_in_term: Option<u64>,
 ) -> Election {
-    let target = configuration.highest_priority();
-    let mut election = Election::new(config.seed, replica.0, election_ticks(config), target);
-    let first = configuration.voters().min_by_key(|voter| (Reverse(configuration.priority(*voter)), *voter));
-    if let Some(term) = new_in_term.filter(|_| first == Some(replica)) {
-        election.campaign_early(term);
+    let highest_priority = configuration.highest_priority();
+    let mut election_timer = Election::new(config.seed, replica.0, election_ticks(config), highest_priority);
+    let preferred = configuration.voters().min_by_key(|voter| (Reverse(configuration.priority(*voter)), *voter));
+    if let Some(term) = new_in_term.filter(|_| preferred == Some(replica)) {
+        election_timer.campaign_early(term);
     }
-    election
+    election_timer
 }
 
-fn raft_config(config: &ShardConfig, id: u64, applied: u64) -> Config {
+fn raft_config(config: &RaftWorkerConfig, id: u64, applied: u64) -> Config {
     let bytes = |bytes: usize| u64::try_from(bytes).unwrap_or(u64::MAX);
     Config {
         id,

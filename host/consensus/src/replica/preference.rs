@@ -59,7 +59,7 @@ impl Replica {
             // Clients are blocked, so accept the best available voter. The transfer catches it up first.
             return self.successor().filter(|voter| self.answers(*voter));
         }
-        let are_equal = self.configuration.priorities.is_empty() && self.clocks.off_ms.is_empty();
+        let are_equal = self.configuration.priorities.is_empty() && self.clocks.offsets_ms.is_empty();
         if are_equal || self.configuration.is_joint() {
             return None;
         }

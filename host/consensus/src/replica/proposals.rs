@@ -2,7 +2,7 @@
 //! to apply.
 
 use super::apply_backlog::ApplyBacklog;
-use crate::{Command, Effect, EntryBody, Order, Refusal, RequestId, ShardConfig};
+use crate::{Command, Effect, EntryBody, Order, Refusal, RequestId, RaftWorkerConfig};
 use quorate_types::{GroupId, Member};
 use std::{collections::VecDeque, mem, time::Duration};
 
@@ -99,7 +99,7 @@ impl Proposals {
 
     pub(crate) fn push(
         &mut self,
-        config: &ShardConfig,
+        config: &RaftWorkerConfig,
         request: RequestId,
         command: Command,
     ) -> Result<(), Refusal> {
@@ -155,7 +155,7 @@ impl Proposals {
     }
 
     /// Whether timers are due, or [enough commands](Self::should_pack_commands) are queued for an entry.
-    pub(crate) fn want_entry(&self, config: &ShardConfig, committed: u64) -> bool {
+    pub(crate) fn want_entry(&self, config: &RaftWorkerConfig, committed: u64) -> bool {
         self.timers_wait || (!self.waiting.is_empty() && self.are_worth_an_entry(config, committed))
     }
 
@@ -168,7 +168,7 @@ impl Proposals {
     /// control entry, or as many commands as fit.
     pub(crate) fn pack(
         &mut self,
-        config: &ShardConfig,
+        config: &RaftWorkerConfig,
         time_ms: u64,
         packs_timers: bool,
         packs_commands: bool,
@@ -195,7 +195,7 @@ impl Proposals {
 
     /// The number of entries over which the commands in flight are spread: the commit latency divided by the part of it
     /// that nodes spend working. Commands thus wait for busy nodes, but not for the network.
-    fn pipeline_depth(&self, config: &ShardConfig) -> usize {
+    fn pipeline_depth(&self, config: &RaftWorkerConfig) -> usize {
         let working = self.commit_latency.saturating_sub(self.round_trip);
         let depth = self.commit_latency.as_micros() / working.as_micros().max(1);
         // The rest of the window absorbs bursts. Once it is full, entries wait for a round trip.
@@ -218,7 +218,7 @@ impl Proposals {
     /// Whether to pack the queued commands: they fill an entry, or they match both the backlog of apply and one
     /// [pipeline stage](Self::pipeline_depth) of the commands in flight. A single caller never waits, and many callers
     /// share a few large entries.
-    pub(crate) fn are_worth_an_entry(&self, config: &ShardConfig, committed: u64) -> bool {
+    pub(crate) fn are_worth_an_entry(&self, config: &RaftWorkerConfig, committed: u64) -> bool {
         let in_flight = self.appended.iter().filter(|entry| entry.index > committed);
         let in_flight: usize = in_flight.map(|entry| entry.requests.len()).sum();
         let appended_bytes: usize = self.appended.iter().map(|entry| entry.bytes).sum();
@@ -227,7 +227,7 @@ impl Proposals {
             || self.bytes - appended_bytes >= config.entry_bytes_max
     }
 
-    fn pack_commands(&mut self, config: &ShardConfig, time_ms: u64) -> Option<Packed> {
+    fn pack_commands(&mut self, config: &RaftWorkerConfig, time_ms: u64) -> Option<Packed> {
         let (mut count, mut command_bytes, mut has_sessions) = (0, 0, false);
         for Waiting { command, .. } in self.waiting.iter().take(config.entry_commands_max) {
             let bytes = command_bytes + command.stored_size();

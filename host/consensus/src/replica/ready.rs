@@ -3,7 +3,7 @@
 use super::{Replica, ReplicaFault, lease::Lease, snapshots::Restoring};
 use crate::{
     CommittedEntry, Effect, EntryBody, LogEntry, Persist, RaftMessage, RestoredLog,
-    admission::{Admitted, LogProgress},
+    admission::{AppendAllowance, LogProgress},
     log_window::{hard_state, log_entry, read_snapshot},
     message::to_wire,
     peers::Peers,
@@ -16,9 +16,9 @@ use raft::{
 
 impl Replica {
     /// Runs the replica until it can make no more progress without the host or without exceeding `allowance`.
-    pub(crate) fn settle(
+    pub(crate) fn advance(
         &mut self,
-        mut admitted: Admitted,
+        mut allowance: AppendAllowance,
         peers: &Peers,
         effects: &mut Vec<Effect>,
     ) -> Result<(), ReplicaFault> {
@@ -28,50 +28,50 @@ impl Replica {
         }
         loop {
             self.announce(peers, effects);
-            let mut moved = self.append_waiting(&mut admitted, peers);
-            moved |= self.leave_joint();
-            moved |= self.promote(effects);
-            moved |= self.propose_recovered(peers);
-            moved |= self.ask_reads();
+            let mut progressed = self.append_queued(&mut allowance, peers);
+            progressed |= self.leave_joint();
+            progressed |= self.promote(effects);
+            progressed |= self.propose_recovered(peers);
+            progressed |= self.request_read_index();
             while self.raw.has_ready() {
-                self.take_ready(effects)?;
-                moved = true;
+                self.process_ready(effects)?;
+                progressed = true;
             }
-            moved |= self.tell_commit();
-            moved |= self.hand_over(peers, effects)?;
-            if !moved {
+            progressed |= self.tell_commit();
+            progressed |= self.dispatch_committed(peers, effects)?;
+            if !progressed {
                 break;
             }
         }
         self.cancel_obsolete_snapshots(effects);
         self.report_stall(effects);
         self.ask_to_restore(effects);
-        self.send_released(effects);
+        self.send_released_appends(effects);
         self.want_snapshot(effects);
         self.fetch_for_sends(effects);
-        self.evict();
+        self.evict_cached_entries();
         Ok(())
     }
 
     /// Packs queued proposals into entries and appends them, up to the limit on entries in flight. Commands
     /// wait until there are enough of them, so entries grow with the load.
-    fn append_waiting(&mut self, admitted: &mut Admitted, peers: &Peers) -> bool {
+    fn append_queued(&mut self, allowance: &mut AppendAllowance, peers: &Peers) -> bool {
         if self.proposals.is_empty() {
             return false;
         }
-        let mut moved = false;
+        let mut progressed = false;
         let committed = self.raw.raft.raft_log.committed;
         self.proposals.note_commit(committed, self.now);
         let packs_commands = self.proposals.are_worth_an_entry(&self.config, committed);
         while self.may_append() {
             let time_ms = self.stamp_ms(peers);
             // A session must not expire because its tenant is throttled.
-            let is_admitted = *admitted != Admitted::Nothing || self.proposals.has_sign_of_life();
+            let is_admitted = *allowance != AppendAllowance::Nothing || self.proposals.has_sign_of_life();
             let packed =
                 self.proposals.pack(&self.config, time_ms, is_admitted, is_admitted && packs_commands);
             let Some(packed) = packed else { break };
-            if *admitted == Admitted::OneEntry && matches!(packed.body, EntryBody::Commands { .. }) {
-                *admitted = Admitted::Nothing;
+            if *allowance == AppendAllowance::OneEntry && matches!(packed.body, EntryBody::Commands { .. }) {
+                *allowance = AppendAllowance::Nothing;
             }
             if !self.append(&packed.body) {
                 self.proposals.put_back(packed);
@@ -79,9 +79,9 @@ impl Replica {
             }
             let raft = &self.raw.raft;
             self.proposals.appended(raft.raft_log.last_index(), raft.term, packed, self.now);
-            moved = true;
+            progressed = true;
         }
-        moved
+        progressed
     }
 
     /// Appends an entry as the leader. Returns false if Raft refuses it.
@@ -103,8 +103,8 @@ impl Replica {
         let log = &self.raw.raft.raft_log;
         let wants_entry = self.may_append() && self.proposals.want_entry(&self.config, log.committed);
         LogProgress {
-            last: log.last_index(),
-            last_bytes: self.proposals.last_appended_bytes(),
+            last_index: log.last_index(),
+            last_entry_bytes: self.proposals.last_appended_bytes(),
             committed: log.committed,
             wants_entry,
         }
@@ -115,7 +115,7 @@ impl Replica {
         self.raw.raft.commit_to_current_term() && !self.recovers_range()
     }
 
-    fn ask_reads(&mut self) -> bool {
+    fn request_read_index(&mut self) -> bool {
         if self.is_leader() {
             if !self.may_confirm_reads() {
                 return false;
@@ -127,12 +127,12 @@ impl Replica {
             return false;
         }
         let committed = self.raw.raft.raft_log.committed;
-        let Some(mark) = self.reads.begin_round(committed) else { return false };
-        self.raw.read_index(mark);
+        let Some(context) = self.reads.begin_round(committed) else { return false };
+        self.raw.read_index(context);
         true
     }
 
-    fn take_ready(&mut self, effects: &mut Vec<Effect>) -> Result<(), ReplicaFault> {
+    fn process_ready(&mut self, effects: &mut Vec<Effect>) -> Result<(), ReplicaFault> {
         let mut ready = self.raw.ready();
         let number = ready.number();
         for state in ready.take_read_states() {
@@ -156,8 +156,8 @@ impl Replica {
         let entries: Vec<LogEntry> = ready.take_entries().iter_mut().map(log_entry).collect();
         if let Some(first) = entries.first().map(|entry| entry.index) {
             let term = |index: u64| {
-                let place = usize::try_from(index.checked_sub(first)?).ok()?;
-                entries.get(place).map(|entry| entry.term)
+                let offset = usize::try_from(index.checked_sub(first)?).ok()?;
+                entries.get(offset).map(|entry| entry.term)
             };
             self.proposals.replaced(self.group, first, term, effects);
             self.raw.mut_store().append(&entries).map_err(|error| ReplicaFault(error.to_string()))?;
@@ -166,7 +166,7 @@ impl Replica {
             self.applying.committed = entry.index;
         }
         let immediate = ready.take_messages();
-        let after = ready.take_persisted_messages();
+        let after_persist = ready.take_persisted_messages();
         let must_persist = ready.must_sync();
         self.raw.advance_append_async(ready);
 
@@ -186,36 +186,36 @@ impl Replica {
             self.raw.on_persist_ready(persisted);
         }
         immediate.into_iter().for_each(|message| self.disk.hold_for_vote(message));
-        after.into_iter().for_each(|message| self.disk.hold(message));
-        self.send(effects);
+        after_persist.into_iter().for_each(|message| self.disk.hold(message));
+        self.flush_messages(effects);
         Ok(())
     }
 
-    pub(super) fn persisted(&mut self, number: u64, effects: &mut Vec<Effect>) {
-        let persisted = self.disk.persisted(number);
+    pub(super) fn on_persisted(&mut self, sequence: u64, effects: &mut Vec<Effect>) {
+        let persisted = self.disk.persisted(sequence);
         self.raw.on_persist_ready(persisted);
-        self.send(effects);
+        self.flush_messages(effects);
     }
 
-    fn send(&mut self, effects: &mut Vec<Effect>) {
+    fn flush_messages(&mut self, effects: &mut Vec<Effect>) {
         let messages = self.disk.take_sendable();
         self.decide_to_hibernate();
         for message in messages {
             if let Some(message) = self.pass(message) {
-                self.send_one(message, effects);
+                self.send_message(message, effects);
             }
         }
     }
 
     /// Sends the appends that no longer need to be held back from witnesses.
-    fn send_released(&mut self, effects: &mut Vec<Effect>) {
+    fn send_released_appends(&mut self, effects: &mut Vec<Effect>) {
         for message in self.take_released() {
-            self.send_one(message, effects);
+            self.send_message(message, effects);
         }
     }
 
-    fn send_one(&mut self, mut message: Message, effects: &mut Vec<Effect>) {
-        self.check_promise(&message);
+    fn send_message(&mut self, mut message: Message, effects: &mut Vec<Effect>) {
+        self.check_durable_before_send(&message);
         if matches!(
             message.get_msg_type(),
             MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse
@@ -227,7 +227,7 @@ impl Replica {
         let (group_ms, wall_ms) = self.time_to_say(message.get_msg_type());
         let applied = self.applied_to_report(message.get_msg_type());
         let node = self.address(to);
-        let (stamp, promise_ms) = match message.get_msg_type() {
+        let (timestamp, promise_ms) = match message.get_msg_type() {
             MessageType::MsgHeartbeat => (Lease::stamp(self.now), 0),
             MessageType::MsgHeartbeatResponse => (self.lease.stamp_heard(message.term), self.promise_ms()),
             _ => (0, 0),
@@ -235,11 +235,11 @@ impl Replica {
         let wire = node.and_then(|node| to_wire(self.group, self.config.node, node, message));
         let epoch = self.configuration.epoch;
         let wire = wire.map(|wire| RaftMessage { epoch, group_ms, wall_ms, applied, ..wire });
-        let wire = wire.map(|wire| match stamp {
+        let wire = wire.map(|wire| match timestamp {
             0 => wire,
             _ => {
                 let (sleep, index) = self.hibernation_mark();
-                RaftMessage { sent_stamp: stamp, promise_ms, sleep, index, ..wire }
+                RaftMessage { sent_stamp: timestamp, promise_ms, sleep, index, ..wire }
             }
         });
         match (wire, node) {
@@ -259,7 +259,7 @@ impl Replica {
     }
 
     /// Dispatches committed entries to apply, up to the byte limit. Returns whether it dispatched any.
-    fn hand_over(&mut self, peers: &Peers, effects: &mut Vec<Effect>) -> Result<bool, ReplicaFault> {
+    fn dispatch_committed(&mut self, peers: &Peers, effects: &mut Vec<Effect>) -> Result<bool, ReplicaFault> {
         self.check_commit();
         if self.restoring.is_some() {
             return Ok(false);
@@ -267,7 +267,7 @@ impl Replica {
         if self.is_witness {
             return self.witness_committed(effects);
         }
-        if self.applying.handed >= self.applying.committed || !self.is_worth_handing() {
+        if self.applying.handed >= self.applying.committed || !self.should_dispatch() {
             return Ok(false);
         }
         let mut entries = Vec::new();
@@ -281,7 +281,7 @@ impl Replica {
                 self.fetch_to_apply(index, effects);
                 break;
             };
-            self.check_handed(&entry);
+            self.check_dispatch(&entry);
             self.applying.hand(index, entry.data.len());
             let body = EntryBody::decode(&entry.data)
                 .map_err(|error| ReplicaFault(format!("entry {index} cannot be applied: {error}")))?;
@@ -308,11 +308,11 @@ impl Replica {
             // forgot a membership change would wait for the votes of replicas that may have been destroyed.
             // This includes a voter that has recovered its group, although its configuration does not change
             // here.
-            let (number, hard_state) = self.disk.write_unasked(hard_state(&self.raw.raft.hard_state()));
+            let (sequence, hard_state) = self.disk.write_unasked(hard_state(&self.raw.raft.hard_state()));
             let (restored, entries, hard_state) = (None, Vec::new(), Some(hard_state));
             effects.push(Effect::Persist(Persist {
                 group: self.group,
-                number,
+                number: sequence,
                 restored,
                 entries,
                 hard_state,
@@ -334,7 +334,7 @@ impl Replica {
 
     /// Whether to dispatch committed entries now. There is no batching on the leader (callers are waiting),
     /// in the catalog (nodes act on its entries), or for a membership change.
-    fn is_worth_handing(&self) -> bool {
+    fn should_dispatch(&self) -> bool {
         let (applying, log) = (&self.applying, self.raw.store());
         self.is_leader()
             || self.group.is_catalog()
@@ -371,15 +371,15 @@ impl Replica {
         }));
     }
 
-    fn evict(&mut self) {
+    fn evict_cached_entries(&mut self) {
         let persisted = self.raw.raft.raft_log.persisted;
         // Entries not yet sent to a follower are retained like those not yet dispatched to apply. Reading
         // them back from disk would delay both.
-        let handed = self.applying.handed.min(self.sent_to_all_that_follow());
+        let dispatched = self.applying.handed.min(self.sent_to_all_that_follow());
         let (bytes_max, unapplied_max) = (self.config.log_cache_bytes_max, self.config.applying_bytes_max);
-        let needless = handed.min(persisted).min(self.matched_by_all());
+        let unneeded = dispatched.min(persisted).min(self.matched_by_all());
         let log = self.raw.mut_store();
-        log.evict_through(needless);
-        log.evict(bytes_max, persisted, handed, unapplied_max);
+        log.evict_through(unneeded);
+        log.evict(bytes_max, persisted, dispatched, unapplied_max);
     }
 }

@@ -152,7 +152,7 @@ impl Replica {
             self.raw.apply_conf_change(&configuration::change(&base, next)).map_err(fault)?;
         }
         self.configuration = next.clone();
-        if !configuration::is_in(&self.raw.raft.prs().conf().to_conf_state(), next) {
+        if !configuration::matches_conf_state(&self.raw.raft.prs().conf().to_conf_state(), next) {
             return Err(ReplicaFault(format!("the forced membership change did not result in {next:?}")));
         }
         // A leader may have committed entries under an intermediate configuration, which the invariant check

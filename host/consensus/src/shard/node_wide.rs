@@ -3,9 +3,9 @@
 use super::Shard;
 use crate::{
     ClockReport, Effect, Now, Partition, RaftMessage,
-    clocks::Clocks,
+    clocks::ClockMonitor,
     coalesced_heartbeats,
-    node_state::{ShardReport, SharedNodeState},
+    node_state::{RaftWorkerReport, SharedNodeState},
     replica::{Replica, saturated},
     slot::Slot,
 };
@@ -16,7 +16,7 @@ use std::{mem, sync::Arc, time::Duration};
 pub(super) struct NodeView {
     shared: SharedNodeState,
     /// Compares the cluster's wall clocks. Used only by the primary worker.
-    comparison: Clocks,
+    comparison: ClockMonitor,
     pub(super) clocks: Arc<ClockReport>,
     pub(super) is_disk_stalled: bool,
     has_stuck_shard: bool,
@@ -31,7 +31,7 @@ impl NodeView {
     pub(super) fn new(shared: SharedNodeState) -> Self {
         Self {
             shared,
-            comparison: Clocks::default(),
+            comparison: ClockMonitor::default(),
             clocks: Arc::default(),
             is_disk_stalled: false,
             has_stuck_shard: false,
@@ -63,14 +63,14 @@ impl Shard {
     }
 
     fn is_idle(&self) -> bool {
-        !self.is_primary() && self.awake.len() == 0 && !self.peers.is_waking()
+        !self.is_primary() && self.awake.len() == 0 && !self.peers.has_pending_wakes()
     }
 
     /// Records a peer's beat (coalesced heartbeat) for all Raft workers.
     pub(super) fn note_beat(&mut self, beat: &RaftMessage, now: Duration) {
         let node = NodeId(beat.from_node);
-        self.peers.heartbeat(node, beat.run, now);
-        self.peers.note_wall_clock(node, beat.wall_ms, now);
+        self.peers.record_beat(node, beat.run, now);
+        self.peers.record_wall_clock(node, beat.wall_ms, now);
         self.node.shared.lock().contacts.entry(node).or_default().merge(self.peers.contact(node));
     }
 
@@ -85,16 +85,16 @@ impl Shard {
     /// Detects the nodes whose wall clocks are wrong. Only the primary worker does this, because it knows the
     /// catalog's nodes.
     pub(super) fn compare_clocks(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        if !self.is_primary() || !self.node.comparison.are_due(now.monotonic) {
+        if !self.is_primary() || !self.node.comparison.is_due(now.monotonic) {
             return;
         }
         if let Some(Slot::Running(catalog)) = self.slots.get(&GroupId::CATALOG) {
-            self.peers.share_catalog(&catalog.nodes());
+            self.peers.set_catalog_nodes(&catalog.nodes());
         }
         let mut shown = self.peers.wall_clocks(now.monotonic);
         shown.insert(self.config.node, Duration::from_millis(now.wall_ms));
         if self.node.comparison.compare(&shown, now.monotonic) {
-            let report = self.node.comparison.told().clone();
+            let report = self.node.comparison.reported().clone();
             self.node.shared.lock().clocks = report.clone();
             effects.push(Effect::ClocksJudged(report.as_ref().clone()));
             self.set_clocks(report);
@@ -110,26 +110,26 @@ impl Shard {
         let next_tick = now + interval;
         // Waking when a peer could time out keeps failover as fast as with a step in every tick.
         let idle_until = self.peers.next_timeout().unwrap_or(Duration::MAX).clamp(next_tick, now + timeout);
-        let report = ShardReport {
+        let report = RaftWorkerReport {
             due: Some(if self.is_idle() { idle_until } else { next_tick }),
-            unwritten_ticks: if self.is_idle() { 0 } else { self.node.unwritten_ticks },
-            beats_to: self.peers.heartbeats_due().collect(),
+            disk_wait_ticks: if self.is_idle() { 0 } else { self.node.unwritten_ticks },
+            beat_targets: self.peers.beat_targets().collect(),
         };
 
         let mut shared = self.node.shared.lock();
         shared.reports[self.index] = report;
         if mem::take(&mut self.node.has_persisted) {
-            shared.unfinished_ticks = 0;
+            shared.ticks_since_write = 0;
         }
         if self.is_primary() {
-            shared.unfinished_ticks = shared.unfinished_ticks.saturating_add(ticks as usize);
+            shared.ticks_since_write = shared.ticks_since_write.saturating_add(ticks as usize);
             let is_stalled =
-                interval.saturating_mul(saturated(shared.stalled_ticks())) >= self.config.disk_patience;
+                interval.saturating_mul(saturated(shared.stalled_ticks())) >= self.config.disk_stall_timeout;
             if mem::replace(&mut shared.is_disk_stalled, is_stalled) != is_stalled {
                 effects.push(Effect::DiskStalled(is_stalled));
             }
         }
-        self.node.has_stuck_shard = shared.has_stuck_shard(now, timeout);
+        self.node.has_stuck_shard = shared.has_stuck_raft_worker(now, timeout);
         let (clocks, is_disk_stalled) = (shared.clocks.clone(), shared.is_disk_stalled);
         drop(shared);
 
@@ -148,11 +148,11 @@ impl Shard {
         }
         let mut due: Vec<NodeId> = Vec::new();
         if ticks > 0 && self.is_primary() {
-            due.extend(self.node.shared.lock().reports.iter().flat_map(|report| &report.beats_to));
+            due.extend(self.node.shared.lock().reports.iter().flat_map(|report| &report.beat_targets));
         }
         coalesced_heartbeats::coalesce(
             self.config.node,
-            self.peers.run(),
+            self.peers.incarnation(),
             now,
             due.into_iter(),
             first,
@@ -169,7 +169,7 @@ impl Shard {
         self.running().for_each(|replica| replica.set_clocks(report.clone()));
         // A corrected clock may give the leaders on a node with a stalled disk an eligible successor.
         if report.is_wrong(self.config.node) || self.node.is_disk_stalled {
-            self.peers.wake_led();
+            self.peers.wake_local_leaders();
         }
         self.node.clocks = report;
     }
@@ -182,7 +182,7 @@ impl Shard {
         }
         self.running().for_each(|replica| replica.set_disk_stalled(is_stalled));
         if is_stalled {
-            self.peers.wake_led();
+            self.peers.wake_local_leaders();
         }
     }
 

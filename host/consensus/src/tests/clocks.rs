@@ -7,16 +7,16 @@ use quorate_types::{NodeId, ReplicaId};
 const HOUR_MS: i64 = 3_600_000;
 
 /// Returns the last clock report that `node` emitted.
-fn told(cluster: &Cluster, node: u64) -> ClockReport {
-    let reports = cluster.effects.iter().filter_map(|(of, effect)| match effect {
-        Effect::ClocksJudged(report) if of.0 == node => Some(report),
+fn last_clock_report(cluster: &Cluster, node: u64) -> ClockReport {
+    let reports = cluster.effects.iter().filter_map(|(source, effect)| match effect {
+        Effect::ClocksJudged(report) if source.0 == node => Some(report),
         _ => None,
     });
     reports.last().cloned().unwrap_or_default()
 }
 
 #[test]
-fn a_leader_whose_clock_is_wrong_hands_over_and_everybody_knows() {
+fn wrong_clock_is_reported_and_moves_leadership() {
     // Run once with an awake group, and once with a hibernating group.
     for idle_ms in [1_000, 15_000] {
         let mut cluster = Cluster::new(3, 1);
@@ -29,21 +29,21 @@ fn a_leader_whose_clock_is_wrong_hands_over_and_everybody_knows() {
         cluster.run_ms(30_000);
         assert_ne!(cluster.leader(), leader);
         for node in 1..=3 {
-            let report = told(&cluster, node);
-            assert!(report.is_wrong(NodeId(leader)) && report.off_ms.len() == 1, "{node}: {report:?}");
+            let report = last_clock_report(&cluster, node);
+            assert!(report.is_wrong(NodeId(leader)) && report.offsets_ms.len() == 1, "{node}: {report:?}");
         }
         cluster.wall_offset_ms.clear();
         cluster.run_ms(15_000);
-        assert_eq!(told(&cluster, leader), ClockReport::default());
-        let to =
+        assert_eq!(last_clock_report(&cluster, leader), ClockReport::default());
+        let request =
             cluster.transfer(NodeId(cluster.leader_of(GROUP).expect("a leader").0), Some(ReplicaId(leader)));
-        cluster.answer(to);
+        cluster.answer(request);
         assert_eq!(cluster.leader(), leader);
     }
 }
 
 #[test]
-fn a_voter_whose_clock_is_wrong_leads_where_nobody_else_can() {
+fn voter_with_wrong_clock_leads_if_no_other_can() {
     let mut cluster = Cluster::new(3, 2);
     cluster.leader();
     cluster.crash(NodeId(3));
@@ -57,7 +57,7 @@ fn a_voter_whose_clock_is_wrong_leads_where_nobody_else_can() {
 }
 
 #[test]
-fn where_no_majority_of_clocks_agrees_everybody_is_told_and_nobody_gives_way() {
+fn skew_without_a_majority_is_reported_but_keeps_the_leader() {
     let mut cluster = Cluster::new(2, 3);
     cluster.records = true;
     let leader = cluster.leader();
@@ -65,19 +65,19 @@ fn where_no_majority_of_clocks_agrees_everybody_is_told_and_nobody_gives_way() {
     cluster.run_ms(30_000);
     assert_eq!(cluster.leader(), leader);
     for node in 1..=2 {
-        let report = told(&cluster, node);
-        assert!(report.is_undecided && report.off_ms.contains_key(&NodeId(leader)), "{node}: {report:?}");
+        let report = last_clock_report(&cluster, node);
+        assert!(report.is_undecided && report.offsets_ms.contains_key(&NodeId(leader)), "{node}: {report:?}");
     }
 }
 
 #[test]
-fn a_hibernating_leader_whose_disk_has_stalled_hands_over_once_a_clock_is_right_again() {
+fn stalled_hibernating_leader_transfers_once_a_clock_is_fixed() {
     let mut cluster = Cluster::new(3, 4);
     let leader = cluster.leader();
-    let (never, wrong) = (1 + leader % 3, 1 + (leader + 1) % 3);
+    let (ineligible, wrong) = (1 + leader % 3, 1 + (leader + 1) % 3);
     cluster.wall_offset_ms.insert(NodeId(wrong), HOUR_MS);
     cluster.run_ms(5_000);
-    let priorities = [(ReplicaId(never), 0)].into();
+    let priorities = [(ReplicaId(ineligible), 0)].into();
     let id = cluster.request(NodeId(leader), GROUP);
     cluster.input(
         NodeId(leader),

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     Command, Effect, EntryBody, GroupInput, Input, Now, Partition, RaftMessage, RaftState, ReadMode,
-    ReplicaStatus, Request, RequestId, Role, Shard, ShardConfig, random::mix,
+    ReplicaStatus, Request, RequestId, Role, Shard, RaftWorkerConfig, random::mix,
 };
 use bytes::Bytes;
 use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
@@ -60,7 +60,7 @@ pub(super) struct Cluster {
     /// The directed links, as sender and receiver, on which messages are dropped.
     pub(super) cut: BTreeSet<(NodeId, NodeId)>,
     pub(super) checks: Checks,
-    pub(super) config: ShardConfig,
+    pub(super) config: RaftWorkerConfig,
     /// The effects that nodes emitted while `records_effects` was set, oldest first.
     pub(super) effects: Vec<(NodeId, Effect)>,
     pub(super) records: bool,
@@ -102,7 +102,7 @@ pub(super) fn voters(replicas: impl IntoIterator<Item = u64>) -> Vec<Member> {
 impl Cluster {
     /// Creates a cluster with nodes 1 to `nodes` and no groups.
     pub(super) fn empty(nodes: u64, seed: u64) -> Self {
-        let mut config = ShardConfig::new(NodeId(0), seed);
+        let mut config = RaftWorkerConfig::new(NodeId(0), seed);
         config.log_margin_entries = 5;
         let mut cluster = Self {
             now: Duration::ZERO,
@@ -148,7 +148,7 @@ impl Cluster {
     }
 
     /// Like `new`, but first applies `change` to the Raft worker configuration.
-    pub(super) fn with(nodes: u64, seed: u64, change: impl FnOnce(&mut ShardConfig)) -> Self {
+    pub(super) fn with(nodes: u64, seed: u64, change: impl FnOnce(&mut RaftWorkerConfig)) -> Self {
         let mut cluster = Self::empty(nodes, seed);
         change(&mut cluster.config);
         for id in (1..=nodes).map(NodeId) {
@@ -218,7 +218,7 @@ impl Cluster {
 
     pub(super) fn start(&mut self, id: NodeId) {
         let seed = mix(&[self.config.seed, id.0, self.nodes[&id].life]);
-        let config = ShardConfig { node: id, seed, ..self.config.clone() };
+        let config = RaftWorkerConfig { node: id, seed, ..self.config.clone() };
         let entries_max = self.entries_on_start_max;
         let partition = Partition::new(self.shards.get(&id).copied().unwrap_or(1));
         let node = self.node(id);
@@ -449,7 +449,7 @@ impl Cluster {
             | Effect::Hibernated { .. } => {}
             Effect::SnapshotWanted { group, .. } if self.sends_live => {
                 let applied = self.nodes[&id].groups[&group].machine.applied;
-                self.input(id, Input::group(group, GroupInput::SnapshotSendable(applied)));
+                self.input(id, Input::group(group, GroupInput::SnapshotStreamable(applied)));
             }
             Effect::SnapshotWanted { group, .. } => self.snapshot(id, group),
             Effect::ReplicaFailed { cause, .. } if self.may_fail => {
@@ -561,7 +561,7 @@ impl Cluster {
         match hosted.writes.pop_front() {
             Some(Write::Persist(persist)) => {
                 hosted.disk.write(&persist);
-                self.input(id, Input::group(group, GroupInput::Persisted { number: persist.number }));
+                self.input(id, Input::group(group, GroupInput::Persisted { sequence: persist.number }));
             }
             Some(Write::Cut { truncated, configuration }) => hosted.disk.cut(truncated, &configuration),
             None => {}

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     Command, Effect, EntryBody, GroupInput, Input, LogEntry, LogPoint, RaftMessage, RaftMessageType,
-    RaftState, Refusal, Request, RequestId, ShardConfig, Ticket,
+    RaftState, Refusal, Request, RequestId, RaftWorkerConfig, Ticket,
 };
 use quorate_types::{GroupId, NodeId, ReplicaId, SessionId};
 
@@ -16,7 +16,7 @@ fn propose(request: u64, bytes: usize) -> Input {
 }
 
 /// Returns the number of commands in each written entry.
-fn packed(effects: &[Effect]) -> Vec<usize> {
+fn commands_per_entry(effects: &[Effect]) -> Vec<usize> {
     let entries = persists(effects).flat_map(|persist| &persist.entries);
     let bodies = entries.map(|entry: &LogEntry| EntryBody::decode(&entry.data).expect("a body"));
     let counts = bodies.filter_map(|body| match body {
@@ -26,7 +26,7 @@ fn packed(effects: &[Effect]) -> Vec<usize> {
     counts.collect()
 }
 
-fn propose_once(request: u64, bytes: usize) -> Input {
+fn propose_in_session(request: u64, bytes: usize) -> Input {
     let session = SessionId { term: 2, number: 1 };
     let ticket = Ticket { session, sequence: request, answered_below: 0 };
     let command = Command::ticketed(vec![7; bytes], Some(ticket));
@@ -34,7 +34,7 @@ fn propose_once(request: u64, bytes: usize) -> Input {
 }
 
 /// Returns the leader of a single-replica group, with a disk that the test controls.
-fn leader(change: impl FnOnce(&mut ShardConfig)) -> Lone {
+fn leader(change: impl FnOnce(&mut RaftWorkerConfig)) -> Lone {
     let mut config = config();
     change(&mut config);
     let mut lone = Lone::closed(config);
@@ -45,7 +45,7 @@ fn leader(change: impl FnOnce(&mut ShardConfig)) -> Lone {
 }
 
 #[test]
-fn commands_that_come_together_are_answered_one_by_one() {
+fn batched_commands_are_answered_individually() {
     let mut lone = leader(|config| config.command_bytes_max = 10);
     let commands = [1, 11, 2].map(|bytes| Command::new(vec![7; bytes])).to_vec();
     let batch = |first| {
@@ -53,7 +53,7 @@ fn commands_that_come_together_are_answered_one_by_one() {
     };
     let effects = lone.step_and_persist(vec![batch(5)]);
     assert_eq!(refusals(&effects).len(), 1, "one command is too large");
-    assert_eq!(packed(&effects), [2], "the others share an entry");
+    assert_eq!(commands_per_entry(&effects), [2], "the others share an entry");
     let answered: Vec<u64> = effects.iter().flat_map(requests_applied).collect();
     assert_eq!(answered, [5, 7]);
 
@@ -67,14 +67,14 @@ fn requests_applied(effect: &Effect) -> Vec<u64> {
 }
 
 #[test]
-fn one_command_is_one_entry_at_once() {
+fn single_command_is_appended_immediately() {
     let mut lone = leader(|_| {});
     let effects = lone.step(vec![propose(1, 10)]);
-    assert_eq!(packed(&effects), [1]);
+    assert_eq!(commands_per_entry(&effects), [1]);
 }
 
 #[test]
-fn an_adoption_advances_the_time_of_the_commands_in_the_same_step() {
+fn slice_adoption_advances_timestamps_in_the_same_step() {
     use quorate_proto::{entry::RangeOrder, log::v1 as wire};
     let released_ms = 1 << 50;
     let slice = Some(wire::Slice { time_ms: released_ms, ..Default::default() });
@@ -82,70 +82,70 @@ fn an_adoption_advances_the_time_of_the_commands_in_the_same_step() {
     let order = Input::request(GROUP, RequestId(1), Request::ProposeOrder(adopt.into()));
     let effects = leader(|_| {}).step(vec![order, propose(2, 10)]);
     let entries = persists(&effects).flat_map(|persist| &persist.entries);
-    let stamps: Vec<_> = entries.filter_map(|entry| EntryBody::peek_time_ms(&entry.data)).collect();
-    assert_eq!(stamps, [released_ms + 1; 2]);
+    let timestamps: Vec<_> = entries.filter_map(|entry| EntryBody::peek_time_ms(&entry.data)).collect();
+    assert_eq!(timestamps, [released_ms + 1; 2]);
 }
 
 #[test]
 fn commands_of_one_step_share_an_entry() {
     let mut lone = leader(|_| {});
     let effects = lone.step((1..=100).map(|request| propose(request, 10)).collect());
-    assert_eq!(packed(&effects), [100]);
+    assert_eq!(commands_per_entry(&effects), [100]);
 }
 
 #[test]
-fn commands_that_come_while_entries_are_under_way_wait_and_share_the_next() {
+fn commands_queued_at_the_in_flight_limit_share_an_entry() {
     let mut lone = leader(|config| config.inflight_entries_max = 2);
     let mut effects = Vec::new();
     for request in 1..=10 {
         effects.extend(lone.step(vec![propose(request, 10)]));
     }
-    assert_eq!(packed(&effects), [1, 1], "the limit on entries in flight is reached");
-    let number = persists(&effects).last().expect("a write").number;
-    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
-    assert_eq!(packed(&effects), [8]);
+    assert_eq!(commands_per_entry(&effects), [1, 1], "the limit on entries in flight is reached");
+    let sequence = persists(&effects).last().expect("a write").number;
+    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
+    assert_eq!(commands_per_entry(&effects), [8]);
 }
 
 #[test]
-fn commands_wait_for_others_while_more_are_in_flight() {
+fn commands_wait_until_they_match_those_in_flight() {
     let mut lone = leader(|config| config.entry_bytes_max = 2_000);
-    assert_eq!(packed(&lone.step((1..=10).map(|request| propose(request, 10)).collect())), [10]);
+    assert_eq!(commands_per_entry(&lone.step((1..=10).map(|request| propose(request, 10)).collect())), [10]);
     for request in 11..=19 {
-        assert_eq!(packed(&lone.step(vec![propose(request, 10)])), [0; 0], "command {request}");
+        assert_eq!(commands_per_entry(&lone.step(vec![propose(request, 10)])), [0; 0], "command {request}");
     }
-    assert_eq!(packed(&lone.step(vec![propose(20, 10)])), [10]);
-    assert_eq!(packed(&lone.step(vec![propose(21, 1_000)])), [0; 0]);
+    assert_eq!(commands_per_entry(&lone.step(vec![propose(20, 10)])), [10]);
+    assert_eq!(commands_per_entry(&lone.step(vec![propose(21, 1_000)])), [0; 0]);
     let effects = lone.step(vec![propose(22, 900)]);
-    assert_eq!(packed(&effects), [2], "the commands fill an entry, so waiting would not help");
+    assert_eq!(commands_per_entry(&effects), [2], "the commands fill an entry, so waiting would not help");
 
     lone.step(vec![propose(23, 10)]);
-    let number = persists(&effects).last().expect("a write").number;
-    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
-    assert_eq!(packed(&effects), [1], "no entry is in flight anymore");
+    let sequence = persists(&effects).last().expect("a write").number;
+    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
+    assert_eq!(commands_per_entry(&effects), [1], "no entry is in flight anymore");
 }
 
 #[test]
-fn an_entry_is_bounded_by_count_and_by_bytes() {
+fn entry_is_bounded_by_count_and_bytes() {
     let mut lone = leader(|config| {
         config.entry_commands_max = 3;
         config.inflight_entries_max = 100;
     });
     let effects = lone.step((1..=8).map(|request| propose(request, 10)).collect());
-    assert_eq!(packed(&effects), [3, 3, 2]);
+    assert_eq!(commands_per_entry(&effects), [3, 3, 2]);
 
     let mut lone = leader(|config| {
         config.entry_bytes_max = 1_000;
         config.inflight_entries_max = 100;
     });
     let effects = lone.step((1..=5).map(|request| propose(request, 400)).collect());
-    assert_eq!(packed(&effects), [2, 2, 1]);
+    assert_eq!(commands_per_entry(&effects), [2, 2, 1]);
     for entry in persists(&effects).flat_map(|persist| &persist.entries) {
         assert!(entry.data.len() <= 1_000);
     }
 }
 
 #[test]
-fn a_command_larger_than_an_entry_is_packed_alone_up_to_the_largest_that_may_be() {
+fn large_command_gets_its_own_entry_up_to_the_limit() {
     let mut lone = leader(|config| {
         config.entry_bytes_max = 1_000;
         config.command_bytes_max = 5_000;
@@ -153,7 +153,7 @@ fn a_command_larger_than_an_entry_is_packed_alone_up_to_the_largest_that_may_be(
     });
     let effects = lone.step(vec![propose(1, 10), propose(2, 10), propose(3, 5_000), propose(4, 10)]);
     assert!(refusals(&effects).is_empty(), "{effects:?}");
-    assert_eq!(packed(&effects), [2, 1, 1]);
+    assert_eq!(commands_per_entry(&effects), [2, 1, 1]);
     let effects = lone.step(vec![propose(5, 5_001)]);
     let [(5, Refusal::TooLarge { bytes: 5_001, bytes_max: 5_000 })] = refusals(&effects)[..] else {
         panic!("{effects:?}");
@@ -161,7 +161,7 @@ fn a_command_larger_than_an_entry_is_packed_alone_up_to_the_largest_that_may_be(
 }
 
 #[test]
-fn beyond_what_may_wait_commands_are_refused_at_once() {
+fn full_queue_refuses_commands_immediately() {
     let mut lone = leader(|config| {
         config.entry_bytes_max = 10_000;
         config.waiting_bytes_max = 10_000;
@@ -172,14 +172,14 @@ fn beyond_what_may_wait_commands_are_refused_at_once() {
     assert!(matches!(refused[0].1, Refusal::Overloaded { waiting_bytes_max: 10_000, .. }));
     assert!(lone.status().waiting_bytes <= 10_000);
     // Committing entries frees capacity.
-    let number = persists(&effects).last().expect("a write").number;
-    lone.step_and_persist(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
+    let sequence = persists(&effects).last().expect("a write").number;
+    lone.step_and_persist(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
     assert_eq!(lone.status().waiting_bytes, 0);
     assert!(refusals(&lone.step(vec![propose(21, 1_000)])).is_empty());
 }
 
 #[test]
-fn empty_commands_are_not_free() {
+fn empty_commands_count_toward_the_queue_limit() {
     let mut lone = leader(|config| {
         config.entry_bytes_max = 1_000;
         config.waiting_bytes_max = 1_000;
@@ -189,29 +189,29 @@ fn empty_commands_are_not_free() {
 }
 
 #[test]
-fn a_slow_machine_makes_commands_wait_and_then_refused() {
+fn slow_apply_queues_and_then_refuses_commands() {
     let mut lone = leader(|config| {
         config.entry_bytes_max = 2_000;
         config.applying_bytes_max = 1_000;
         config.waiting_bytes_max = 4_000;
     });
     let mut refused = 0;
-    let mut handed = Vec::new();
+    let mut dispatched = Vec::new();
     for request in 1..=20 {
         let effects = lone.step_and_persist(vec![propose(request, 500)]);
         refused += refusals(&effects).len();
-        handed.extend(applied(&effects));
+        dispatched.extend(applied(&effects));
     }
-    assert_eq!(handed.len(), 2, "{handed:?}");
+    assert_eq!(dispatched.len(), 2, "{dispatched:?}");
     assert!(refused >= 10, "{refused}");
-    let index = handed.last().expect("an entry").0;
+    let index = dispatched.last().expect("an entry").0;
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Applied { index })]);
     let [(_, EntryBody::Commands { commands, .. })] = &applied(&effects)[..] else { panic!("{effects:?}") };
     assert_eq!(commands.len(), 2, "there is capacity for two more, which share an entry");
 }
 
 #[test]
-fn requests_stand_beside_their_commands() {
+fn request_ids_match_their_commands() {
     let mut lone = leader(|_| {});
     let effects = lone.step_and_persist(vec![propose(5, 1), propose(6, 2), propose(7, 3)]);
     let entry = effects.iter().find_map(|effect| match effect {
@@ -225,9 +225,9 @@ fn requests_stand_beside_their_commands() {
 }
 
 #[test]
-fn commands_of_sessions_are_packed_in_order_with_those_of_none() {
+fn session_and_plain_commands_are_packed_in_order() {
     let mut lone = leader(|_| {});
-    let effects = lone.step_and_persist(vec![propose(5, 1), propose_once(6, 2), propose(7, 3)]);
+    let effects = lone.step_and_persist(vec![propose(5, 1), propose_in_session(6, 2), propose(7, 3)]);
     let entry = effects.iter().find_map(|effect| match effect {
         Effect::Apply { entries, .. } => entries.iter().find(|(_, requests)| !requests.is_empty()),
         _ => None,
@@ -240,18 +240,18 @@ fn commands_of_sessions_are_packed_in_order_with_those_of_none() {
 }
 
 #[test]
-fn commands_of_sessions_keep_to_the_bounds_of_entries() {
+fn session_commands_respect_entry_limits() {
     let mut lone = leader(|config| config.entry_bytes_max = 1_000);
-    let effects = lone.step_and_persist((1..=20).map(|request| propose_once(request, 100)).collect());
+    let effects = lone.step_and_persist((1..=20).map(|request| propose_in_session(request, 100)).collect());
     let mut entries = persists(&effects).flat_map(|persist| &persist.entries);
-    assert!(entries.all(|entry| entry.data.len() <= 1_000), "{:?}", packed(&effects));
-    assert_eq!(packed(&effects).iter().sum::<usize>(), 20);
-    let effects = lone.step_and_persist(vec![propose_once(30, config().command_bytes_max + 1)]);
+    assert!(entries.all(|entry| entry.data.len() <= 1_000), "{:?}", commands_per_entry(&effects));
+    assert_eq!(commands_per_entry(&effects).iter().sum::<usize>(), 20);
+    let effects = lone.step_and_persist(vec![propose_in_session(30, config().command_bytes_max + 1)]);
     assert!(matches!(refusals(&effects)[..], [(30, Refusal::TooLarge { .. })]));
 }
 
 #[test]
-fn a_follower_refuses_commands_and_names_the_leader() {
+fn follower_refuses_commands_with_a_leader_hint() {
     let mut cluster = Cluster::new(3, 1);
     let leader = cluster.leader();
     cluster.run_ms(500);
@@ -264,20 +264,20 @@ fn a_follower_refuses_commands_and_names_the_leader() {
 }
 
 #[test]
-fn a_group_that_is_not_here_refuses_commands() {
+fn commands_without_a_local_replica_are_refused() {
     let mut lone = Lone::closed(config());
     assert_eq!(refusals(&lone.step(vec![propose(1, 1)])), [(1, Refusal::NotHere)]);
 }
 
 #[test]
-fn commands_that_wait_when_the_leadership_is_lost_are_refused_as_not_appended() {
+fn leadership_loss_refuses_queued_commands_as_not_appended() {
     let mut lone = Lone::new(3);
     lone.lead();
     let mut effects = Vec::new();
     for request in 1..=6 {
         effects.extend(lone.step(vec![propose(request, 1)]));
     }
-    assert_eq!(packed(&effects), [1, 1, 2], "two commands wait");
+    assert_eq!(commands_per_entry(&effects), [1, 1, 2], "two commands wait");
     let term = lone.status().term + 1;
     let effects = lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 2, term))]);
     let refused = refusals(&effects);
@@ -294,7 +294,7 @@ fn commands_that_wait_when_the_leadership_is_lost_are_refused_as_not_appended() 
 }
 
 #[test]
-fn commands_of_a_former_leader_that_are_committed_after_all_are_answered() {
+fn former_leader_answers_commands_that_still_commit() {
     let mut lone = Lone::new(3);
     lone.lead();
     lone.step_and_persist(vec![propose(1, 1)]);
@@ -312,7 +312,7 @@ fn commands_of_a_former_leader_that_are_committed_after_all_are_answered() {
 }
 
 #[test]
-fn commands_hidden_by_a_snapshot_are_refused_as_lost() {
+fn commands_covered_by_a_snapshot_have_an_unknown_outcome() {
     let mut lone = Lone::new(3);
     lone.lead();
     lone.step_and_persist(vec![propose(1, 1)]);
@@ -327,7 +327,7 @@ fn commands_hidden_by_a_snapshot_are_refused_as_lost() {
 }
 
 #[test]
-fn closing_refuses_everything_and_tells_what_was_appended() {
+fn close_refuses_all_requests_and_reports_which_were_appended() {
     let mut lone = leader(|config| config.inflight_entries_max = 1);
     lone.step(vec![propose(1, 1)]);
     lone.step(vec![propose(2, 1)]);
@@ -338,7 +338,7 @@ fn closing_refuses_everything_and_tells_what_was_appended() {
     assert_eq!(lone.shard.status(GROUP), None);
     // Late completions for a closed replica are ignored.
     effects = lone.step(vec![
-        Input::group(GROUP, GroupInput::Persisted { number: 3 }),
+        Input::group(GROUP, GroupInput::Persisted { sequence: 3 }),
         Input::group(GROUP, GroupInput::Applied { index: 3 }),
         Input::group(GROUP, GroupInput::Fetched { first: 2, entries: vec![] }),
     ]);
@@ -346,7 +346,7 @@ fn closing_refuses_everything_and_tells_what_was_appended() {
 }
 
 #[test]
-fn a_leader_that_was_restarted_stamps_no_earlier_than_before() {
+fn timestamps_do_not_decrease_after_a_restart() {
     let start = |applied_time_ms, entries: Vec<LogEntry>| {
         let members = super::cluster::voters([1]);
         RaftState { applied_time_ms, entries, ..RaftState::bootstrap(GROUP, ReplicaId(1), members) }
@@ -361,47 +361,47 @@ fn a_leader_that_was_restarted_stamps_no_earlier_than_before() {
 }
 
 /// Returns each input that asks a leader for a host-generated entry, with the expected entry.
-fn asked() -> [(Input, EntryBody); 6] {
-    let own =
+fn host_proposals() -> [(Input, EntryBody); 6] {
+    let host_entry =
         |body: EntryBody| (Input::group(GROUP, GroupInput::ProposeEntry(body.clone())), body.stamped(1_000));
     [
-        own(EntryBody::BackgroundCheckpoint { time_ms: 0 }),
-        own(EntryBody::TakeOver { time_ms: 0, checkpoint: 7 }),
-        own(EntryBody::ComputeDigest { time_ms: 0 }),
-        own(EntryBody::VerifyDigest { time_ms: 0, index: 2, digest: [7; 32], agreed: 0 }),
+        host_entry(EntryBody::BackgroundCheckpoint { time_ms: 0 }),
+        host_entry(EntryBody::TakeOver { time_ms: 0, checkpoint: 7 }),
+        host_entry(EntryBody::ComputeDigest { time_ms: 0 }),
+        host_entry(EntryBody::VerifyDigest { time_ms: 0, index: 2, digest: [7; 32], agreed: 0 }),
         (Input::group(GROUP, GroupInput::ProposeCheckpoint), EntryBody::Checkpoint { time_ms: 1_000 }),
         (Input::group(GROUP, GroupInput::ProposeTimers), EntryBody::Timers { time_ms: 1_000 }),
     ]
 }
 
 #[test]
-fn a_checkpoint_and_what_lets_timers_fire_go_into_the_log_once() {
-    for (ask, entry) in asked() {
+fn host_entries_are_not_duplicated_while_pending() {
+    for (input, entry) in host_proposals() {
         let mut lone = leader(|_| {});
-        let effects = lone.step(vec![ask.clone(), ask.clone(), propose(1, 1), ask.clone()]);
+        let effects = lone.step(vec![input.clone(), input.clone(), propose(1, 1), input.clone()]);
         let bodies: Vec<_> = persists(&effects).flat_map(|persist| persist.entries.clone()).collect();
         assert_eq!(bodies.len(), 2, "the host-generated entry and one command");
         assert_eq!(EntryBody::decode(&bodies[0].data), Ok(entry));
         // No second entry is appended while the first is in flight.
-        assert!(lone.step(vec![ask.clone()]).is_empty(), "{ask:?}");
-        let number = persists(&effects).last().expect("a write").number;
-        lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
-        assert_eq!(persists(&lone.step(vec![ask])).count(), 1);
+        assert!(lone.step(vec![input.clone()]).is_empty(), "{input:?}");
+        let sequence = persists(&effects).last().expect("a write").number;
+        lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
+        assert_eq!(persists(&lone.step(vec![input])).count(), 1);
     }
 }
 
 #[test]
-fn a_follower_proposes_neither() {
-    for (ask, _) in asked() {
+fn follower_ignores_host_entry_proposals() {
+    for (input, _) in host_proposals() {
         let mut lone = Lone::new(3);
-        assert!(lone.step(vec![ask]).is_empty());
+        assert!(lone.step(vec![input]).is_empty());
         lone.lead();
         assert_eq!(lone.status().last.index, 2, "the proposal is not appended after a later election either");
     }
 }
 
 #[test]
-fn commands_wait_while_the_leadership_is_handed_over() {
+fn commands_wait_during_a_leadership_transfer() {
     let mut lone = Lone::new(3);
     lone.lead();
     let effects = lone.step(vec![Input::request(
@@ -415,23 +415,23 @@ fn commands_wait_while_the_leadership_is_handed_over() {
     // The target does not take over, so this leader resumes after an election timeout.
     let mut effects = Vec::new();
     for _ in 0..12 {
-        let heard = |replica| RaftMessage {
+        let heartbeat_response = |replica| RaftMessage {
             commit: 2,
-            ..message(RaftMessageType::HeartbeatResponse, replica, lone_term(&lone))
+            ..message(RaftMessageType::HeartbeatResponse, replica, current_term(&lone))
         };
-        let inputs = vec![Input::Message(heard(2)), Input::Message(heard(3))];
+        let inputs = vec![Input::Message(heartbeat_response(2)), Input::Message(heartbeat_response(3))];
         effects.extend(lone.step(inputs));
         effects.extend(lone.tick());
     }
-    assert_eq!(packed(&effects), [1]);
+    assert_eq!(commands_per_entry(&effects), [1]);
 }
 
-fn lone_term(lone: &Lone) -> u64 {
+fn current_term(lone: &Lone) -> u64 {
     lone.status().term
 }
 
 #[test]
-fn groups_of_a_shard_do_not_mix() {
+fn groups_of_one_raft_worker_keep_separate_logs() {
     let mut cluster = Cluster::empty(3, 5);
     for group in 1..=20 {
         cluster.create(GroupId(group), &super::cluster::voters(1..=3));
@@ -452,7 +452,7 @@ fn groups_of_a_shard_do_not_mix() {
 }
 
 #[test]
-fn under_load_entries_grow() {
+fn entries_grow_under_load() {
     let mut cluster = Cluster::with(3, 8, |config| config.inflight_entries_max = 2);
     let leader = cluster.leader();
     for _ in 0..1_000 {

@@ -14,69 +14,69 @@ use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
 const BOOTSTRAP: LogPoint = RaftState::BOOTSTRAP;
 
 fn vote_request(from: u64, term: u64) -> RaftMessage {
-    let at = RaftMessage { index: 1, log_term: 1, commit: 1, commit_term: 1, ..RaftMessage::default() };
-    let whole = message(RaftMessageType::RequestVote, from, term);
+    let log_fields = RaftMessage { index: 1, log_term: 1, commit: 1, commit_term: 1, ..RaftMessage::default() };
+    let request = message(RaftMessageType::RequestVote, from, term);
     RaftMessage {
-        index: at.index,
-        log_term: at.log_term,
-        commit: at.commit,
-        commit_term: at.commit_term,
-        ..whole
+        index: log_fields.index,
+        log_term: log_fields.log_term,
+        commit: log_fields.commit,
+        commit_term: log_fields.commit_term,
+        ..request
     }
 }
 
 #[test]
-fn a_vote_leaves_only_when_it_is_on_disk() {
+fn vote_is_sent_only_once_durable() {
     let mut lone = Lone::new(3);
     let effects = lone.receive(vote_request(2, 5));
     assert!(kinds(&effects).is_empty());
     let writes: Vec<&Persist> = persists(&effects).collect();
     let hard_state = HardState { term: 5, vote: Some(ReplicaId(2)), commit: 1 };
     assert_eq!(writes[0].hard_state, Some(hard_state));
-    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number: writes[0].number })]);
+    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence: writes[0].number })]);
     assert_eq!(kinds(&effects), [RaftMessageType::RequestVoteResponse]);
 }
 
 #[test]
-fn entries_are_acknowledged_only_when_they_are_on_disk() {
+fn entries_are_acknowledged_only_once_durable() {
     let mut lone = Lone::new(3);
     let first = lone.receive(append(2, 2, BOOTSTRAP, &[EntryBody::Empty], 1));
     let before = LogPoint { index: 2, term: 2 };
     let second = lone.receive(append(2, 2, before, &[commands(1, &[b"more"])], 1));
     assert!(kinds(&first).is_empty() && kinds(&second).is_empty());
-    let number = |effects: &[Effect]| persists(effects).last().expect("a write").number;
-    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number: number(&first) })]);
+    let sequence = |effects: &[Effect]| persists(effects).last().expect("a write").number;
+    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence: sequence(&first) })]);
     assert_eq!(sent(&effects).map(|message| message.index).collect::<Vec<_>>(), [2]);
-    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number: number(&second) })]);
+    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence: sequence(&second) })]);
     assert_eq!(sent(&effects).map(|message| message.index).collect::<Vec<_>>(), [3]);
 }
 
 #[test]
-fn one_write_done_acknowledges_all_before_it() {
+fn completed_write_acknowledges_all_earlier_writes() {
     let mut lone = Lone::new(3);
     lone.receive(append(2, 2, BOOTSTRAP, &[EntryBody::Empty], 1));
     let second = lone.receive(append(2, 2, LogPoint { index: 2, term: 2 }, &[EntryBody::Empty], 1));
-    let number = persists(&second).last().expect("a write").number;
-    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
+    let sequence = persists(&second).last().expect("a write").number;
+    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
     assert_eq!(sent(&effects).map(|message| message.index).collect::<Vec<_>>(), [2, 3]);
 }
 
 #[test]
-fn an_entry_on_disk_is_acknowledged_though_the_one_behind_it_is_being_replaced() {
+fn durable_entry_is_acknowledged_while_the_next_is_overwritten() {
     let mut lone = Lone::new(3);
     lone.receive(append(2, 2, BOOTSTRAP, &[EntryBody::Empty, commands(1, &[b"old"])], 1));
     let before = LogPoint { index: 2, term: 2 };
     let probed = lone.receive(append(3, 3, before, &[], 1));
     lone.receive(append(3, 3, before, &[EntryBody::Empty], 1));
-    let number = persists(&probed).last().expect("the new term is written").number;
-    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
+    let sequence = persists(&probed).last().expect("the new term is written").number;
+    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
     assert_eq!(lone.status().failure, None);
     let acknowledged: Vec<_> = sent(&effects).map(|message| (message.term, message.index)).collect();
     assert_eq!(acknowledged, [(2, 3), (3, 2)]);
 }
 
 #[test]
-fn a_leader_sends_entries_while_it_writes_them() {
+fn leader_replicates_entries_while_writing_them() {
     let mut lone = Lone::new(3);
     lone.lead();
     let effects = lone.propose(1, b"now");
@@ -89,23 +89,23 @@ fn a_leader_sends_entries_while_it_writes_them() {
 }
 
 #[test]
-fn a_leader_commits_by_the_disks_of_others_and_applies_by_its_own() {
+fn leader_commits_without_its_disk_but_waits_to_apply() {
     let mut lone = Lone::new(3);
     lone.lead();
     let effects = lone.propose(1, b"fast followers");
-    let number = persists(&effects).last().expect("a write").number;
+    let sequence = persists(&effects).last().expect("a write").number;
     let term = lone.status().term;
     let acknowledged =
         |from| RaftMessage { index: 3, ..message(RaftMessageType::AppendResponse, from, term) };
     let effects = lone.step(vec![Input::Message(acknowledged(2)), Input::Message(acknowledged(3))]);
     assert_eq!(lone.status().commit, 3);
     assert!(applied(&effects).is_empty());
-    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
+    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
     assert_eq!(applied(&effects).len(), 1);
 }
 
 #[test]
-fn a_leader_alone_with_learners_sends_nothing_before_its_term_is_on_disk() {
+fn sole_voter_sends_nothing_before_its_term_is_durable() {
     // A sole voter needs no votes, so nothing else delays it. If it forgot its term, it could lead in that
     // term twice.
     let learner = Member { replica: ReplicaId(2), node: NodeId(2), role: MemberRole::Learner };
@@ -114,8 +114,8 @@ fn a_leader_alone_with_learners_sends_nothing_before_its_term_is_on_disk() {
     let mut lone = Lone::closed(config());
     let effects = lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), members));
     assert!(kinds(&effects).is_empty(), "{effects:?}");
-    let number = persists(&effects).last().expect("a write").number;
-    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
+    let sequence = persists(&effects).last().expect("a write").number;
+    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
     assert!(kinds(&effects).contains(&RaftMessageType::Append));
 }
 
@@ -131,7 +131,7 @@ fn roles(effects: &[Effect]) -> Vec<(Role, u64, Option<ReplicaId>)> {
 }
 
 #[test]
-fn nobody_hears_of_a_leader_whose_term_is_not_on_disk() {
+fn leadership_is_hidden_until_the_term_is_durable() {
     // If the replica crashed now, future members could elect another leader in the term that it has
     // forgotten.
     let mut lone = Lone::closed(config());
@@ -146,21 +146,21 @@ fn nobody_hears_of_a_leader_whose_term_is_not_on_disk() {
     effects.extend(lone.ticks(3));
     let status = lone.status();
     assert_eq!((status.role, status.leader), (Role::Candidate, None));
-    let mut numbers = Vec::new();
+    let mut sequences = Vec::new();
     for effect in &effects {
         match effect {
-            Effect::Persist(persist) => numbers.push(persist.number),
+            Effect::Persist(persist) => sequences.push(persist.number),
             Effect::RoleChanged { role: Role::Candidate, .. } => {}
             other => panic!("{other:?}"),
         }
     }
-    let first = Input::group(GROUP, GroupInput::Persisted { number: numbers[0] });
+    let first = Input::group(GROUP, GroupInput::Persisted { sequence: sequences[0] });
     let effects = lone.step_and_persist(vec![first]);
     assert_eq!(roles(&effects), [(Role::Leader, 2, Some(ReplicaId(1)))]);
     assert!(effects.iter().any(|effect| matches!(effect, Effect::LeaderEstablished { term: 2, .. })));
-    let number = *numbers.last().expect("a write");
+    let sequence = *sequences.last().expect("a write");
     let mut effects = effects;
-    effects.extend(lone.step_and_persist(vec![Input::group(GROUP, GroupInput::Persisted { number })]));
+    effects.extend(lone.step_and_persist(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]));
     assert!(applied(&effects).contains(&(3, commands(1_000, &[b"early"]))), "{effects:?}");
     let read = |effect: &Effect| match effect {
         Effect::ReadReady { request, .. } => Some(request.0),
@@ -173,20 +173,20 @@ fn nobody_hears_of_a_leader_whose_term_is_not_on_disk() {
 }
 
 #[test]
-fn a_former_candidate_that_is_left_alone_is_no_leader_before_its_term_is_on_disk() {
+fn candidate_turned_sole_voter_waits_for_a_durable_term() {
     // The replica campaigns in a group of two, learns from a response that it is the sole voter, and then
     // elects itself.
     let mut lone = Lone::new(2);
     let alone = EntryBody::Configuration(crate::Configuration::new(voters([1])));
     lone.step_and_persist(vec![Input::Message(append(2, 2, BOOTSTRAP, &[alone], 1))]);
     lone.campaign();
-    let knows = RaftMessage {
+    let rejection = RaftMessage {
         reject: true,
         commit: 2,
         commit_term: 2,
         ..message(RaftMessageType::RequestPreVoteResponse, 2, 2)
     };
-    let mut effects = lone.receive(knows);
+    let mut effects = lone.receive(rejection);
     for _ in 0..30 {
         effects.extend(lone.tick());
     }
@@ -194,14 +194,14 @@ fn a_former_candidate_that_is_left_alone_is_no_leader_before_its_term_is_on_disk
     let unwritten = persists(&effects).filter(|persist| {
         persist.hard_state.is_some_and(|state| state.term == 3 && state.vote == Some(ReplicaId(1)))
     });
-    let number = unwritten.last().expect("the replica votes for itself").number;
+    let sequence = unwritten.last().expect("the replica votes for itself").number;
     assert!(!roles(&effects).iter().any(|(role, ..)| *role == Role::Leader), "{effects:?}");
-    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
+    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
     assert_eq!(roles(&effects), [(Role::Leader, 3, Some(ReplicaId(1)))]);
 }
 
 #[test]
-fn what_is_known_to_be_committed_is_not_written_for_its_own_sake() {
+fn commit_index_alone_causes_no_write() {
     let mut lone = Lone::new(3);
     lone.step_and_persist(vec![Input::Message(append(2, 2, BOOTSTRAP, &[EntryBody::Empty], 1))]);
     let heartbeat = RaftMessage { commit: 2, ..message(RaftMessageType::Heartbeat, 2, 2) };
@@ -215,7 +215,7 @@ fn what_is_known_to_be_committed_is_not_written_for_its_own_sake() {
 }
 
 #[test]
-fn that_the_members_have_changed_is_written_for_its_own_sake() {
+fn committed_membership_change_causes_a_write() {
     let mut lone = Lone::new(3);
     let body = EntryBody::Configuration(crate::Configuration::new(voters(1..=4)));
     lone.step_and_persist(vec![Input::Message(append(2, 2, BOOTSTRAP, &[body], 1))]);
@@ -228,22 +228,22 @@ fn that_the_members_have_changed_is_written_for_its_own_sake() {
 /// Otherwise the removed replicas could be destroyed, and the follower would request their votes after a
 /// crash.
 #[test]
-fn a_follower_says_that_members_have_changed_once_it_cannot_forget_that() {
+fn follower_reports_a_membership_commit_only_once_durable() {
     let mut lone = Lone::new(3);
     let body = EntryBody::Configuration(crate::Configuration::new(voters(1..=4)));
     lone.step_and_persist(vec![Input::Message(append(2, 2, BOOTSTRAP, &[body], 1))]);
     let heartbeat = || RaftMessage { commit: 2, ..message(RaftMessageType::Heartbeat, 2, 2) };
-    let says = |effects: &[Effect]| sent(effects).map(|message| message.commit).collect::<Vec<_>>();
+    let reported_commits = |effects: &[Effect]| sent(effects).map(|message| message.commit).collect::<Vec<_>>();
     let effects = lone.receive(heartbeat());
-    let number = persists(&effects).last().expect("a write").number;
-    assert_eq!(says(&effects), [1]);
-    assert_eq!(says(&lone.receive(heartbeat())), [0; 0]);
-    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
-    assert_eq!(says(&effects), [2]);
+    let sequence = persists(&effects).last().expect("a write").number;
+    assert_eq!(reported_commits(&effects), [1]);
+    assert_eq!(reported_commits(&lone.receive(heartbeat())), [0; 0]);
+    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
+    assert_eq!(reported_commits(&effects), [2]);
 }
 
 #[test]
-fn entries_that_another_leader_replaces_are_overwritten() {
+fn new_leader_overwrites_conflicting_entries() {
     let mut lone = Lone::new(3);
     let old = [EntryBody::Empty, commands(1, &[b"old"]), commands(1, &[b"older"])];
     lone.step_and_persist(vec![Input::Message(append(2, 2, BOOTSTRAP, &old, 1))]);
@@ -255,7 +255,7 @@ fn entries_that_another_leader_replaces_are_overwritten() {
 }
 
 #[test]
-fn a_group_with_a_stuck_disk_commits_by_the_others() {
+fn group_commits_despite_a_followers_stuck_disk() {
     let mut cluster = Cluster::new(3, 2);
     let leader = cluster.leader();
     cluster.stuck_disks.insert(NodeId(1 + leader % 3));
@@ -268,15 +268,15 @@ fn a_group_with_a_stuck_disk_commits_by_the_others() {
 }
 
 #[test]
-fn a_leader_whose_disk_stalls_hands_over_and_may_lead_again() {
+fn leader_with_stalled_disk_transfers_and_can_lead_again() {
     let mut cluster = Cluster::new(3, 2);
     let leader = cluster.leader();
     cluster.stuck_disks.insert(NodeId(leader));
-    let (request, begun) = (cluster.propose(leader, b"committed by the others"), cluster.now);
+    let (request, start) = (cluster.propose(leader, b"committed by the others"), cluster.now);
     let next = cluster.leader_among(&[leader]);
-    let patience = cluster.config.disk_patience;
-    let waited = cluster.now - begun;
-    assert!((patience..patience + cluster.config.election_timeout).contains(&waited), "{waited:?}");
+    let stall_timeout = cluster.config.disk_stall_timeout;
+    let waited = cluster.now - start;
+    assert!((stall_timeout..stall_timeout + cluster.config.election_timeout).contains(&waited), "{waited:?}");
     let index = cluster.commit(b"served again");
 
     cluster.stuck_disks.clear();
@@ -288,15 +288,15 @@ fn a_leader_whose_disk_stalls_hands_over_and_may_lead_again() {
 }
 
 #[test]
-fn a_disk_that_writes_for_others_has_not_stalled_for_who_waits_long() {
+fn disk_completing_other_groups_writes_is_not_stalled() {
     let stalls = |writes_for_others: bool| {
         let mut lone = Lone::new(3);
         lone.receive(append(2, 2, BOOTSTRAP, &[EntryBody::Empty], 1));
-        let patience = config().disk_patience.as_millis() / config().heartbeat_interval.as_millis();
-        (0..patience * 2).any(|_| {
+        let stall_timeout = config().disk_stall_timeout.as_millis() / config().heartbeat_interval.as_millis();
+        (0..stall_timeout * 2).any(|_| {
             let mut effects = lone.tick();
             if writes_for_others {
-                let written = GroupInput::Persisted { number: 1 };
+                let written = GroupInput::Persisted { sequence: 1 };
                 effects.extend(lone.step(vec![Input::group(GroupId(2), written)]));
             }
             effects.contains(&Effect::DiskStalled(true))
@@ -306,29 +306,29 @@ fn a_disk_that_writes_for_others_has_not_stalled_for_who_waits_long() {
 }
 
 #[test]
-fn what_sleeps_is_handed_over_too_when_the_disk_stalls() {
-    let asleep = GroupId(2);
+fn disk_stall_also_transfers_hibernating_leaders() {
+    let idle_group = GroupId(2);
     let mut cluster = Cluster::new(3, 4);
-    cluster.create(asleep, &voters(1..=3));
+    cluster.create(idle_group, &voters(1..=3));
     cluster.until("one node leads both groups", |cluster| {
-        let leader = cluster.leader_of(asleep);
+        let leader = cluster.leader_of(idle_group);
         leader.is_some() && cluster.leader_of(GROUP) == leader
     });
     cluster.run_ms(15_000);
     let leader = cluster.leader();
-    let sleeps = |cluster: &Cluster| {
-        cluster.status_of(NodeId(leader), asleep).is_some_and(|status| status.is_hibernating)
+    let is_hibernating = |cluster: &Cluster| {
+        cluster.status_of(NodeId(leader), idle_group).is_some_and(|status| status.is_hibernating)
     };
-    assert!(sleeps(&cluster));
+    assert!(is_hibernating(&cluster));
     cluster.stuck_disks.insert(NodeId(leader));
     cluster.propose(leader, b"nothing is asked of the other group");
     cluster.until("another node leads the hibernating group", |cluster| {
-        cluster.leader_of(asleep).is_some_and(|next| next != NodeId(leader))
+        cluster.leader_of(idle_group).is_some_and(|next| next != NodeId(leader))
     });
 }
 
 #[test]
-fn a_sole_voter_whose_log_is_not_on_disk_does_not_campaign() {
+fn sole_voter_with_unpersisted_log_does_not_campaign() {
     // The replica was just a follower. The change that made it the sole voter is committed, but later entries
     // are not on disk. raft-rs would make it the leader immediately, and panic.
     let mut lone = Lone::new(2);
@@ -336,20 +336,20 @@ fn a_sole_voter_whose_log_is_not_on_disk_does_not_campaign() {
     lone.step_and_persist(vec![Input::Message(append(2, 2, BOOTSTRAP, &[alone], 2))]);
     assert_eq!(lone.status().configuration.members.len(), 1);
     let effects = lone.receive(append(2, 2, LogPoint { index: 2, term: 2 }, &[commands(1, &[b"tail"])], 2));
-    let number = persists(&effects).last().expect("a write").number;
+    let sequence = persists(&effects).last().expect("a write").number;
     lone.ticks(30);
     lone.receive(message(RaftMessageType::TimeoutNow, 2, 2));
     assert_eq!(lone.status().role, Role::Follower);
     assert_eq!(lone.status().failure, None);
-    lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
+    lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
     let effects = lone.ticks(30);
-    let number = persists(&effects).last().expect("a write with the vote").number;
-    lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
+    let sequence = persists(&effects).last().expect("a write with the vote").number;
+    lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
     assert_eq!(lone.status().role, Role::Leader);
 }
 
 #[test]
-fn step_answers_without_the_disk_however_much_waits_for_it() {
+fn reads_are_not_blocked_by_pending_writes() {
     let mut lone = Lone::new(3);
     lone.lead();
     for request in 1..=200 {

@@ -9,33 +9,33 @@ use quorate_types::{NodeId, ReplicaId};
 use std::time::Duration;
 
 #[test]
-fn a_group_of_one_leads_at_once() {
+fn sole_voter_leads_immediately() {
     let mut lone = Lone::closed(config());
     let effects = lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), voters([1])));
-    let number = persists(&effects).last().expect("the replica votes in the step that opens it").number;
-    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
+    let sequence = persists(&effects).last().expect("the replica votes in the step that opens it").number;
+    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
     assert_eq!(lone.status().role, Role::Leader);
     assert!(effects.contains(&Effect::LeaderEstablished { group: GROUP, term: 2 }), "{effects:?}");
 }
 
 #[test]
-fn a_group_of_one_leads_at_once_after_a_restart() {
+fn sole_voter_leads_immediately_after_a_restart() {
     let mut cluster = Cluster::new(1, 1);
     for _ in 0..10 {
         cluster.commit(b"before");
     }
     cluster.crash(NodeId(1));
     cluster.start(NodeId(1));
-    let began = cluster.now;
+    let start_time = cluster.now;
     assert_eq!(cluster.leader(), 1);
-    assert!(cluster.now < began + Duration::from_millis(100), "the election does not wait for a timeout");
+    assert!(cluster.now < start_time + Duration::from_millis(100), "the election does not wait for a timeout");
     let index = cluster.commit(b"after");
     cluster.applied([1], index);
     assert_eq!(cluster.machine(1).commands.len(), 11);
 }
 
 #[test]
-fn a_new_group_has_a_leader_within_a_few_heartbeats() {
+fn new_group_elects_a_leader_within_a_few_heartbeats() {
     for seed in 0..10 {
         let mut cluster = Cluster::new(3, seed);
         cluster.leader();
@@ -45,7 +45,7 @@ fn a_new_group_has_a_leader_within_a_few_heartbeats() {
 }
 
 #[test]
-fn a_new_group_has_a_leader_soon_though_some_members_come_late() {
+fn new_group_elects_quickly_despite_late_members() {
     let mut cluster = Cluster::empty(3, 3);
     let members = voters(1..=3);
     cluster.create(GROUP, &[]);
@@ -58,7 +58,7 @@ fn a_new_group_has_a_leader_soon_though_some_members_come_late() {
 }
 
 #[test]
-fn an_old_group_is_patient() {
+fn restarted_voter_waits_for_its_election_timeout() {
     // A restarted replica must not disrupt the current leader.
     let mut lone = Lone::closed(config());
     let mut start = RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3));
@@ -68,7 +68,7 @@ fn an_old_group_is_patient() {
 }
 
 #[test]
-fn the_others_elect_another_when_the_leader_dies() {
+fn followers_elect_a_new_leader_after_a_crash() {
     let mut cluster = Cluster::new(3, 4);
     let leader = cluster.leader();
     cluster.commit(b"before");
@@ -82,7 +82,7 @@ fn the_others_elect_another_when_the_leader_dies() {
 }
 
 #[test]
-fn a_leader_without_a_majority_steps_down() {
+fn leader_without_a_majority_steps_down() {
     let mut cluster = Cluster::new(3, 5);
     let leader = cluster.leader();
     cluster.isolate(&[leader]);
@@ -91,43 +91,43 @@ fn a_leader_without_a_majority_steps_down() {
 }
 
 #[test]
-fn a_replica_that_was_cut_off_comes_back_without_deposing_the_leader() {
+fn rejoining_replica_does_not_depose_the_leader() {
     let mut cluster = Cluster::new(3, 6);
     let leader = cluster.leader();
-    let away = 1 + leader % 3;
-    cluster.isolate(&[away]);
+    let isolated = 1 + leader % 3;
+    cluster.isolate(&[isolated]);
     cluster.run_ms(10_000);
     let term = cluster.status(leader).term;
-    assert_eq!(cluster.status(away).term, term, "pre-votes do not increase the term");
+    assert_eq!(cluster.status(isolated).term, term, "pre-votes do not increase the term");
     cluster.heal();
     cluster.run_ms(5_000);
     assert_eq!((cluster.leader_of(GROUP), cluster.status(leader).term), (Some(NodeId(leader)), term));
 }
 
 #[test]
-fn a_leader_is_established_when_everything_before_it_is_handed_to_apply() {
+fn leader_is_established_after_earlier_entries_are_dispatched() {
     let mut lone = Lone::new(3);
     let effects = lone.lead();
-    let place = |wanted: fn(&Effect) -> bool| effects.iter().position(wanted).expect("the effect");
-    let role = place(|effect| matches!(effect, Effect::RoleChanged { role: Role::Leader, .. }));
-    let apply = place(|effect| matches!(effect, Effect::Apply { .. }));
-    let established = place(|effect| matches!(effect, Effect::LeaderEstablished { .. }));
+    let position_of = |wanted: fn(&Effect) -> bool| effects.iter().position(wanted).expect("the effect");
+    let role = position_of(|effect| matches!(effect, Effect::RoleChanged { role: Role::Leader, .. }));
+    let apply = position_of(|effect| matches!(effect, Effect::Apply { .. }));
+    let established = position_of(|effect| matches!(effect, Effect::LeaderEstablished { .. }));
     assert!(role < apply && apply < established);
     let count = effects.iter().filter(|effect| matches!(effect, Effect::LeaderEstablished { .. })).count();
     assert_eq!(count, 1);
 }
 
 #[test]
-fn a_change_of_role_names_the_leader() {
+fn role_change_names_the_leader() {
     let mut lone = Lone::new(3);
     let effects = lone.receive(message(RaftMessageType::Heartbeat, 3, 8));
-    let told = effects.iter().find_map(|effect| match effect {
+    let reported = effects.iter().find_map(|effect| match effect {
         Effect::RoleChanged { role, term, leader, .. } => {
             Some((*role, *term, leader.map(|leader| leader.node)))
         }
         _ => None,
     });
-    assert_eq!(told, Some((Role::Follower, 8, Some(NodeId(3)))));
+    assert_eq!(reported, Some((Role::Follower, 8, Some(NodeId(3)))));
     assert!(
         lone.receive(message(RaftMessageType::Heartbeat, 3, 8))
             .iter()
@@ -136,7 +136,7 @@ fn a_change_of_role_names_the_leader() {
 }
 
 #[test]
-fn a_shard_that_was_kept_from_running_does_not_take_the_leader_for_dead() {
+fn delayed_raft_worker_does_not_suspect_its_leader() {
     let mut lone = Lone::new(3);
     let heartbeat = || Input::Message(message(RaftMessageType::Heartbeat, 2, 4));
     lone.step_and_persist(vec![heartbeat()]);
@@ -149,7 +149,7 @@ fn a_shard_that_was_kept_from_running_does_not_take_the_leader_for_dead() {
 }
 
 #[test]
-fn time_between_steps_is_not_lost() {
+fn partial_ticks_accumulate_across_steps() {
     let mut lone = Lone::new(3);
     // Step every 70 ms, with a tick of 100 ms.
     let steps = (1..100).find(|_| {
@@ -161,7 +161,7 @@ fn time_between_steps_is_not_lost() {
 }
 
 #[test]
-fn a_candidate_asks_in_advance_first() {
+fn candidate_starts_with_a_pre_vote() {
     let mut lone = Lone::new(3);
     let effects = lone.campaign();
     assert!(kinds(&effects).iter().all(|kind| *kind == RaftMessageType::RequestPreVote));
@@ -173,7 +173,7 @@ fn a_candidate_asks_in_advance_first() {
 }
 
 #[test]
-fn an_unreachable_follower_is_probed() {
+fn unreachable_follower_is_probed() {
     let mut lone = Lone::new(3);
     lone.lead();
     lone.propose(1, b"one");
@@ -185,11 +185,11 @@ fn an_unreachable_follower_is_probed() {
 }
 
 #[test]
-fn founders_that_open_one_after_another_elect_a_leader_without_a_tick() {
+fn initial_members_opening_in_sequence_elect_without_a_tick() {
     let mut cluster = Cluster::empty(3, 1);
     cluster.config.heartbeat_interval = Duration::from_secs(3_600);
     cluster.config.election_timeout = cluster.config.heartbeat_interval * 10;
-    (cluster.config.hibernate_after, cluster.config.disk_patience) =
+    (cluster.config.hibernate_after, cluster.config.disk_stall_timeout) =
         (None, cluster.config.election_timeout * 10);
     for node in (1..=3).map(NodeId) {
         cluster.crash(node);
@@ -204,7 +204,7 @@ fn founders_that_open_one_after_another_elect_a_leader_without_a_tick() {
 }
 
 #[test]
-fn the_first_candidate_does_not_campaign_against_a_leader_that_it_hears_as_it_opens() {
+fn early_campaign_is_skipped_if_a_leader_is_known() {
     let mut lone = Lone::closed(config());
     let open = Input::Open(Box::new(RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3))));
     lone.step_and_persist(vec![open, Input::Message(message(RaftMessageType::Heartbeat, 2, 2))]);

@@ -5,7 +5,7 @@ use super::{
     lone::{Lone, config, message, sent},
 };
 use crate::{
-    Command, Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, RequestId, ShardConfig,
+    Command, Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, RequestId, RaftWorkerConfig,
 };
 use quorate_types::{NodeId, ReplicaId};
 
@@ -25,7 +25,7 @@ fn bytes(message: &RaftMessage) -> usize {
 
 /// Runs a leader of three voters, of which replica 2 acknowledges everything and replica 3 nothing. Returns
 /// the appends sent to replica 3.
-fn with_a_dead_follower(change: impl FnOnce(&mut ShardConfig)) -> Vec<RaftMessage> {
+fn appends_to_dead_follower(change: impl FnOnce(&mut RaftWorkerConfig)) -> Vec<RaftMessage> {
     let mut config = config();
     config.entry_bytes_max = 4 * KIB;
     config.append_bytes_max = 8 * KIB;
@@ -49,27 +49,27 @@ fn with_a_dead_follower(change: impl FnOnce(&mut ShardConfig)) -> Vec<RaftMessag
 }
 
 #[test]
-fn a_dead_follower_is_sent_no_more_than_the_window_has_bytes() {
-    let sent = with_a_dead_follower(|config| config.inflight_bytes_max = 80 * KIB);
+fn appends_to_a_dead_follower_respect_the_byte_limit() {
+    let sent = appends_to_dead_follower(|config| config.inflight_bytes_max = 80 * KIB);
     let total: usize = sent.iter().map(bytes).sum();
     assert_eq!(sent.len(), 10, "the window assumes 8 KiB per message");
     assert!(total <= 80 * KIB, "{total} bytes");
 }
 
 #[test]
-fn a_dead_follower_is_sent_no_more_than_the_window_has_messages() {
-    let sent = with_a_dead_follower(|config| config.inflight_messages_max = 3);
+fn appends_to_a_dead_follower_respect_the_message_limit() {
+    let sent = appends_to_dead_follower(|config| config.inflight_messages_max = 3);
     assert_eq!(sent.len(), 3);
 }
 
 #[test]
-fn a_window_smaller_than_a_message_lets_one_through() {
-    let sent = with_a_dead_follower(|config| config.inflight_bytes_max = 1);
+fn window_smaller_than_a_message_allows_one_message() {
+    let sent = appends_to_dead_follower(|config| config.inflight_bytes_max = 1);
     assert_eq!(sent.len(), 1);
 }
 
 #[test]
-fn what_a_slow_follower_is_yet_to_be_sent_stays_in_memory() {
+fn unsent_entries_of_a_slow_follower_stay_cached() {
     let mut config = config();
     config.inflight_messages_max = 2;
     config.log_cache_bytes_max = 4 * KIB;
@@ -98,7 +98,7 @@ fn what_a_slow_follower_is_yet_to_be_sent_stays_in_memory() {
 }
 
 #[test]
-fn a_follower_behind_a_small_window_catches_up() {
+fn follower_catches_up_through_a_small_window() {
     let mut cluster = Cluster::with(3, 5, |config| {
         config.entry_bytes_max = KIB;
         config.append_bytes_max = KIB;
@@ -117,7 +117,7 @@ fn a_follower_behind_a_small_window_catches_up() {
 }
 
 #[test]
-fn no_window_at_all_is_refused() {
+fn zero_window_is_invalid() {
     let mut config = config();
     config.inflight_bytes_max = 0;
     assert_eq!(config.check().expect_err("refused").field, "inflight_bytes_max");

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, ReadMode, Request, RequestId, Role,
-    ShardConfig,
+    RaftWorkerConfig,
 };
 use quorate_types::{NodeId, ReplicaId};
 use std::time::Duration;
@@ -17,7 +17,7 @@ fn ms(ms: u64) -> Duration {
 }
 
 /// Submits a lease read, and returns whether it is answered in the same step.
-fn is_read(lone: &mut Lone, request: u64) -> bool {
+fn serves_lease_read(lone: &mut Lone, request: u64) -> bool {
     let request = RequestId(request);
     let effects = lone.step(vec![Input::request(GROUP, request, Request::Read(ReadMode::Lease))]);
     effects.iter().any(|effect| matches!(effect, Effect::ReadReady { request: read, .. } if *read == request))
@@ -29,66 +29,66 @@ fn leader() -> (Lone, u64) {
     lone.lead();
     let effects = lone.tick();
     let heartbeats = sent(&effects).filter(|message| message.r#type() == RaftMessageType::Heartbeat);
-    let stamps: Vec<u64> = heartbeats.map(|message| message.sent_stamp).collect();
-    assert!(stamps[0] > 0 && stamps.len() == 2, "{stamps:?}");
-    (lone, stamps[0])
+    let timestamps: Vec<u64> = heartbeats.map(|message| message.sent_stamp).collect();
+    assert!(timestamps[0] > 0 && timestamps.len() == 2, "{timestamps:?}");
+    (lone, timestamps[0])
 }
 
-fn answer(lone: &mut Lone, from: u64, stamp: u64) {
+fn acknowledge_heartbeat(lone: &mut Lone, from: u64, timestamp: u64) {
     let term = lone.status().term;
     lone.receive(RaftMessage {
-        sent_stamp: stamp,
+        sent_stamp: timestamp,
         ..message(RaftMessageType::HeartbeatResponse, from, term)
     });
 }
 
 #[test]
-fn a_leader_whose_heartbeats_a_majority_answers_reads_at_once() {
-    let (mut lone, stamp) = leader();
-    assert!(!is_read(&mut lone, 1), "no follower has acknowledged a heartbeat");
-    answer(&mut lone, 3, stamp);
-    assert!(is_read(&mut lone, 2));
+fn majority_acknowledgment_grants_a_lease() {
+    let (mut lone, timestamp) = leader();
+    assert!(!serves_lease_read(&mut lone, 1), "no follower has acknowledged a heartbeat");
+    acknowledge_heartbeat(&mut lone, 3, timestamp);
+    assert!(serves_lease_read(&mut lone, 2));
 }
 
 #[test]
-fn a_lease_ends_a_margin_before_an_election_timeout() {
-    let (mut lone, stamp) = leader();
-    answer(&mut lone, 3, stamp);
+fn lease_ends_one_margin_before_the_election_timeout() {
+    let (mut lone, timestamp) = leader();
+    acknowledge_heartbeat(&mut lone, 3, timestamp);
     lone.now.monotonic += ms(899);
-    assert!(is_read(&mut lone, 1));
+    assert!(serves_lease_read(&mut lone, 1));
     lone.now.monotonic += ms(1);
-    assert!(!is_read(&mut lone, 2));
+    assert!(!serves_lease_read(&mut lone, 2));
 }
 
 #[test]
-fn a_lease_begins_when_the_heartbeat_was_sent_and_not_when_it_was_answered() {
-    let (mut lone, stamp) = leader();
+fn lease_starts_when_the_heartbeat_was_sent() {
+    let (mut lone, timestamp) = leader();
     lone.now.monotonic += ms(890);
-    answer(&mut lone, 2, stamp);
-    assert!(is_read(&mut lone, 1));
+    acknowledge_heartbeat(&mut lone, 2, timestamp);
+    assert!(serves_lease_read(&mut lone, 1));
     lone.now.monotonic += ms(10);
-    assert!(!is_read(&mut lone, 2));
+    assert!(!serves_lease_read(&mut lone, 2));
     // A late acknowledgment of the same heartbeat does not extend the lease.
-    answer(&mut lone, 3, stamp);
-    assert!(!is_read(&mut lone, 3));
-    answer(&mut lone, 3, stamp + 500_000_000);
-    assert!(!is_read(&mut lone, 4), "a timestamp in the future is ignored");
+    acknowledge_heartbeat(&mut lone, 3, timestamp);
+    assert!(!serves_lease_read(&mut lone, 3));
+    acknowledge_heartbeat(&mut lone, 3, timestamp + 500_000_000);
+    assert!(!serves_lease_read(&mut lone, 4), "a timestamp in the future is ignored");
 }
 
 #[test]
-fn a_lease_is_no_longer_than_a_majority_promises() {
-    let (mut lone, stamp) = leader();
-    let answer = message(RaftMessageType::HeartbeatResponse, 3, lone.status().term);
-    lone.receive(RaftMessage { sent_stamp: stamp, promise_ms: 500, ..answer });
+fn lease_is_limited_by_the_majoritys_promise() {
+    let (mut lone, timestamp) = leader();
+    let response = message(RaftMessageType::HeartbeatResponse, 3, lone.status().term);
+    lone.receive(RaftMessage { sent_stamp: timestamp, promise_ms: 500, ..response });
     lone.now.monotonic += ms(399);
-    assert!(is_read(&mut lone, 1));
+    assert!(serves_lease_read(&mut lone, 1));
     lone.now.monotonic += ms(1);
-    assert!(!is_read(&mut lone, 2));
+    assert!(!serves_lease_read(&mut lone, 2));
 }
 
 /// An operator is increasing the election timeout, and only the leader has the new value so far.
 #[test]
-fn a_leader_with_a_longer_election_timeout_than_the_others_reads_nothing_old() {
+fn leader_with_longer_election_timeout_serves_no_stale_reads() {
     let mut cluster = Cluster::new(3, 1);
     cluster.commit(b"before");
     cluster.config.election_timeout = ms(10_000);
@@ -110,7 +110,7 @@ fn a_leader_with_a_longer_election_timeout_than_the_others_reads_nothing_old() {
 }
 
 #[test]
-fn a_read_without_a_lease_asks_the_others() {
+fn read_without_a_lease_falls_back_to_read_index() {
     let (mut lone, _) = leader();
     let effects = lone.step(vec![Input::request(GROUP, RequestId(1), Request::Read(ReadMode::Lease))]);
     assert_eq!(kinds(&effects), [RaftMessageType::Heartbeat; 2]);
@@ -123,55 +123,55 @@ fn a_read_without_a_lease_asks_the_others() {
 }
 
 #[test]
-fn a_leader_has_no_lease_before_its_first_commit_nor_in_another_term() {
-    let (mut lone, stamp) = leader();
-    answer(&mut lone, 2, stamp);
+fn lease_does_not_carry_over_to_a_new_term() {
+    let (mut lone, timestamp) = leader();
+    acknowledge_heartbeat(&mut lone, 2, timestamp);
     let term = lone.status().term;
     lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 2, term + 1))]);
-    assert!(!is_read(&mut lone, 1));
+    assert!(!serves_lease_read(&mut lone, 1));
     lone.now.monotonic += ms(1_000);
     lone.lead();
     assert_eq!(lone.status().role, Role::Leader);
-    assert!(!is_read(&mut lone, 2), "the acknowledgments belong to an earlier term");
+    assert!(!serves_lease_read(&mut lone, 2), "the acknowledgments belong to an earlier term");
 }
 
 #[test]
-fn a_leader_that_called_a_successor_has_no_lease_in_that_term() {
-    let (mut lone, stamp) = leader();
-    answer(&mut lone, 2, stamp);
+fn leadership_transfer_forfeits_the_lease_for_the_term() {
+    let (mut lone, timestamp) = leader();
+    acknowledge_heartbeat(&mut lone, 2, timestamp);
     lone.step(vec![Input::request(GROUP, RequestId(1), Request::TransferLeader { to: Some(ReplicaId(3)) })]);
-    assert!(!is_read(&mut lone, 2));
+    assert!(!serves_lease_read(&mut lone, 2));
     for _ in 0..12 {
-        answer(&mut lone, 2, stamp);
+        acknowledge_heartbeat(&mut lone, 2, timestamp);
         lone.tick();
     }
     assert_eq!(lone.status().role, Role::Leader, "the transfer has failed");
     // The `TimeoutNow` message may still arrive, so new acknowledgments grant no lease.
-    let stamp = u64::try_from(lone.now.monotonic.as_micros()).expect("small") + 1;
-    answer(&mut lone, 2, stamp);
-    assert!(!is_read(&mut lone, 3));
+    let timestamp = u64::try_from(lone.now.monotonic.as_micros()).expect("small") + 1;
+    acknowledge_heartbeat(&mut lone, 2, timestamp);
+    assert!(!serves_lease_read(&mut lone, 3));
 }
 
 #[test]
-fn a_leader_has_no_lease_while_its_members_change() {
-    let (mut lone, stamp) = leader();
-    answer(&mut lone, 2, stamp);
+fn no_lease_during_a_membership_change() {
+    let (mut lone, timestamp) = leader();
+    acknowledge_heartbeat(&mut lone, 2, timestamp);
     let (request, members) = (RequestId(1), voters(1..=4));
     lone.step(vec![Input::request(
         GROUP,
         request,
         Request::ChangeMembers { members, promote_when_caught_up: false, replacing: None },
     )]);
-    assert!(!is_read(&mut lone, 2));
+    assert!(!serves_lease_read(&mut lone, 2));
 }
 
 #[test]
-fn a_sole_voter_always_has_a_lease() {
+fn sole_voter_always_has_a_lease() {
     let mut lone = Lone::new(1);
     lone.step_and_persist(vec![]);
-    let number = lone.status().term;
-    lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
-    assert!(is_read(&mut lone, 1));
+    let sequence = lone.status().term;
+    lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
+    assert!(serves_lease_read(&mut lone, 1));
 }
 
 fn vote_request(term: u64) -> RaftMessage {
@@ -185,13 +185,13 @@ fn vote_request(term: u64) -> RaftMessage {
 }
 
 /// Delivers replica 3's vote request for `term`, and returns whether the vote is granted.
-fn votes(lone: &mut Lone, term: u64) -> bool {
+fn grants_vote(lone: &mut Lone, term: u64) -> bool {
     let effects = lone.step_and_persist(vec![Input::Message(vote_request(term))]);
     sent(&effects).any(|message| message.r#type() == RaftMessageType::RequestVoteResponse && !message.reject)
 }
 
 #[test]
-fn a_follower_that_answers_a_heartbeat_votes_for_nobody_for_an_election_timeout() {
+fn follower_withholds_votes_for_an_election_timeout() {
     for (wait_ms, expected) in [(0, false), (999, false), (1_000, true)] {
         let mut lone = Lone::new(3);
         lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 2, 5))]);
@@ -199,12 +199,12 @@ fn a_follower_that_answers_a_heartbeat_votes_for_nobody_for_an_election_timeout(
             lone.tick();
         }
         lone.now.monotonic += ms(wait_ms % 100);
-        assert_eq!(votes(&mut lone, 6), expected, "after {wait_ms} ms");
+        assert_eq!(grants_vote(&mut lone, 6), expected, "after {wait_ms} ms");
     }
 }
 
 #[test]
-fn a_follower_whose_ticks_are_made_up_for_keeps_its_promise() {
+fn catching_up_on_ticks_does_not_shorten_the_promise() {
     let mut lone = Lone::new(3);
     lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 2, 5))]);
     // The Raft worker was delayed, so it processes the heartbeat and catches up on ticks in the same step.
@@ -212,12 +212,12 @@ fn a_follower_whose_ticks_are_made_up_for_keeps_its_promise() {
     lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 2, 5))]);
     for _ in 0..9 {
         assert!(!kinds(&lone.tick()).contains(&RaftMessageType::RequestPreVote));
-        assert!(!votes(&mut lone, 6));
+        assert!(!grants_vote(&mut lone, 6));
     }
 }
 
 #[test]
-fn a_restarted_voter_votes_for_nobody_for_an_election_timeout() {
+fn restarted_voter_withholds_votes_for_an_election_timeout() {
     let restarted = |term| {
         let mut lone = Lone::closed(super::lone::config());
         let mut start = RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3));
@@ -227,18 +227,18 @@ fn a_restarted_voter_votes_for_nobody_for_an_election_timeout() {
     };
     let mut lone = restarted(5);
     lone.now.monotonic += ms(999);
-    assert!(!votes(&mut lone, 6), "the replica may have acknowledged a heartbeat before its restart");
+    assert!(!grants_vote(&mut lone, 6), "the replica may have acknowledged a heartbeat before its restart");
     lone.now.monotonic += ms(1);
-    assert!(votes(&mut lone, 6));
-    assert!(votes(&mut restarted(1), 2), "a new replica has made no promise");
+    assert!(grants_vote(&mut lone, 6));
+    assert!(grants_vote(&mut restarted(1), 2), "a new replica has made no promise");
 }
 
 #[test]
-fn a_vote_that_the_leader_has_asked_for_breaks_no_promise() {
+fn transfer_campaign_overrides_the_promise() {
     let mut lone = Lone::new(3);
     lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 2, 5))]);
-    let called = RaftMessage { context: "CampaignTransfer".into(), ..vote_request(6) };
-    let effects = lone.step_and_persist(vec![Input::Message(called)]);
+    let transfer_request = RaftMessage { context: "CampaignTransfer".into(), ..vote_request(6) };
+    let effects = lone.step_and_persist(vec![Input::Message(transfer_request)]);
     assert!(
         sent(&effects)
             .any(|message| message.r#type() == RaftMessageType::RequestVoteResponse && !message.reject)
@@ -246,7 +246,7 @@ fn a_vote_that_the_leader_has_asked_for_breaks_no_promise() {
 }
 
 #[test]
-fn a_leader_that_is_cut_off_stops_reading_before_another_is_elected() {
+fn isolated_leaders_lease_expires_before_the_next_election() {
     for seed in 0..20 {
         let mut cluster = Cluster::new(3, seed);
         cluster.commit(b"before");
@@ -274,9 +274,9 @@ fn a_leader_that_is_cut_off_stops_reading_before_another_is_elected() {
 }
 
 #[test]
-fn a_margin_that_leaves_no_lease_is_refused() {
+fn invalid_lease_margin_is_refused() {
     for lease_margin in [Duration::ZERO, ms(1_000)] {
-        let config = ShardConfig { lease_margin, ..super::lone::config() };
+        let config = RaftWorkerConfig { lease_margin, ..super::lone::config() };
         assert_eq!(config.check().expect_err("refused").field, "lease_margin");
     }
 }

@@ -4,7 +4,7 @@
 use super::cluster::{GROUP, voters};
 use crate::{
     Command, Effect, EntryBody, GroupInput, Input, LogEntry, LogPoint, Now, Persist, RaftMessage,
-    RaftMessageType, RaftState, ReplicaStatus, RequestId, Shard, ShardConfig,
+    RaftMessageType, RaftState, ReplicaStatus, RequestId, Shard, RaftWorkerConfig,
 };
 use quorate_proto::peer::v1::{RaftEntry, SnapshotPoint};
 use quorate_types::{Member, NodeId, ReplicaId};
@@ -16,13 +16,13 @@ pub(super) struct Lone {
     pub(super) now: Now,
 }
 
-pub(super) fn config() -> ShardConfig {
-    ShardConfig::new(NodeId(1), 1)
+pub(super) fn config() -> RaftWorkerConfig {
+    RaftWorkerConfig::new(NodeId(1), 1)
 }
 
 impl Lone {
     /// Creates the Raft worker without opening a replica.
-    pub(super) fn closed(config: ShardConfig) -> Self {
+    pub(super) fn closed(config: RaftWorkerConfig) -> Self {
         let mut lone = Self {
             shard: Shard::new(config).expect("the configuration is valid"),
             now: Now { monotonic: Duration::ZERO, wall_ms: 1_000 },
@@ -57,7 +57,7 @@ impl Lone {
             let numbers = persists(&effects[seen..]).map(|persist| persist.number).collect::<Vec<_>>();
             seen = effects.len();
             for number in numbers {
-                effects.extend(self.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]));
+                effects.extend(self.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence: number })]));
             }
         }
         effects

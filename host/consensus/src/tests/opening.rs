@@ -4,11 +4,11 @@ use super::{
     cluster::{Cluster, GROUP, voters},
     lone::{Lone, config},
 };
-use crate::{Effect, EntryBody, Input, LogEntry, LogPoint, RaftState, Request, Shard, ShardConfig};
+use crate::{Effect, EntryBody, Input, LogEntry, LogPoint, RaftState, Request, Shard, RaftWorkerConfig};
 use quorate_types::{GroupId, NodeId, ReplicaId};
 use std::time::Duration;
 
-fn start() -> RaftState {
+fn initial_state() -> RaftState {
     RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3))
 }
 
@@ -16,9 +16,9 @@ fn entry(index: u64, term: u64) -> LogEntry {
     LogEntry { index, term, data: EntryBody::Empty.encode() }
 }
 
-fn failure(start: RaftState) -> String {
+fn open_failure(state: RaftState) -> String {
     let mut lone = Lone::closed(config());
-    let effects = lone.open(start);
+    let effects = lone.open(state);
     let cause = effects.iter().find_map(|effect| match effect {
         Effect::ReplicaFailed { cause, .. } => Some(cause.clone()),
         _ => None,
@@ -28,54 +28,54 @@ fn failure(start: RaftState) -> String {
 }
 
 #[test]
-fn a_replica_goes_on_where_it_was() {
+fn reopened_replica_resumes_from_persisted_state() {
     let mut lone = Lone::closed(config());
-    let mut start = start();
-    start.entries = vec![entry(2, 3), entry(3, 3)];
-    start.hard_state.term = 4;
-    start.hard_state.vote = Some(ReplicaId(3));
-    start.applied = 2;
-    lone.open(start);
+    let mut state = initial_state();
+    state.entries = vec![entry(2, 3), entry(3, 3)];
+    state.hard_state.term = 4;
+    state.hard_state.vote = Some(ReplicaId(3));
+    state.applied = 2;
+    lone.open(state);
     let status = lone.status();
     assert_eq!((status.term, status.commit, status.applied), (4, 2, 2), "applied entries count as committed");
     assert_eq!(status.last, LogPoint { index: 3, term: 3 });
 }
 
 #[test]
-fn a_log_that_lost_what_was_committed_is_not_driven() {
-    let mut lost = start();
+fn log_missing_committed_entries_fails_to_open() {
+    let mut lost = initial_state();
     lost.hard_state.commit = 9;
-    assert!(failure(lost).contains("entries were lost from its disk"));
-    let mut ahead = start();
+    assert!(open_failure(lost).contains("entries were lost from its disk"));
+    let mut ahead = initial_state();
     ahead.applied = 9;
-    assert!(failure(ahead).contains("entries were lost from its disk"));
+    assert!(open_failure(ahead).contains("entries were lost from its disk"));
 }
 
 #[test]
-fn a_log_with_gaps_is_not_driven() {
-    let mut gap = start();
+fn log_with_gaps_fails_to_open() {
+    let mut gap = initial_state();
     gap.entries = vec![entry(2, 1), entry(4, 1)];
-    assert!(failure(gap).contains("not consecutive"));
-    let mut before = start();
-    before.entries = vec![entry(1, 1)];
-    assert!(failure(before).contains("not consecutive"));
-    let mut end = start();
-    end.log = crate::LogIndex::of(&[entry(2, 1), entry(3, 1)]).expect("an index");
-    end.entries = vec![entry(2, 1)];
-    assert!(failure(end).contains("entries end at index 2"));
+    assert!(open_failure(gap).contains("not consecutive"));
+    let mut overlapping = initial_state();
+    overlapping.entries = vec![entry(1, 1)];
+    assert!(open_failure(overlapping).contains("not consecutive"));
+    let mut short = initial_state();
+    short.log = crate::LogIndex::of(&[entry(2, 1), entry(3, 1)]).expect("an index");
+    short.entries = vec![entry(2, 1)];
+    assert!(open_failure(short).contains("entries end at index 2"));
 }
 
 #[test]
-fn opening_again_closes_first() {
+fn reopening_closes_the_open_replica_first() {
     let mut lone = Lone::new(3);
     lone.step(vec![Input::request(GROUP, crate::RequestId(1), Request::Read(crate::ReadMode::Linearizable))]);
-    let effects = lone.open(start());
+    let effects = lone.open(initial_state());
     assert_eq!(super::lone::refusals(&effects).len(), 1);
     assert_eq!(lone.status().failure, None);
 }
 
 #[test]
-fn a_replica_that_joins_waits_for_a_leader() {
+fn joining_replica_waits_for_a_leader() {
     let mut lone = Lone::closed(config());
     lone.open(RaftState::joining(GROUP, ReplicaId(1)));
     assert_eq!(lone.ticks(100), [Effect::ReplicationStalled { group: GROUP, is_stalled: true }]);
@@ -87,34 +87,34 @@ fn a_replica_that_joins_waits_for_a_leader() {
 }
 
 #[test]
-fn statuses_come_in_the_order_of_groups() {
-    let mut shard = Shard::new(config()).expect("a valid configuration");
+fn statuses_are_ordered_by_group_id() {
+    let mut raft_worker = Shard::new(config()).expect("a valid configuration");
     let open = |group| Input::Open(Box::new(RaftState::bootstrap(GroupId(group), ReplicaId(1), voters([1]))));
-    shard.step(crate::Now::default(), &mut vec![open(3), open(1), open(2)], &mut Vec::new());
-    let groups: Vec<u64> = shard.statuses().map(|status| status.group.0).collect();
+    raft_worker.step(crate::Now::default(), &mut vec![open(3), open(1), open(2)], &mut Vec::new());
+    let groups: Vec<u64> = raft_worker.statuses().map(|status| status.group.0).collect();
     assert_eq!(groups, [1, 2, 3]);
-    assert_eq!(shard.status(GroupId(9)), None);
+    assert_eq!(raft_worker.status(GroupId(9)), None);
 }
 
 #[test]
-fn a_configuration_that_fits_nothing_is_refused() {
-    let refused = |change: fn(&mut ShardConfig)| {
+fn invalid_worker_config_is_refused() {
+    let invalid_field = |change: fn(&mut RaftWorkerConfig)| {
         let mut config = config();
         change(&mut config);
         Shard::new(config).err().map(|error| error.field)
     };
-    assert_eq!(refused(|_| {}), None);
-    assert_eq!(refused(|config| config.heartbeat_interval = Duration::ZERO), Some("heartbeat_interval"));
+    assert_eq!(invalid_field(|_| {}), None);
+    assert_eq!(invalid_field(|config| config.heartbeat_interval = Duration::ZERO), Some("heartbeat_interval"));
     assert_eq!(
-        refused(|config| config.election_timeout = Duration::from_millis(299)),
+        invalid_field(|config| config.election_timeout = Duration::from_millis(299)),
         Some("election_timeout")
     );
-    assert_eq!(refused(|config| config.inflight_entries_max = 0), Some("inflight_entries_max"));
-    assert_eq!(refused(|config| config.waiting_bytes_max = 10), Some("waiting_bytes_max"));
+    assert_eq!(invalid_field(|config| config.inflight_entries_max = 0), Some("inflight_entries_max"));
+    assert_eq!(invalid_field(|config| config.waiting_bytes_max = 10), Some("waiting_bytes_max"));
 }
 
 #[test]
-fn everybody_restarts_at_once_and_nothing_is_lost() {
+fn full_cluster_restart_loses_no_commands() {
     for seed in 0..5 {
         let mut cluster = Cluster::new(3, seed);
         cluster.entries_on_start_max = usize::try_from(seed).expect("small");

@@ -16,17 +16,17 @@ fn read(request: u64) -> Input {
 }
 
 /// Returns the context of each `ReadIndex` request sent to the leader.
-fn asked(effects: &[Effect]) -> Vec<Bytes> {
+fn read_index_contexts(effects: &[Effect]) -> Vec<Bytes> {
     let reads = sent(effects).filter(|message| message.r#type() == RaftMessageType::ReadIndex);
     reads.map(|message| message.context.clone()).collect()
 }
 
-fn ready(effects: &[Effect]) -> Vec<(u64, u64)> {
-    let ready = effects.iter().filter_map(|effect| match effect {
+fn ready_reads(effects: &[Effect]) -> Vec<(u64, u64)> {
+    let reads = effects.iter().filter_map(|effect| match effect {
         Effect::ReadReady { request, index, .. } => Some((request.0, *index)),
         _ => None,
     });
-    ready.collect()
+    reads.collect()
 }
 
 /// Creates a replica that follows replica 2 in term 3.
@@ -36,95 +36,95 @@ fn follower() -> Lone {
     lone
 }
 
-fn answer(mark: &Bytes, index: u64) -> RaftMessage {
-    RaftMessage { index, context: mark.clone(), ..message(RaftMessageType::ReadIndexResponse, 2, 3) }
+fn read_index_response(context: &Bytes, index: u64) -> RaftMessage {
+    RaftMessage { index, context: context.clone(), ..message(RaftMessageType::ReadIndexResponse, 2, 3) }
 }
 
 #[test]
-fn any_replica_answers_reads() {
+fn any_replica_serves_reads() {
     let mut cluster = Cluster::new(3, 1);
     let index = cluster.commit(b"written");
     for node in 1..=3 {
         let request = cluster.read(node);
-        let Answer::Read { index: at } = cluster.answer(request) else { panic!("the read failed") };
-        assert!(at >= index);
+        let Answer::Read { index: read_index } = cluster.answer(request) else { panic!("the read failed") };
+        assert!(read_index >= index);
     }
 }
 
 #[test]
-fn a_group_of_one_answers_a_read_in_the_step_that_asks() {
+fn single_voter_answers_read_in_the_same_step() {
     let mut lone = Lone::new(1);
     lone.step_and_persist(vec![]);
-    let number = lone.status().term;
-    lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
-    assert_eq!(ready(&lone.step(vec![read(1)])), [(1, 2)]);
+    let sequence = lone.status().term;
+    lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
+    assert_eq!(ready_reads(&lone.step(vec![read(1)])), [(1, 2)]);
 }
 
 #[test]
-fn reads_that_come_together_ask_once() {
+fn concurrent_reads_share_one_read_index_request() {
     let mut lone = follower();
     let effects = lone.step((1..=50).map(read).collect());
-    let marks = asked(&effects);
-    assert_eq!(marks.len(), 1);
-    let effects = lone.receive(answer(&marks[0], 1));
-    assert_eq!(ready(&effects).len(), 50);
+    let contexts = read_index_contexts(&effects);
+    assert_eq!(contexts.len(), 1);
+    let effects = lone.receive(read_index_response(&contexts[0], 1));
+    assert_eq!(ready_reads(&effects).len(), 50);
 }
 
 #[test]
-fn reads_that_come_while_many_are_asked_wait_for_each_other() {
+fn reads_beyond_the_in_flight_limit_are_batched() {
     let mut lone = follower();
-    let marks: Vec<Bytes> = (1..=20).flat_map(|request| asked(&lone.step(vec![read(request)]))).collect();
-    assert_eq!(marks.len(), 4);
-    let effects = lone.receive(answer(&marks[0], 1));
-    assert_eq!(ready(&effects), [(1, 1)]);
-    assert_eq!(asked(&effects).len(), 1, "all queued reads share one request");
+    let contexts: Vec<Bytes> = (1..=20).flat_map(|request| read_index_contexts(&lone.step(vec![read(request)]))).collect();
+    assert_eq!(contexts.len(), 4);
+    let effects = lone.receive(read_index_response(&contexts[0], 1));
+    assert_eq!(ready_reads(&effects), [(1, 1)]);
+    assert_eq!(read_index_contexts(&effects).len(), 1, "all queued reads share one request");
 }
 
 #[test]
-fn an_answer_is_good_for_what_was_asked_before_it() {
+fn read_index_response_also_completes_earlier_reads() {
     let mut lone = follower();
-    let marks: Vec<Bytes> = (1..=3).flat_map(|request| asked(&lone.step(vec![read(request)]))).collect();
-    assert_eq!(ready(&lone.receive(answer(&marks[1], 1))), [(1, 1), (2, 1)]);
-    assert_eq!(ready(&lone.receive(answer(&marks[1], 1))), [], "once");
+    let contexts: Vec<Bytes> = (1..=3).flat_map(|request| read_index_contexts(&lone.step(vec![read(request)]))).collect();
+    assert_eq!(ready_reads(&lone.receive(read_index_response(&contexts[1], 1))), [(1, 1), (2, 1)]);
+    assert_eq!(ready_reads(&lone.receive(read_index_response(&contexts[1], 1))), [], "once");
 }
 
 #[test]
-fn a_read_whose_question_or_answer_is_lost_is_asked_again() {
+fn lost_read_index_request_is_retried() {
     let mut lone = follower();
-    let first = asked(&lone.step(vec![read(1)]));
-    let mut again = Vec::new();
+    let first = read_index_contexts(&lone.step(vec![read(1)]));
+    let mut retries = Vec::new();
     for _ in 0..8 {
         // The leader keeps sending heartbeats.
         let mut effects = lone.receive(message(RaftMessageType::Heartbeat, 2, 3));
         effects.extend(lone.tick());
-        again.extend(asked(&effects));
+        retries.extend(read_index_contexts(&effects));
     }
-    assert_eq!(again.len(), 1);
-    assert_ne!(first, again);
-    assert_eq!(ready(&lone.receive(answer(&again[0], 1))), [(1, 1)]);
+    assert_eq!(retries.len(), 1);
+    assert_ne!(first, retries);
+    assert_eq!(ready_reads(&lone.receive(read_index_response(&retries[0], 1))), [(1, 1)]);
 }
 
 #[test]
-fn an_answer_to_another_run_of_the_replica_is_ignored() {
+fn read_index_response_for_earlier_incarnation_is_ignored() {
     let mut lone = follower();
-    let before = asked(&lone.step(vec![read(1)]));
-    let other = crate::ShardConfig::new(NodeId(1), 2);
+    let before = read_index_contexts(&lone.step(vec![read(1)]));
+    let other = crate::RaftWorkerConfig::new(NodeId(1), 2);
     let mut lone = Lone::closed(other);
     lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), super::cluster::voters(1..=3)));
     lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 2, 3))]);
-    assert_eq!(asked(&lone.step(vec![read(1)])).len(), 1);
-    assert_eq!(ready(&lone.receive(answer(&before[0], 1))), []);
+    assert_eq!(read_index_contexts(&lone.step(vec![read(1)])).len(), 1);
+    assert_eq!(ready_reads(&lone.receive(read_index_response(&before[0], 1))), []);
 }
 
 #[test]
-fn reads_wait_for_a_leader_and_give_up_after_a_while() {
+fn reads_wait_for_a_leader_then_time_out() {
     let mut lone = Lone::new(3);
     assert!(lone.step(vec![read(1)]).is_empty());
     let effects = lone.receive(message(RaftMessageType::Heartbeat, 2, 3));
-    let number = super::lone::persists(&effects).last().expect("a write").number;
+    let sequence = super::lone::persists(&effects).last().expect("a write").number;
     assert_eq!(
-        asked(&effects).len()
-            + asked(&lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })])).len(),
+        read_index_contexts(&effects).len()
+            + read_index_contexts(&lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })])).len(),
         1
     );
 
@@ -135,12 +135,12 @@ fn reads_wait_for_a_leader_and_give_up_after_a_while() {
 }
 
 #[test]
-fn reads_are_asked_of_the_next_leader_when_one_is_lost() {
+fn reads_are_retried_with_the_new_leader() {
     let mut cluster = Cluster::new(3, 3);
     let leader = cluster.leader();
-    let asking = 1 + leader % 3;
+    let follower = 1 + leader % 3;
     cluster.isolate(&[leader]);
-    let on_follower = cluster.read(asking);
+    let on_follower = cluster.read(follower);
     let on_leader = cluster.read(leader);
     cluster.leader_among(&[leader]);
     assert!(matches!(cluster.answer(on_follower), Answer::Read { .. }));
@@ -153,7 +153,7 @@ fn reads_are_asked_of_the_next_leader_when_one_is_lost() {
 }
 
 #[test]
-fn more_reads_than_may_wait_are_refused() {
+fn reads_beyond_the_queue_limit_are_refused() {
     let mut config = super::lone::config();
     config.waiting_reads_max = 3;
     let mut lone = Lone::closed(config);
@@ -165,7 +165,7 @@ fn more_reads_than_may_wait_are_refused() {
 }
 
 #[test]
-fn closing_refuses_reads() {
+fn closing_refuses_pending_reads() {
     let mut lone = follower();
     lone.step(vec![read(1)]);
     lone.step((2..=9).map(read).collect());

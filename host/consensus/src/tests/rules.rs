@@ -75,7 +75,7 @@ fn rule_2_nothing_is_applied_and_nobody_campaigns_until_the_snapshot_is_loaded()
     let number = persists(&effects).last().expect("a write").number;
     let restores = |effects: &[Effect]| effects.iter().any(|effect| matches!(effect, Effect::Restore { .. }));
     assert!(!restores(&effects), "the restore must wait until the log reset is persisted");
-    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { number })]);
+    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence: number })]);
     assert!(restores(&effects));
     let more = append(2, 5, LogPoint { index: 50, term: 4 }, &[commands(9, &[b"next"])], 51);
     let effects = lone.step_and_persist(vec![Input::Message(more)]);
@@ -298,7 +298,7 @@ fn rule_10_timeouts_come_from_the_seed_alone() {
 fn followers_do_not_all_campaign_at_once() {
     let mut first = std::collections::BTreeMap::<usize, usize>::new();
     for replica in 2..=6 {
-        let config = crate::ShardConfig::new(NodeId(1), replica * 77);
+        let config = crate::RaftWorkerConfig::new(NodeId(1), replica * 77);
         let mut lone = Lone::closed(config);
         lone.open(RaftState::bootstrap(GROUP, ReplicaId(replica), voters(1..=6)));
         let ticks = (1..=20).find(|_| !kinds(&lone.tick()).is_empty()).expect("a campaign");

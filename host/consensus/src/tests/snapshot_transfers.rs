@@ -6,12 +6,12 @@ use super::{
 };
 use crate::{
     Command, Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, RequestId, Role,
-    ShardConfig, SnapshotTransferId,
+    RaftWorkerConfig, SnapshotTransferId,
 };
 use quorate_types::ReplicaId;
 
 /// Makes replica 1 win an election and commit an entry with the help of replica 2 only.
-fn lead(lone: &mut Lone) {
+fn become_leader(lone: &mut Lone) {
     lone.campaign();
     let term = lone.status().term + 1;
     for kind in [RaftMessageType::RequestPreVoteResponse, RaftMessageType::RequestVoteResponse] {
@@ -41,9 +41,9 @@ fn next_transfer(lone: &mut Lone) -> Option<SnapshotTransferId> {
 }
 
 fn sending() -> (Lone, SnapshotTransferId) {
-    let mut lone = Lone::closed(ShardConfig { log_margin_entries: 0, ..config() });
+    let mut lone = Lone::closed(RaftWorkerConfig { log_margin_entries: 0, ..config() });
     lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3)));
-    lead(&mut lone);
+    become_leader(&mut lone);
     let id = next_transfer(&mut lone).expect("the log is compacted");
     (lone, id)
 }
@@ -53,11 +53,11 @@ fn fail(lone: &mut Lone, id: SnapshotTransferId) {
 }
 
 #[test]
-fn a_transfer_of_an_earlier_term_is_cancelled_and_its_failure_is_ignored() {
+fn earlier_term_transfer_is_canceled_and_its_failure_ignored() {
     let (mut lone, first) = sending();
     let deposed = Input::Message(message(RaftMessageType::Heartbeat, 2, first.term + 1));
     assert!(lone.step_and_persist(vec![deposed]).contains(&Effect::CancelSnapshot(first)));
-    lead(&mut lone);
+    become_leader(&mut lone);
     let second = next_transfer(&mut lone).expect("the follower still needs it");
     fail(&mut lone, first);
     assert_eq!(next_transfer(&mut lone), None);
@@ -67,7 +67,7 @@ fn a_transfer_of_an_earlier_term_is_cancelled_and_its_failure_is_ignored() {
 }
 
 #[test]
-fn the_log_after_a_snapshot_in_flight_is_kept() {
+fn log_after_in_flight_snapshot_is_retained() {
     let (mut lone, id) = sending();
     let truncated_after_command = |lone: &mut Lone, request| {
         let command = Command::new("x");

@@ -7,17 +7,17 @@ use super::{
 use crate::{Command, Effect, GroupInput, Input, LogPoint, RaftMessage, RaftMessageType, RaftState};
 use quorate_types::{NodeId, ReplicaId};
 
-fn cuts(effects: &[Effect]) -> Vec<LogPoint> {
-    let cuts = effects.iter().filter_map(|effect| match effect {
+fn compactions(effects: &[Effect]) -> Vec<LogPoint> {
+    let compactions = effects.iter().filter_map(|effect| match effect {
         Effect::CutLog { truncated, .. } => Some(*truncated),
         _ => None,
     });
-    cuts.collect()
+    compactions.collect()
 }
 
 /// Creates a single voter that has applied 100 commands in term 2, and retains `margin` entries before a
 /// snapshot.
-fn busy(margin: u64) -> Lone {
+fn replica_with_commands(margin: u64) -> Lone {
     let mut config = super::lone::config();
     config.log_margin_entries = margin;
     let mut lone = Lone::closed(config);
@@ -31,23 +31,23 @@ fn busy(margin: u64) -> Lone {
     lone
 }
 
-fn taken(index: u64, term: u64) -> Input {
+fn snapshot_taken(index: u64, term: u64) -> Input {
     Input::group(GROUP, GroupInput::SnapshotTaken(LogPoint { index, term }))
 }
 
 #[test]
-fn the_log_is_cut_behind_a_snapshot_with_a_margin() {
-    let mut lone = busy(30);
-    let effects = lone.step(vec![taken(90, 2)]);
-    assert_eq!(cuts(&effects), [LogPoint { index: 60, term: 2 }]);
+fn log_is_compacted_to_a_margin_before_the_snapshot() {
+    let mut lone = replica_with_commands(30);
+    let effects = lone.step(vec![snapshot_taken(90, 2)]);
+    assert_eq!(compactions(&effects), [LogPoint { index: 60, term: 2 }]);
     let status = lone.status();
     assert_eq!((status.truncated.index, status.snapshot), (60, Some(LogPoint { index: 90, term: 2 })));
-    assert!(cuts(&lone.step(vec![taken(90, 2)])).is_empty(), "once");
-    assert!(cuts(&lone.step(vec![taken(80, 2)])).is_empty(), "an older snapshot causes no compaction");
+    assert!(compactions(&lone.step(vec![snapshot_taken(90, 2)])).is_empty(), "once");
+    assert!(compactions(&lone.step(vec![snapshot_taken(80, 2)])).is_empty(), "an older snapshot causes no compaction");
 }
 
 #[test]
-fn the_margin_is_bounded_by_bytes_too() {
+fn compaction_margin_is_also_limited_in_bytes() {
     let mut config = super::lone::config();
     config.log_margin_bytes_max = 4 << 20;
     let mut lone = Lone::closed(config);
@@ -58,35 +58,35 @@ fn the_margin_is_bounded_by_bytes_too() {
         lone.step_and_persist(vec![Input::command(GROUP, crate::RequestId(request), command)]);
         lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 2 + request })]);
     }
-    let [cut] = cuts(&lone.step(vec![taken(22, 2)]))[..] else { panic!("the log was not compacted") };
-    assert_eq!(cut.index, 18, "four entries of 1 MiB each are retained");
+    let [compacted] = compactions(&lone.step(vec![snapshot_taken(22, 2)]))[..] else { panic!("the log was not compacted") };
+    assert_eq!(compacted.index, 18, "four entries of 1 MiB each are retained");
 }
 
 #[test]
-fn a_log_within_the_margin_is_not_cut() {
-    let mut lone = busy(1_000);
-    assert!(cuts(&lone.step(vec![taken(90, 2)])).is_empty());
+fn log_within_the_margin_is_not_compacted() {
+    let mut lone = replica_with_commands(1_000);
+    assert!(compactions(&lone.step(vec![snapshot_taken(90, 2)])).is_empty());
 }
 
 #[test]
-fn a_snapshot_of_another_log_or_of_the_future_is_not_believed() {
-    let mut lone = busy(0);
-    assert!(cuts(&lone.step(vec![taken(90, 1)])).is_empty(), "the entry at this index has another term");
-    assert!(cuts(&lone.step(vec![taken(103, 2)])).is_empty(), "not applied");
+fn snapshot_with_wrong_term_or_unapplied_index_is_ignored() {
+    let mut lone = replica_with_commands(0);
+    assert!(compactions(&lone.step(vec![snapshot_taken(90, 1)])).is_empty(), "the entry at this index has another term");
+    assert!(compactions(&lone.step(vec![snapshot_taken(103, 2)])).is_empty(), "not applied");
     assert_eq!(lone.status().snapshot, None);
 }
 
 #[test]
-fn a_log_may_be_cut_up_to_its_end() {
-    let mut lone = busy(0);
-    assert_eq!(cuts(&lone.step(vec![taken(102, 2)])), [LogPoint { index: 102, term: 2 }]);
+fn log_can_be_compacted_up_to_its_last_entry() {
+    let mut lone = replica_with_commands(0);
+    assert_eq!(compactions(&lone.step(vec![snapshot_taken(102, 2)])), [LogPoint { index: 102, term: 2 }]);
     assert_eq!(lone.status().last, LogPoint { index: 102, term: 2 });
     let effects = lone.propose(500, b"next");
     assert_eq!(persists(&effects).next().expect("a write").entries[0].index, 103);
 }
 
 #[test]
-fn a_follower_behind_the_cut_gets_a_snapshot() {
+fn follower_behind_the_compacted_log_receives_a_snapshot() {
     let mut cluster = Cluster::new(3, 1);
     let leader = cluster.leader();
     let slow = 1 + leader % 3;
@@ -107,7 +107,7 @@ fn a_follower_behind_the_cut_gets_a_snapshot() {
 }
 
 #[test]
-fn a_follower_within_the_margin_gets_entries() {
+fn follower_within_the_margin_receives_entries() {
     let mut cluster = Cluster::with(3, 2, |config| config.log_margin_entries = 100);
     let leader = cluster.leader();
     let slow = 1 + leader % 3;
@@ -124,7 +124,7 @@ fn a_follower_within_the_margin_gets_entries() {
 }
 
 #[test]
-fn a_snapshot_is_asked_for_when_there_is_none_and_not_too_often() {
+fn leader_requests_a_missing_snapshot_at_a_limited_rate() {
     let mut lone = Lone::new(3);
     lone.lead();
     lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 2 })]);
@@ -136,14 +136,14 @@ fn a_snapshot_is_asked_for_when_there_is_none_and_not_too_often() {
         reject_hint: 0,
         ..message(RaftMessageType::AppendResponse, 3, term)
     };
-    let heard = || Input::Message(message(RaftMessageType::HeartbeatResponse, 3, term));
-    let mut effects = lone.step(vec![Input::Unreachable { node: NodeId(3) }, heard()]);
+    let heartbeat_response = || Input::Message(message(RaftMessageType::HeartbeatResponse, 3, term));
+    let mut effects = lone.step(vec![Input::Unreachable { node: NodeId(3) }, heartbeat_response()]);
     effects.extend(lone.receive(rejected(2)));
     effects.extend(lone.receive(rejected(1)));
     for _ in 0..8 {
         effects.extend(lone.tick());
         effects.extend(
-            lone.step(vec![heard(), Input::Message(message(RaftMessageType::HeartbeatResponse, 2, term))]),
+            lone.step(vec![heartbeat_response(), Input::Message(message(RaftMessageType::HeartbeatResponse, 2, term))]),
         );
     }
     let wanted: Vec<_> =
@@ -151,9 +151,9 @@ fn a_snapshot_is_asked_for_when_there_is_none_and_not_too_often() {
     assert_eq!(wanted, [&Effect::SnapshotWanted { group: GROUP, index_min: 1 }], "{effects:?}");
 
     lone.propose(1, b"something to catch up with");
-    let mut effects = lone.step(vec![taken(2, term)]);
+    let mut effects = lone.step(vec![snapshot_taken(2, term)]);
     effects.extend(lone.tick());
-    effects.extend(lone.step(vec![heard()]));
+    effects.extend(lone.step(vec![heartbeat_response()]));
     let sent = effects.iter().find_map(|effect| match effect {
         Effect::SendSnapshot { id, node, message } => Some((id.to, *node, message.clone())),
         _ => None,
@@ -166,7 +166,7 @@ fn a_snapshot_is_asked_for_when_there_is_none_and_not_too_often() {
 }
 
 #[test]
-fn a_replica_that_joins_gets_a_snapshot_that_knows_it() {
+fn joining_replica_receives_snapshot_that_lists_it_as_member() {
     let mut cluster = Cluster::empty(4, 3);
     cluster.create(GROUP, &voters(1..=3));
     let leader = cluster.leader();
@@ -185,7 +185,7 @@ fn a_replica_that_joins_gets_a_snapshot_that_knows_it() {
 }
 
 #[test]
-fn a_replica_that_joins_gets_the_state_as_it_is_when_that_is_sent() {
+fn joining_replica_can_receive_live_state_as_snapshot() {
     let mut cluster = Cluster::empty(4, 3);
     cluster.sends_live = true;
     cluster.create(GROUP, &voters(1..=3));
@@ -205,17 +205,17 @@ fn a_replica_that_joins_gets_the_state_as_it_is_when_that_is_sent() {
 }
 
 #[test]
-fn what_can_be_sent_cuts_no_log_and_is_not_taken_for_what_is_on_disk() {
-    let mut lone = busy(0);
-    let sendable = |index, term| Input::group(GROUP, GroupInput::SnapshotSendable(LogPoint { index, term }));
-    assert!(cuts(&lone.step(vec![sendable(100, 2)])).is_empty());
+fn sendable_snapshot_is_not_treated_as_durable() {
+    let mut lone = replica_with_commands(0);
+    let sendable = |index, term| Input::group(GROUP, GroupInput::SnapshotStreamable(LogPoint { index, term }));
+    assert!(compactions(&lone.step(vec![sendable(100, 2)])).is_empty());
     assert_eq!(lone.status().snapshot, None);
-    assert_eq!(cuts(&lone.step(vec![taken(90, 2)])), [LogPoint { index: 90, term: 2 }]);
+    assert_eq!(compactions(&lone.step(vec![snapshot_taken(90, 2)])), [LogPoint { index: 90, term: 2 }]);
     assert_eq!(lone.status().snapshot, Some(LogPoint { index: 90, term: 2 }));
 }
 
 #[test]
-fn a_snapshot_older_than_the_log_changes_nothing() {
+fn snapshot_older_than_the_log_is_ignored() {
     let mut lone = Lone::new(3);
     let bodies = vec![crate::EntryBody::Empty; 20];
     let entries = super::lone::append(2, 2, RaftState::BOOTSTRAP, &bodies, 21);
@@ -227,27 +227,27 @@ fn a_snapshot_older_than_the_log_changes_nothing() {
 }
 
 #[test]
-fn a_snapshot_that_is_of_no_use_is_told_of_so_that_it_can_be_removed() {
+fn unused_snapshot_is_reported_for_removal() {
     let unused = |index| Effect::SnapshotUnused { group: GROUP, point: LogPoint { index, term: 2 } };
-    let bring = |term, index| snapshot(2, term, LogPoint { index, term: 2 }, voters(1..=3));
+    let incoming_snapshot = |term, index| snapshot(2, term, LogPoint { index, term: 2 }, voters(1..=3));
     let mut lone = Lone::new(3);
     let bodies = vec![crate::EntryBody::Empty; 20];
     let entries = super::lone::append(2, 3, RaftState::BOOTSTRAP, &bodies, 21);
     lone.step_and_persist(vec![Input::Message(entries)]);
     lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 21 })]);
-    assert!(lone.receive(bring(3, 10)).contains(&unused(10)), "the log is already past the snapshot");
-    assert!(lone.receive(bring(2, 30)).contains(&unused(30)), "the sender is no longer the leader");
-    let effects = lone.step_and_persist(vec![Input::Message(bring(3, 40))]);
+    assert!(lone.receive(incoming_snapshot(3, 10)).contains(&unused(10)), "the log is already past the snapshot");
+    assert!(lone.receive(incoming_snapshot(2, 30)).contains(&unused(30)), "the sender is no longer the leader");
+    let effects = lone.step_and_persist(vec![Input::Message(incoming_snapshot(3, 40))]);
     assert!(effects.iter().any(|effect| matches!(effect, Effect::Restore { .. })));
     assert!(!effects.iter().any(|effect| matches!(effect, Effect::SnapshotUnused { .. })));
-    assert!(lone.receive(bring(3, 40)).contains(&unused(40)), "a duplicate arrives during the load");
-    assert!(lone.receive(bring(3, 50)).contains(&unused(50)), "another snapshot arrives during the load");
+    assert!(lone.receive(incoming_snapshot(3, 40)).contains(&unused(40)), "a duplicate arrives during the load");
+    assert!(lone.receive(incoming_snapshot(3, 50)).contains(&unused(50)), "another snapshot arrives during the load");
     lone.step(vec![Input::group(GROUP, GroupInput::Restored { index: 40, time_ms: 0 })]);
-    assert!(lone.receive(bring(3, 40)).contains(&unused(40)), "a duplicate arrives after the load");
+    assert!(lone.receive(incoming_snapshot(3, 40)).contains(&unused(40)), "a duplicate arrives after the load");
 }
 
 #[test]
-fn a_second_snapshot_waits_until_the_first_is_loaded() {
+fn second_snapshot_waits_until_the_first_is_loaded() {
     let mut lone = Lone::new(3);
     lone.step_and_persist(vec![Input::Message(snapshot(
         2,
@@ -266,7 +266,7 @@ fn a_second_snapshot_waits_until_the_first_is_loaded() {
 }
 
 #[test]
-fn a_snapshot_waits_until_what_was_handed_to_apply_is_applied() {
+fn snapshot_waits_until_delivered_entries_are_applied() {
     let mut lone = Lone::new(3);
     let bodies = vec![crate::EntryBody::Empty; 4];
     let entries = super::lone::append(2, 2, RaftState::BOOTSTRAP, &bodies, 5);
@@ -285,36 +285,36 @@ fn a_snapshot_waits_until_what_was_handed_to_apply_is_applied() {
 }
 
 #[test]
-fn a_snapshot_that_waits_is_not_told_of_as_unused_before_that_is_known() {
+fn deferred_snapshot_is_reported_unused_only_when_superseded() {
     let unused = |index| Effect::SnapshotUnused { group: GROUP, point: LogPoint { index, term: 2 } };
-    let bring = |term, index| snapshot(2, term, LogPoint { index, term: 2 }, voters(1..=3));
-    let told = |effects: &[Effect]| -> Vec<Effect> {
-        let told = effects.iter().filter(|effect| matches!(effect, Effect::SnapshotUnused { .. }));
-        told.cloned().collect()
+    let incoming_snapshot = |term, index| snapshot(2, term, LogPoint { index, term: 2 }, voters(1..=3));
+    let unused_reports = |effects: &[Effect]| -> Vec<Effect> {
+        let unused_reports = effects.iter().filter(|effect| matches!(effect, Effect::SnapshotUnused { .. }));
+        unused_reports.cloned().collect()
     };
     let mut lone = Lone::new(3);
     let bodies = vec![crate::EntryBody::Empty; 4];
     let entries = super::lone::append(2, 2, RaftState::BOOTSTRAP, &bodies, 5);
     lone.step_and_persist(vec![Input::Message(entries)]);
-    assert_eq!(told(&lone.receive(bring(2, 10))), []);
-    assert_eq!(told(&lone.receive(bring(2, 12))), [unused(10)], "the newer snapshot replaces the deferred one");
-    assert_eq!(told(&lone.receive(bring(2, 12))), [unused(12)], "every received snapshot except the deferred one is reported once");
+    assert_eq!(unused_reports(&lone.receive(incoming_snapshot(2, 10))), []);
+    assert_eq!(unused_reports(&lone.receive(incoming_snapshot(2, 12))), [unused(10)], "the newer snapshot replaces the deferred one");
+    assert_eq!(unused_reports(&lone.receive(incoming_snapshot(2, 12))), [unused(12)], "every received snapshot except the deferred one is reported once");
     let effects = lone.step_and_persist(vec![Input::group(GROUP, GroupInput::Applied { index: 5 })]);
     assert!(effects.iter().any(|effect| matches!(effect, Effect::Restore { .. })));
-    assert_eq!(told(&effects), []);
+    assert_eq!(unused_reports(&effects), []);
     lone.step(vec![Input::group(GROUP, GroupInput::Restored { index: 12, time_ms: 0 })]);
 
     let entries = super::lone::append(2, 2, LogPoint { index: 12, term: 2 }, &bodies, 16);
     lone.step_and_persist(vec![Input::Message(entries)]);
-    assert_eq!(told(&lone.receive(bring(2, 20))), []);
+    assert_eq!(unused_reports(&lone.receive(incoming_snapshot(2, 20))), []);
     // The leader changes before the delivered entries are applied.
     let heartbeat = message(RaftMessageType::Heartbeat, 3, 3);
     lone.step_and_persist(vec![Input::Message(heartbeat)]);
-    assert_eq!(told(&lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 16 })])), [unused(20)]);
+    assert_eq!(unused_reports(&lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 16 })])), [unused(20)]);
 }
 
 #[test]
-fn a_crash_while_a_snapshot_is_loaded_loads_it_again() {
+fn snapshot_is_reloaded_after_a_crash_during_loading() {
     let mut start = RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3));
     start.truncated = LogPoint { index: 50, term: 3 };
     start.hard_state.term = 3;
@@ -333,7 +333,7 @@ fn a_crash_while_a_snapshot_is_loaded_loads_it_again() {
 }
 
 #[test]
-fn a_leader_after_a_snapshot_stamps_no_earlier_than_the_snapshot() {
+fn log_time_never_precedes_the_restored_snapshot() {
     let mut lone = Lone::new(3);
     lone.step_and_persist(vec![Input::Message(snapshot(
         2,
@@ -348,9 +348,9 @@ fn a_leader_after_a_snapshot_stamps_no_earlier_than_the_snapshot() {
     let applied = super::lone::applied(&effects);
     // The command is in the last entry, whether or not that entry has been persisted yet.
     let entry = lone.status().last.index;
-    let stamps: Vec<_> = applied.iter().filter(|(index, _)| *index == entry).collect();
+    let last_entries: Vec<_> = applied.iter().filter(|(index, _)| *index == entry).collect();
     assert!(lone.now.wall_ms < 77_000);
-    assert!(stamps.iter().all(|(_, body)| body.time_ms() >= Some(77_000)), "{stamps:?}");
+    assert!(last_entries.iter().all(|(_, body)| body.time_ms() >= Some(77_000)), "{last_entries:?}");
 }
 
 fn hold(after: Option<u64>) -> Input {
@@ -358,20 +358,20 @@ fn hold(after: Option<u64>) -> Input {
 }
 
 #[test]
-fn a_hold_delays_compaction_until_it_advances_or_ends() {
-    let mut lone = busy(10);
+fn log_hold_delays_compaction_until_it_advances_or_ends() {
+    let mut lone = replica_with_commands(10);
     let point = |index| LogPoint { index, term: 2 };
     lone.step(vec![hold(Some(20))]);
     assert_eq!(lone.shard.held_logs(), [], "without a snapshot, the log is needed anyway");
-    assert_eq!(cuts(&lone.step(vec![taken(90, 2)])), [point(20)]);
+    assert_eq!(compactions(&lone.step(vec![snapshot_taken(90, 2)])), [point(20)]);
     assert_eq!(lone.shard.held_logs(), [(GROUP, 1 << 20)]);
-    assert_eq!(cuts(&lone.step(vec![hold(Some(50))])), [point(50)]);
-    assert_eq!(cuts(&lone.step(vec![hold(None)])), [point(80)]);
+    assert_eq!(compactions(&lone.step(vec![hold(Some(50))])), [point(50)]);
+    assert_eq!(compactions(&lone.step(vec![hold(None)])), [point(80)]);
     assert_eq!(lone.shard.held_logs(), []);
 }
 
 #[test]
-fn a_hold_survives_opening_the_replica_and_overrides_the_byte_margin() {
+fn log_hold_survives_opening_and_overrides_the_byte_margin() {
     let mut config = super::lone::config();
     config.log_margin_bytes_max = 4 << 20;
     let mut lone = Lone::closed(config);
@@ -382,6 +382,6 @@ fn a_hold_survives_opening_the_replica_and_overrides_the_byte_margin() {
         lone.step_and_persist(vec![Input::command(GROUP, crate::RequestId(request), command)]);
         lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 2 + request })]);
     }
-    assert_eq!(cuts(&lone.step(vec![taken(12, 2)])), [LogPoint { index: 5, term: 2 }]);
+    assert_eq!(compactions(&lone.step(vec![snapshot_taken(12, 2)])), [LogPoint { index: 5, term: 2 }]);
     assert_eq!(lone.shard.held_logs(), [(GROUP, 4 << 20)], "entries 6 to 8, rounded up");
 }

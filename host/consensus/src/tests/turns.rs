@@ -2,7 +2,7 @@
 //! interval.
 
 use super::cluster::{Cluster, voters};
-use crate::{Effect, RaftMessage, RaftMessageType, ShardConfig};
+use crate::{Effect, RaftMessage, RaftMessageType, RaftWorkerConfig};
 use quorate_types::{GroupId, NodeId};
 use std::time::Duration;
 
@@ -15,9 +15,9 @@ fn groups() -> impl Iterator<Item = GroupId> {
 
 /// Creates groups that are all led by one node and do not hibernate. Each tick covers `replicas_per_tick` of
 /// them.
-fn cluster(replicas_per_tick: usize, seed: u64, change: impl FnOnce(&mut ShardConfig)) -> Cluster {
+fn cluster(replicas_per_tick: usize, seed: u64, change: impl FnOnce(&mut RaftWorkerConfig)) -> Cluster {
     let mut cluster = Cluster::empty(3, seed);
-    cluster.config = ShardConfig {
+    cluster.config = RaftWorkerConfig {
         replicas_per_tick,
         hibernate_after: Some(Duration::from_secs(3_600)),
         ..cluster.config.clone()
@@ -132,7 +132,7 @@ fn groups_that_take_turns_hibernate_in_time() {
 
 #[test]
 fn a_disk_that_hangs_is_noticed_and_stays_so_between_turns() {
-    let mut cluster = cluster(1, 3, |config| config.disk_patience = Duration::from_millis(300));
+    let mut cluster = cluster(1, 3, |config| config.disk_stall_timeout = Duration::from_millis(300));
     cluster.stuck_disks.insert(NodeId(2));
     cluster.propose_to(LEADER, GroupId(1), b"never written");
     cluster.run_ms(3_000);

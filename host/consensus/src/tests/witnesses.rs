@@ -4,7 +4,7 @@ use super::{
     checks::Answer,
     cluster::{Cluster, GROUP, voter, voters},
 };
-use crate::{EntryBody, Input, RaftState, Refusal, Request, ShardConfig};
+use crate::{EntryBody, Input, RaftState, Refusal, Request, RaftWorkerConfig};
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ fn cluster(seed: u64) -> Cluster {
     cluster_with(seed, |_| {})
 }
 
-fn cluster_with(seed: u64, change: impl FnOnce(&mut ShardConfig)) -> Cluster {
+fn cluster_with(seed: u64, change: impl FnOnce(&mut RaftWorkerConfig)) -> Cluster {
     let mut cluster = Cluster::empty(4, seed);
     change(&mut cluster.config);
     for node in (1..=4).map(NodeId) {
@@ -33,23 +33,23 @@ fn cluster_with(seed: u64, change: impl FnOnce(&mut ShardConfig)) -> Cluster {
     cluster
 }
 
-fn other(leader: u64) -> u64 {
+fn other_data_node(leader: u64) -> u64 {
     3 - leader
 }
 
-fn last(cluster: &Cluster, node: u64) -> u64 {
+fn last_index(cluster: &Cluster, node: u64) -> u64 {
     cluster.status(node).last.index
 }
 
 #[test]
-fn a_witness_has_the_log_without_its_content_and_applies_nothing() {
+fn witness_stores_no_payloads_and_applies_nothing() {
     let mut cluster = cluster(1);
     let mut index = 0;
     for _ in 0..20 {
         index = cluster.commit(b"a secret command");
     }
     cluster.applied(1..=2, index);
-    cluster.until("the witness has it", |cluster| last(cluster, 3) >= index);
+    cluster.until("the witness has it", |cluster| last_index(cluster, 3) >= index);
     cluster.run_ms(500);
     let entries: Vec<_> = cluster.hosted(3, GROUP).disk.entries.values().cloned().collect();
     assert!(entries.len() >= 20);
@@ -60,9 +60,9 @@ fn a_witness_has_the_log_without_its_content_and_applies_nothing() {
 }
 
 #[test]
-fn a_group_goes_on_without_either_of_its_data_voters_or_its_witness() {
+fn group_survives_loss_of_one_data_voter_or_the_witness() {
     for seed in 0..20 {
-        for gone in 1..=3 {
+        for crashed in 1..=3 {
             let mut cluster = cluster(seed);
             let leader = cluster.leader();
             cluster.run_ms(300);
@@ -71,21 +71,21 @@ fn a_group_goes_on_without_either_of_its_data_voters_or_its_witness() {
                 cluster.propose(leader, b"before");
             }
             cluster.run(Duration::from_micros(200 + seed * 100));
-            cluster.crash(NodeId(gone));
-            cluster.leader_among(&[gone, 3]);
+            cluster.crash(NodeId(crashed));
+            cluster.leader_among(&[crashed, 3]);
             let before = cluster.now;
             cluster.commit(b"after");
-            assert!(cluster.now - before < Duration::from_secs(2), "seed {seed}, without {gone}");
-            cluster.start(NodeId(gone));
+            assert!(cluster.now - before < Duration::from_secs(2), "seed {seed}, without {crashed}");
+            cluster.start(NodeId(crashed));
             let index = cluster.commit(b"with all");
             cluster.applied(1..=2, index);
-            cluster.until("the witness has it", |cluster| last(cluster, 3) >= index);
+            cluster.until("the witness has it", |cluster| last_index(cluster, 3) >= index);
         }
     }
 }
 
 #[test]
-fn a_witness_never_leads_and_never_asks_to() {
+fn witness_never_campaigns_or_leads() {
     let mut cluster = cluster(3);
     cluster.commit(b"before");
     let term = cluster.status(3).term;
@@ -107,17 +107,17 @@ fn a_witness_never_leads_and_never_asks_to() {
 }
 
 #[test]
-fn a_witness_is_never_ahead_of_a_voter_that_keeps_step() {
+fn witness_is_never_ahead_of_a_healthy_follower() {
     for seed in 0..10 {
         let mut cluster = cluster(seed);
         cluster.faults.message_delay_us_max = 20_000;
         let leader = cluster.leader();
-        let follower = other(leader);
+        let follower = other_data_node(leader);
         cluster.run_ms(500);
         for _ in 0..300 {
             cluster.propose(leader, b"one of many");
             cluster.run_ms(2);
-            assert!(last(&cluster, 3) <= last(&cluster, follower), "seed {seed}");
+            assert!(last_index(&cluster, 3) <= last_index(&cluster, follower), "seed {seed}");
         }
         let before = cluster.command_counts().len();
         cluster.run_ms(1_000);
@@ -126,15 +126,15 @@ fn a_witness_is_never_ahead_of_a_voter_that_keeps_step() {
 }
 
 #[test]
-fn what_is_committed_with_the_witness_alone_keeps_the_voter_from_leading_that_lacks_it() {
+fn voter_missing_entry_committed_with_witness_cannot_lead() {
     for seed in 0..10 {
         let mut cluster = cluster(seed);
         let leader = cluster.leader();
-        let behind = other(leader);
+        let behind = other_data_node(leader);
         cluster.run_ms(300);
         cluster.isolate(&[behind]);
         let index = cluster.commit(b"on one disk");
-        cluster.until("the witness has it", |cluster| last(cluster, 3) >= index);
+        cluster.until("the witness has it", |cluster| last_index(cluster, 3) >= index);
         cluster.crash(NodeId(leader));
         cluster.heal();
         cluster.run_ms(20_000);
@@ -146,7 +146,7 @@ fn what_is_committed_with_the_witness_alone_keeps_the_voter_from_leading_that_la
 }
 
 #[test]
-fn a_witness_does_not_know_of_what_it_cannot_make_a_majority_for() {
+fn witness_receives_no_entries_it_cannot_help_commit() {
     for seed in 0..10 {
         let mut cluster = Cluster::empty(4, seed);
         cluster.create(GROUP, &with_witnesses(&[1, 2, 3], &[4]));
@@ -160,19 +160,19 @@ fn a_witness_does_not_know_of_what_it_cannot_make_a_majority_for() {
             cluster.propose(leader, b"on the leader alone");
         }
         cluster.run_ms(900);
-        assert!(last(&cluster, leader) > last(&cluster, 4), "seed {seed}");
+        assert!(last_index(&cluster, leader) > last_index(&cluster, 4), "seed {seed}");
         cluster.crash(NodeId(leader));
         cluster.heal();
         let next = cluster.leader_among(&[leader]);
         assert!(others.contains(&next));
         let index = cluster.commit(b"without the one that is lost");
         cluster.applied(others.clone(), index);
-        cluster.until("the witness has it", |cluster| last(cluster, 4) >= index);
+        cluster.until("the witness has it", |cluster| last_index(cluster, 4) >= index);
     }
 }
 
 #[test]
-fn two_voters_with_data_and_a_witness_go_on_without_the_third() {
+fn group_with_witness_survives_loss_of_one_of_three_data_voters() {
     for seed in 0..10 {
         let mut cluster = Cluster::empty(4, seed);
         cluster.create(GROUP, &with_witnesses(&[1, 2, 3], &[4]));
@@ -182,23 +182,23 @@ fn two_voters_with_data_and_a_witness_go_on_without_the_third() {
         for _ in 0..10 {
             cluster.commit(b"with the witness");
         }
-        let gone = [leader, 1 + leader % 3];
-        cluster.start(NodeId(gone[1]));
+        let crashed = [leader, 1 + leader % 3];
+        cluster.start(NodeId(crashed[1]));
         cluster.crash(NodeId(leader));
         let next = cluster.leader_among(&[leader]);
-        assert!(!gone.contains(&next), "seed {seed}: only the third data replica has the whole log");
+        assert!(!crashed.contains(&next), "seed {seed}: only the third data replica has the whole log");
         cluster.commit(b"on");
     }
 }
 
 #[test]
-fn a_change_of_members_is_made_though_a_newcomer_has_nothing_yet() {
+fn membership_change_commits_while_new_voter_is_empty() {
     for seed in 0..10 {
         let mut cluster = cluster(seed);
         let leader = cluster.leader();
         cluster.commit(b"before");
         cluster.run_ms(300);
-        cluster.isolate(&[other(leader)]);
+        cluster.isolate(&[other_data_node(leader)]);
         // After the change, the quorum is three of four. The new voter receives the log only once the change
         // takes effect.
         cluster.host(NodeId(4), RaftState::joining(GROUP, ReplicaId(4)));
@@ -210,11 +210,11 @@ fn a_change_of_members_is_made_though_a_newcomer_has_nothing_yet() {
 }
 
 #[test]
-fn a_voter_that_falls_behind_is_waited_for_only_for_a_moment() {
+fn leader_waits_only_briefly_for_a_lagging_data_voter() {
     let mut cluster = cluster(5);
     let leader = cluster.leader();
     cluster.run_ms(500);
-    cluster.isolate(&[other(leader)]);
+    cluster.isolate(&[other_data_node(leader)]);
     let before = cluster.now;
     cluster.commit(b"with the witness");
     let waited = cluster.now - before;
@@ -227,15 +227,15 @@ fn a_voter_that_falls_behind_is_waited_for_only_for_a_moment() {
     // The leader does not wait at all for a voter that is reported unreachable.
     cluster.heal();
     cluster.run_ms(2_000);
-    cluster.isolate(&[other(leader)]);
-    cluster.input(NodeId(leader), Input::Unreachable { node: NodeId(other(leader)) });
+    cluster.isolate(&[other_data_node(leader)]);
+    cluster.input(NodeId(leader), Input::Unreachable { node: NodeId(other_data_node(leader)) });
     let before = cluster.now;
     cluster.commit(b"at once");
     assert!(cluster.now - before < Duration::from_millis(100), "{:?}", cluster.now - before);
 }
 
 #[test]
-fn a_witness_joins_with_a_place_in_the_log_and_catches_up_before_it_votes() {
+fn witness_joins_without_snapshot_data_and_catches_up_before_voting() {
     let mut cluster = Cluster::empty(4, 6);
     cluster.create(GROUP, &voters(1..=2));
     for _ in 0..20 {
@@ -248,7 +248,7 @@ fn a_witness_joins_with_a_place_in_the_log_and_catches_up_before_it_votes() {
     let request = cluster.change_members_by(leader, with_witnesses(&[1, 2], &[3]), true);
     assert!(matches!(cluster.answer(request), Answer::Applied { .. }));
     let index = cluster.commit(b"after");
-    cluster.until("the witness has it", |cluster| last(cluster, 3) >= index);
+    cluster.until("the witness has it", |cluster| last_index(cluster, 3) >= index);
     assert!(cluster.status(3).truncated.index > 15, "the witness starts at a recent index instead of receiving the whole log");
     let snapshots = cluster.effects.iter().filter(|(_, effect)| {
         matches!(effect, crate::Effect::SendSnapshot { .. } | crate::Effect::SnapshotWanted { .. })
@@ -262,12 +262,12 @@ fn a_witness_joins_with_a_place_in_the_log_and_catches_up_before_it_votes() {
         })
         .collect();
     assert_eq!(configurations, [MemberRole::WitnessLearner, MemberRole::Witness]);
-    cluster.crash(NodeId(other(leader)));
+    cluster.crash(NodeId(other_data_node(leader)));
     cluster.commit(b"with the witness");
 }
 
 #[test]
-fn a_witness_that_missed_what_is_cut_goes_on_from_where_the_log_is() {
+fn witness_behind_the_compacted_log_skips_ahead() {
     let mut cluster = cluster(7);
     cluster.commit(b"before");
     cluster.crash(NodeId(3));
@@ -281,15 +281,15 @@ fn a_witness_that_missed_what_is_cut_goes_on_from_where_the_log_is() {
     assert!((1..=2).all(|node| cluster.status(node).truncated.index > 20));
     cluster.start(NodeId(3));
     let index = cluster.commit(b"after");
-    cluster.until("the witness has it", |cluster| last(cluster, 3) >= index);
-    let gone = cluster.leader();
-    cluster.crash(NodeId(gone));
-    cluster.leader_among(&[gone]);
+    cluster.until("the witness has it", |cluster| last_index(cluster, 3) >= index);
+    let crashed = cluster.leader();
+    cluster.crash(NodeId(crashed));
+    cluster.leader_among(&[crashed]);
     cluster.commit(b"with the witness");
 }
 
 #[test]
-fn a_witness_cuts_its_log_by_itself() {
+fn witness_compacts_its_log_automatically() {
     let mut cluster = cluster(8);
     let leader = cluster.leader();
     for _ in 0..300 {
@@ -305,12 +305,12 @@ fn a_witness_cuts_its_log_by_itself() {
     assert!(cluster.hosted(3, GROUP).disk.entries.len() < 1_100);
     cluster.crash(NodeId(3));
     cluster.start(NodeId(3));
-    cluster.crash(NodeId(other(leader)));
+    cluster.crash(NodeId(other_data_node(leader)));
     cluster.commit(b"with the witness");
 }
 
 #[test]
-fn a_replica_is_a_witness_from_its_first_day_to_its_last() {
+fn replica_cannot_switch_between_witness_and_data_roles() {
     let mut cluster = cluster(9);
     let leader = cluster.leader();
     cluster.commit(b"before");
@@ -333,7 +333,7 @@ fn a_replica_is_a_witness_from_its_first_day_to_its_last() {
 }
 
 #[test]
-fn a_recovery_counts_no_witness_as_having_data() {
+fn recovery_does_not_count_a_witness_as_having_data() {
     let recover = |cluster: &mut Cluster, node: u64, survivors: &[u64]| {
         let request = cluster.request(NodeId(node), GROUP);
         let survivors = survivors.iter().copied().map(ReplicaId).collect();
@@ -345,7 +345,7 @@ fn a_recovery_counts_no_witness_as_having_data() {
     };
     let mut cluster = cluster(10);
     let leader = cluster.leader();
-    let behind = other(leader);
+    let behind = other_data_node(leader);
     cluster.run_ms(300);
     cluster.isolate(&[behind]);
     cluster.commit(b"lost with its only disk");
@@ -376,8 +376,8 @@ fn a_recovery_counts_no_witness_as_having_data() {
     let index = cluster.commit(b"on all");
     cluster.applied([1, 2, 4], index);
     cluster.run_ms(500);
-    for gone in [leader, other(leader)] {
-        cluster.crash(NodeId(gone));
+    for crashed in [leader, other_data_node(leader)] {
+        cluster.crash(NodeId(crashed));
     }
     cluster.run_ms(6_000);
     assert!(matches!(recover(&mut cluster, 4, &[3, 4]), Answer::Applied { .. }));
@@ -385,11 +385,11 @@ fn a_recovery_counts_no_witness_as_having_data() {
 }
 
 #[test]
-fn a_voter_does_not_leave_with_what_only_it_has() {
+fn voter_with_the_only_copy_of_an_entry_is_not_removed() {
     for seed in 0..10 {
         let mut cluster = cluster(seed);
         let leader = cluster.leader();
-        let behind = other(leader);
+        let behind = other_data_node(leader);
         cluster.run_ms(300);
         cluster.isolate(&[behind]);
         let index = cluster.commit(b"on one disk");
@@ -409,7 +409,7 @@ fn a_voter_does_not_leave_with_what_only_it_has() {
 }
 
 #[test]
-fn a_group_with_a_witness_hibernates() {
+fn group_with_a_witness_hibernates() {
     let mut cluster = cluster_with(12, |config| config.hibernate_after = Some(Duration::from_secs(2)));
     cluster.commit(b"before");
     cluster.until("all hibernate", |cluster| (1..=3).all(|node| cluster.status(node).is_hibernating));
@@ -422,7 +422,7 @@ fn a_group_with_a_witness_hibernates() {
 }
 
 #[test]
-fn a_learner_of_a_witness_to_be_is_sent_no_content_either() {
+fn witness_learner_receives_no_payloads() {
     let mut cluster = Cluster::empty(3, 13);
     cluster.create(GROUP, &voters(1..=2));
     let joining = RaftState { is_witness: true, ..RaftState::joining(GROUP, ReplicaId(3)) };
@@ -434,7 +434,7 @@ fn a_learner_of_a_witness_to_be_is_sent_no_content_either() {
     assert!(matches!(cluster.answer(request), Answer::Applied { .. }));
     cluster.records = true;
     let index = cluster.commit(b"a secret command");
-    cluster.until("the witness has it", |cluster| last(cluster, 3) >= index);
+    cluster.until("the witness has it", |cluster| last_index(cluster, 3) >= index);
     let sent = cluster.effects.iter().filter_map(|(_, effect)| match effect {
         crate::Effect::Send(message) if message.to_node == 3 => Some(message),
         _ => None,

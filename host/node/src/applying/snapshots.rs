@@ -204,7 +204,7 @@ impl<W> Snapshots<W> {
         if self.wanted_from.take_if(|wanted| index >= *wanted).is_some() {
             // Raft ignores a point beyond the applied index that it knows.
             effects.push(ApplyEffect::Tell(GroupInput::Applied { index }));
-            effects.push(ApplyEffect::Tell(GroupInput::SnapshotSendable(LogPoint { index, term })));
+            effects.push(ApplyEffect::Tell(GroupInput::SnapshotStreamable(LogPoint { index, term })));
         }
     }
 

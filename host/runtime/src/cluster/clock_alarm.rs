@@ -5,7 +5,7 @@ use quorate_types::NodeId;
 
 /// Returns the alarm about `node`'s clock, or `None` if the clock is in sync.
 pub(super) fn alarm(report: &ClockReport, node: NodeId) -> Option<String> {
-    let ahead_ms = *report.off_ms.get(&node)?;
+    let ahead_ms = *report.offsets_ms.get(&node)?;
     let (seconds, rest) = (ahead_ms.unsigned_abs() / 1_000, ahead_ms.unsigned_abs() % 1_000);
     let way = if ahead_ms > 0 { "ahead of" } else { "behind" };
     Some(if report.is_undecided {
@@ -23,12 +23,12 @@ pub(super) fn alarm(report: &ClockReport, node: NodeId) -> Option<String> {
 
 /// Logs a changed clock report: one warning per skewed clock, or that all are in sync.
 pub(crate) fn log_clocks(report: &ClockReport) {
-    for node in report.off_ms.keys() {
+    for node in report.offsets_ms.keys() {
         if let Some(alarm) = alarm(report, *node) {
             tracing::warn!(%node, "{alarm}");
         }
     }
-    if report.off_ms.is_empty() {
+    if report.offsets_ms.is_empty() {
         tracing::info!("wall clocks of all nodes are in sync");
     }
 }
@@ -41,7 +41,7 @@ mod tests {
     #[test]
     fn an_alarm_says_how_wrong_a_clock_is_and_what_comes_of_it() {
         let off_ms = BTreeMap::from([(NodeId(2), 3_600_007), (NodeId(3), -700)]);
-        let report = ClockReport { is_undecided: false, off_ms };
+        let report = ClockReport { is_undecided: false, offsets_ms: off_ms };
         let text = alarm(&report, NodeId(2)).expect("an alarm");
         assert!(text.contains("3600.007 s ahead of the majority of nodes"), "{text}");
         assert!(alarm(&report, NodeId(3)).expect("an alarm").contains("0.700 s behind"));

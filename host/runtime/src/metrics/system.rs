@@ -130,7 +130,7 @@ impl NodeMetrics {
             disk.as_ref().map(|disk| blocks(disk).saturating_mul(disk.f_frsize))
         };
         let ahead_ms =
-            self.cluster.clocks.borrow().off_ms.get(&self.cluster.node()).copied().unwrap_or_default();
+            self.cluster.clocks.borrow().offsets_ms.get(&self.cluster.node()).copied().unwrap_or_default();
         let takes_part = self.health.failure().is_none() && self.cluster.outside().is_none();
         let peers = self.cluster.peers.status();
         vec![

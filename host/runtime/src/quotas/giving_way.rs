@@ -3,7 +3,7 @@
 use super::{TenantQuotas, look::weight};
 use crate::clock;
 use quorate_catalog::catalog_group;
-use quorate_consensus::{GivingWay, Input};
+use quorate_consensus::{ThrottledGroups, Input};
 use quorate_node::quotas::decide_who_gives_way;
 use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 use tokio_util::sync::CancellationToken;
@@ -19,13 +19,13 @@ impl TenantQuotas {
             return;
         }
         let decide = async {
-            let (mut decided, mut told) = (clock::monotonic(), GivingWay::new());
+            let (mut decided, mut told) = (clock::monotonic(), ThrottledGroups::new());
             loop {
                 tokio::time::sleep(DECISION_INTERVAL).await;
                 let now = clock::monotonic();
                 let groups = self.groups_giving_way(now.saturating_sub(mem::replace(&mut decided, now)));
                 if groups != told {
-                    self.inbox.feedback([Input::GiveWay(groups.clone())]);
+                    self.inbox.feedback([Input::Throttle(groups.clone())]);
                     told = groups;
                 }
             }
@@ -35,7 +35,7 @@ impl TenantQuotas {
         self.groups_giving_way(Duration::MAX);
     }
 
-    fn groups_giving_way(&self, elapsed: Duration) -> GivingWay {
+    fn groups_giving_way(&self, elapsed: Duration) -> ThrottledGroups {
         let (state, catalog) = (self.cluster.catalog_state(), catalog_group().name);
         let mut meters = self.meters.all();
         meters.retain(|(tenant, _)| tenant != catalog.tenant());
@@ -44,7 +44,7 @@ impl TenantQuotas {
         let active = meters.iter().filter(|(_, meter)| meter.load().is_active());
         self.management.note_active(active.map(|(tenant, _)| tenant.as_str()));
         if !any_gives_way {
-            return GivingWay::new();
+            return ThrottledGroups::new();
         }
         let tenants = meters.iter().filter(|(_, meter)| meter.load().gives_way());
         let tenants: BTreeMap<&str, Arc<str>> =

@@ -190,14 +190,14 @@ mod tests {
             configuration: Configuration::default(),
         };
         let told = told(vec![persist(REMOVED, 2), persist(HERE, 2), cut]);
-        assert_eq!(told, (vec![Input::group(HERE, GroupInput::Persisted { number: 4 })], true));
+        assert_eq!(told, (vec![Input::group(HERE, GroupInput::Persisted { sequence: 4 })], true));
     }
 
     #[test]
     fn a_write_that_does_not_fit_stops_its_group_and_no_other() {
         let told = told(vec![persist(HERE, 99), persist(GroupId(8), 2)]);
         let close = Input::Close { group: HERE };
-        assert_eq!(told, (vec![close, Input::group(GroupId(8), GroupInput::Persisted { number: 4 })], true));
+        assert_eq!(told, (vec![close, Input::group(GroupId(8), GroupInput::Persisted { sequence: 4 })], true));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Derives the settings of the Raft workers, the transport and the engine from the node's configuration.
 
 use crate::NodeConfig;
-use quorate_consensus::ShardConfig;
+use quorate_consensus::RaftWorkerConfig;
 use quorate_machine::{CodeCacheConfig, Engine, EngineConfig, EngineError};
 use quorate_replica::ports::COMMAND_BYTES_MAX;
 use quorate_storage::DataFolder;
@@ -33,18 +33,18 @@ fn tick_phase(config: &NodeConfig) -> Duration {
     config.heartbeat_interval * u32::try_from(config.node.0 % 8 * 3 % 8).unwrap_or_default() / 8
 }
 
-pub(super) fn shard_config(config: &NodeConfig) -> ShardConfig {
+pub(super) fn shard_config(config: &NodeConfig) -> RaftWorkerConfig {
     let seed = drawn();
-    ShardConfig {
+    RaftWorkerConfig {
         election_timeout: config.election_timeout,
         heartbeat_interval: config.heartbeat_interval,
         tick_phase: tick_phase(config),
         lease_margin: config.lease_margin.unwrap_or(config.election_timeout / LEASE_MARGIN_PART),
         hibernate_after: config.hibernate_after,
-        neighbour_delay_max: config.neighbour_delay_max.unwrap_or_default(),
+        neighbor_delay_max: config.neighbour_delay_max.unwrap_or_default(),
         log_margin_entries: config.log_margin_entries,
         command_bytes_max: command_bytes_max(),
-        ..ShardConfig::new(config.node, seed)
+        ..RaftWorkerConfig::new(config.node, seed)
     }
 }
 

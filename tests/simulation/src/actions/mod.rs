@@ -204,7 +204,7 @@ impl Simulation {
         let does = self.random.giving_way.chance(700);
         let groups =
             self.catalog().groups().filter(|_| does).map(|group| (group.id, "busy".into())).collect();
-        self.tell(node, [Input::GiveWay(groups)]);
+        self.tell(node, [Input::Throttle(groups)]);
     }
 
     /// Suspends a random machine for a while. Its events are deferred until it resumes.

@@ -80,7 +80,7 @@ impl Simulation {
         self.choose_release(id);
         let (life, mut config) = (self.node(id).life, self.plan.shard(id, self.nodes[&id].life));
         if self.settings.bug == Some(Bug::StallUnseen) {
-            config.disk_patience = Duration::MAX;
+            config.disk_stall_timeout = Duration::MAX;
         }
         let shards = match Shards::new(config, self.plan.partition(id, life)) {
             Ok(shards) => shards,

@@ -36,7 +36,7 @@ impl Simulation {
         }
         self.write(id, LogWork::Persist(persist));
         if self.settings.bug == Some(Bug::AcknowledgeBeforeSync) {
-            self.tell(id, [Input::group(group, GroupInput::Persisted { number })]);
+            self.tell(id, [Input::group(group, GroupInput::Persisted { sequence: number })]);
         }
     }
 

@@ -1,7 +1,7 @@
 //! The Raft workers of a simulated node.
 
 use quorate_consensus::{
-    ConfigError, Effect, Input, Now, Partition, ReplicaStatus, Shard, ShardConfig, ShardWork,
+    ConfigError, Effect, Input, Now, Partition, ReplicaStatus, Shard, RaftWorkerConfig, ShardWork,
 };
 use quorate_types::GroupId;
 use std::mem;
@@ -14,7 +14,7 @@ pub(crate) struct Shards {
 }
 
 impl Shards {
-    pub(crate) fn new(config: ShardConfig, partition: Partition) -> Result<Self, ConfigError> {
+    pub(crate) fn new(config: RaftWorkerConfig, partition: Partition) -> Result<Self, ConfigError> {
         Ok(Self { partition, shards: Shard::for_node(config, partition)?, first: 0 })
     }
 
