@@ -183,7 +183,7 @@ impl Admission {
         }
         let mut raft_workers = BTreeMap::<&Arc<str>, BTreeSet<usize>>::new();
         for (group, tenant) in &groups {
-            raft_workers.entry(tenant).or_default().insert(partition.shard_of(*group));
+            raft_workers.entry(tenant).or_default().insert(partition.raft_worker_of(*group));
         }
         for (tenant, raft_workers) in raft_workers {
             let window = old_windows.remove(tenant).unwrap_or_default();

@@ -21,7 +21,7 @@ pub struct RestoredLog {
 pub struct Persist {
     pub group: GroupId,
     /// The sequence number of the write. It increases, possibly with gaps, while the replica is open.
-    pub number: u64,
+    pub sequence: u64,
     /// If set, the existing log is replaced first.
     pub restored: Option<RestoredLog>,
     /// The entries to append next. They overwrite the log from the first entry's index on.
@@ -76,7 +76,7 @@ pub enum Effect {
     /// in the meantime.
     SnapshotUnused { group: GroupId, point: LogPoint },
     /// Compacts the log up to and including `truncated`, which a snapshot covers.
-    CutLog {
+    CompactLog {
         group: GroupId,
         /// The last entry to drop. The log then begins after it.
         truncated: LogPoint,
@@ -113,7 +113,7 @@ pub enum Effect {
     /// Sets the log time of a group that this replica leads, which determines when its timers fire. Emitted
     /// before [`LeaderEstablished`](Self::LeaderEstablished) and after every correction. In between, the host
     /// extrapolates it with its monotonic clock.
-    TimeSet {
+    SetLogTime {
         group: GroupId,
         /// The log time, in milliseconds since the Unix epoch.
         time_ms: u64,
@@ -125,7 +125,7 @@ pub enum Effect {
     LeaderEstablished { group: GroupId, term: u64 },
     /// This leader has been idle for half of the hibernation delay. The host should now do any work that
     /// would otherwise soon wake the group again.
-    HibernatesSoon { group: GroupId },
+    HibernationImminent { group: GroupId },
     /// The group is hibernating. Its state machine receives no work until it wakes.
     Hibernated { group: GroupId },
     /// Replication to this replica has stalled for [`STALL_ELECTION_TIMEOUTS`](crate::STALL_ELECTION_TIMEOUTS), or has
@@ -139,7 +139,7 @@ pub enum Effect {
     },
     /// The report on the cluster's wall clock skew has changed. A replica on a node with a wrong clock leads
     /// only if no other replica can.
-    ClocksJudged(ClockReport),
+    ClockReportChanged(ClockReport),
     /// The log's disk has stalled (`true`) or resumed (`false`). It is stalled if it has completed no write
     /// for [`disk_stall_timeout`](crate::RaftWorkerConfig::disk_stall_timeout). Local replicas then lead only
     /// if no other replica can.

@@ -63,7 +63,7 @@ pub use config::{ConfigError, RaftWorkerConfig};
 pub use effect::{Effect, Persist, RestoredLog, SnapshotTransferId};
 pub use input::{GroupInput, Input, Now, ReadMode, Request, RequestId};
 pub use log_index::LogIndex;
-pub use message::{Lane, lane, standing_at};
+pub use message::{Lane, lane, with_snapshot_point};
 pub use partition::Partition;
 pub use quorate_proto::entry::{
     Activation, Command, CommittedEntry, Configuration, EntryBody, EntryError, LogEntry, LogPoint, Order,

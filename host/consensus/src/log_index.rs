@@ -4,7 +4,7 @@ use crate::{Configuration, EntryBody, EntryError, LogEntry, LogPoint};
 use quorate_types::ReplicaId;
 
 /// The granularity with which the size of a log is tracked, in bytes.
-const MARK_BYTES: usize = 1 << 20;
+const MARKER_BYTES: usize = 1 << 20;
 
 /// The metadata of a log's entries, without their payloads: their terms, configurations, latest timestamp and
 /// approximate sizes.
@@ -14,15 +14,15 @@ const MARK_BYTES: usize = 1 << 20;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogIndex {
     /// The first entry of each term, in order.
-    terms: Vec<LogPoint>,
+    term_starts: Vec<LogPoint>,
     /// The configuration entries with their indexes, in order.
     configurations: Vec<(u64, Configuration)>,
     last: Option<LogPoint>,
     time_ms: u64,
     /// The indexes at which the log's cumulative size crosses a multiple of [`MARKER_BYTES`], in order.
-    marks: Vec<u64>,
+    size_markers: Vec<u64>,
     /// The bytes appended since the last size marker.
-    unmarked_bytes: usize,
+    bytes_since_marker: usize,
 }
 
 impl LogIndex {
@@ -30,7 +30,7 @@ impl LogIndex {
     ///
     /// # Errors
     /// Fails if a configuration entry cannot be decoded.
-    pub fn of<'a>(entries: impl IntoIterator<Item = &'a LogEntry>) -> Result<Self, EntryError> {
+    pub fn from_entries<'a>(entries: impl IntoIterator<Item = &'a LogEntry>) -> Result<Self, EntryError> {
         let mut index = Self::default();
         for entry in entries {
             index.push(entry)?;
@@ -48,15 +48,15 @@ impl LogIndex {
         {
             self.configurations.push((entry.index, configuration));
         }
-        if self.terms.last().is_none_or(|run| run.term != entry.term) {
-            self.terms.push(entry.point());
+        if self.term_starts.last().is_none_or(|run| run.term != entry.term) {
+            self.term_starts.push(entry.point());
         }
         self.time_ms = self.time_ms.max(EntryBody::peek_time_ms(&entry.data).unwrap_or(0));
         self.last = Some(entry.point());
-        self.unmarked_bytes += entry.data.len();
-        while self.unmarked_bytes >= MARK_BYTES {
-            self.unmarked_bytes -= MARK_BYTES;
-            self.marks.push(entry.index);
+        self.bytes_since_marker += entry.data.len();
+        while self.bytes_since_marker >= MARKER_BYTES {
+            self.bytes_since_marker -= MARKER_BYTES;
+            self.size_markers.push(entry.index);
         }
         Ok(())
     }
@@ -75,37 +75,37 @@ impl LogIndex {
     /// Returns the term of the entry at `index`. The caller must ensure that the log contains that entry.
     #[must_use]
     pub fn term(&self, index: u64) -> Option<u64> {
-        let run = self.terms.partition_point(|run| run.index <= index).checked_sub(1)?;
-        Some(self.terms[run].term)
+        let run = self.term_starts.partition_point(|run| run.index <= index).checked_sub(1)?;
+        Some(self.term_starts[run].term)
     }
 
     /// Returns the index of the first entry of `term`.
     pub(crate) fn first_of_term(&self, term: u64) -> Option<u64> {
-        let run = self.terms.binary_search_by_key(&term, |run| run.term).ok()?;
-        Some(self.terms[run].index)
+        let run = self.term_starts.binary_search_by_key(&term, |run| run.term).ok()?;
+        Some(self.term_starts[run].index)
     }
 
     /// Returns the index after which the entries up to `last` total at most about `bytes_max`, or 0 if all of
     /// them fit.
-    pub(crate) fn newest_bytes_begin(&self, last: u64, bytes_max: usize) -> u64 {
-        let marks = self.marks.partition_point(|mark| *mark <= last);
-        marks.checked_sub(bytes_max / MARK_BYTES + 1).map_or(0, |place| self.marks[place])
+    pub(crate) fn tail_start(&self, last: u64, bytes_max: usize) -> u64 {
+        let markers = self.size_markers.partition_point(|marker| *marker <= last);
+        markers.checked_sub(bytes_max / MARKER_BYTES + 1).map_or(0, |position| self.size_markers[position])
     }
 
     /// An upper bound on the size of the entries after `after` and up to `last`, as a multiple of
     /// [`MARKER_BYTES`].
     pub(crate) fn bytes_between(&self, after: u64, last: u64) -> u64 {
-        let marks = |index| self.marks.partition_point(|mark| *mark <= index);
-        if after < last { ((marks(last) - marks(after) + 1) * MARK_BYTES) as u64 } else { 0 }
+        let markers = |index| self.size_markers.partition_point(|marker| *marker <= index);
+        if after < last { ((markers(last) - markers(after) + 1) * MARKER_BYTES) as u64 } else { 0 }
     }
 
     pub(crate) fn is_configuration(&self, index: u64) -> bool {
-        self.configurations.binary_search_by_key(&index, |(place, _)| *place).is_ok()
+        self.configurations.binary_search_by_key(&index, |(position, _)| *position).is_ok()
     }
 
     /// The newest configuration at or before `index`.
     pub(crate) fn configuration(&self, index: u64) -> Option<&Configuration> {
-        let count = self.configurations.partition_point(|(place, _)| *place <= index);
+        let count = self.configurations.partition_point(|(position, _)| *position <= index);
         Some(&self.configurations[count.checked_sub(1)?].1)
     }
 
@@ -116,10 +116,10 @@ impl LogIndex {
 
     /// Returns the index from which all indexed configurations contain `replica`, or `None` if the newest
     /// lacks it or there is none.
-    pub(crate) fn member_from(&self, replica: ReplicaId) -> Option<u64> {
+    pub(crate) fn member_since(&self, replica: ReplicaId) -> Option<u64> {
         let newest_first = self.configurations.iter().rev();
-        let without = newest_first.take_while(|(_, configuration)| configuration.member(replica).is_some());
-        let (index, _) = without.last()?;
+        let with_replica = newest_first.take_while(|(_, configuration)| configuration.member(replica).is_some());
+        let (index, _) = with_replica.last()?;
         Some(*index)
     }
 
@@ -127,31 +127,31 @@ impl LogIndex {
     /// know which entry had it. The caller must [reset it](Self::set_time).
     pub(crate) fn truncate_from(&mut self, first: u64) {
         let Some(before) = first.checked_sub(1) else { return };
-        self.terms.retain(|run| run.index < first);
+        self.term_starts.retain(|run| run.index < first);
         self.configurations.retain(|(index, _)| *index < first);
-        self.marks.retain(|mark| *mark < first);
+        self.size_markers.retain(|marker| *marker < first);
         self.last = self.term(before).map(|term| LogPoint { index: before, term });
     }
 
     /// Removes the entries up to and including `through`.
-    pub(crate) fn cut_through(&mut self, through: u64) {
+    pub(crate) fn compact_through(&mut self, through: u64) {
         let Some(last) = self.last else { return };
         if last.index <= through {
             *self = Self { time_ms: self.time_ms, ..Self::default() };
             return;
         }
         self.configurations.retain(|(index, _)| *index > through);
-        self.marks.retain(|mark| *mark > through);
+        self.size_markers.retain(|marker| *marker > through);
         let first = through + 1;
         let Some(term) = self.term(first) else { return };
-        self.terms.retain(|run| run.index > first);
-        self.terms.insert(0, LogPoint { index: first, term });
+        self.term_starts.retain(|run| run.index > first);
+        self.term_starts.insert(0, LogPoint { index: first, term });
     }
 
     pub(crate) fn shrink_to_fit(&mut self) {
-        self.terms.shrink_to_fit();
+        self.term_starts.shrink_to_fit();
         self.configurations.shrink_to_fit();
-        self.marks.shrink_to_fit();
+        self.size_markers.shrink_to_fit();
     }
 
     /// Overwrites the latest timestamp.
@@ -160,7 +160,7 @@ impl LogIndex {
     }
 
     /// Raises the latest timestamp to that of an entry that is no longer in the log.
-    pub(crate) fn saw_time(&mut self, time_ms: u64) {
+    pub(crate) fn observe_time(&mut self, time_ms: u64) {
         self.time_ms = self.time_ms.max(time_ms);
     }
 }
@@ -181,7 +181,7 @@ mod tests {
     fn index() -> LogIndex {
         let entry = |index, term, body: EntryBody| LogEntry { index, term, data: body.encode() };
         let commands = EntryBody::commands(77, [Bytes::new()]);
-        LogIndex::of(&[
+        LogIndex::from_entries(&[
             entry(2, 1, EntryBody::Empty),
             entry(3, 1, EntryBody::Configuration(configuration(1))),
             entry(4, 2, commands),
@@ -193,11 +193,11 @@ mod tests {
     }
 
     fn terms(index: &LogIndex, range: std::ops::RangeInclusive<u64>) -> Vec<Option<u64>> {
-        range.map(|place| index.term(place)).collect()
+        range.map(|position| index.term(position)).collect()
     }
 
     #[test]
-    fn terms_configurations_and_stamps_are_found() {
+    fn index_finds_terms_configurations_and_timestamps() {
         let index = index();
         assert_eq!(terms(&index, 1..=7), [None, Some(1), Some(1), Some(2), Some(2), Some(2), Some(5)]);
         assert_eq!((index.first_of_term(2), index.first_of_term(3)), (Some(4), None));
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tail_that_is_replaced_is_forgotten() {
+    fn truncation_removes_the_tail() {
         let mut index = index();
         index.truncate_from(5);
         assert_eq!(index.last(), Some(LogPoint { index: 4, term: 2 }));
@@ -219,29 +219,29 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_entries_of_so_many_bytes_are_found() {
-        let entry = |index| LogEntry { index, term: 1, data: vec![0; MARK_BYTES / 2].into() };
-        let mut index = LogIndex::of(&(2..=41).map(entry).collect::<Vec<_>>()).expect("an index");
+    fn tail_start_respects_the_byte_limit() {
+        let entry = |index| LogEntry { index, term: 1, data: vec![0; MARKER_BYTES / 2].into() };
+        let mut index = LogIndex::from_entries(&(2..=41).map(entry).collect::<Vec<_>>()).expect("an index");
         let begin =
-            |index: &LogIndex, last, mebibytes| index.newest_bytes_begin(last, mebibytes * MARK_BYTES);
+            |index: &LogIndex, last, mebibytes| index.tail_start(last, mebibytes * MARKER_BYTES);
         assert_eq!([20, 5, 0].map(|mebibytes| begin(&index, 41, mebibytes)), [0, 31, 41]);
         assert_eq!(begin(&index, 21, 5), 11);
         index.truncate_from(32);
         assert_eq!(begin(&index, 31, 5), 21);
-        index.cut_through(21);
+        index.compact_through(21);
         assert_eq!([5, 4].map(|mebibytes| begin(&index, 31, mebibytes)), [0, 23]);
     }
 
     #[test]
-    fn a_front_that_is_cut_is_forgotten() {
+    fn compaction_removes_the_prefix() {
         let mut index = index();
-        index.cut_through(4);
+        index.compact_through(4);
         assert_eq!(terms(&index, 4..=7), [None, Some(2), Some(2), Some(5)]);
         assert_eq!(index.configuration(5), None);
         assert_eq!(index.configuration(6), Some(&configuration(2)));
-        index.cut_through(6);
+        index.compact_through(6);
         assert_eq!(terms(&index, 6..=7), [None, Some(5)]);
-        index.cut_through(7);
+        index.compact_through(7);
         assert_eq!((index.last(), index.time_ms()), (None, 77));
     }
 }

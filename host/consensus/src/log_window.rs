@@ -14,7 +14,7 @@ use std::{
 };
 
 /// The memory overhead of a cached entry, in addition to its data.
-const ENTRY_FRAME_BYTES: usize = 96;
+const ENTRY_OVERHEAD_BYTES: usize = 96;
 /// The maximum number of sends that wait for one fetch. Sends beyond the size of a group would be duplicates.
 const WAITING_SENDS_MAX: usize = 16;
 
@@ -30,27 +30,27 @@ struct MissingEntries {
 /// durable.
 pub(crate) struct LogWindow {
     hard_state: HardState,
-    started: Configuration,
+    initial_configuration: Configuration,
     truncated: LogPoint,
     /// The configuration as of the last compacted entry (`truncated`).
-    base: Configuration,
+    base_configuration: Configuration,
     index: LogIndex,
     /// The newest entries, contiguous up to the end of the log.
     cached: VecDeque<Entry>,
     cached_bytes: usize,
     /// For each undispatched entry that advanced the latest timestamp, its index and the previous timestamp.
     /// If the entry is overwritten, the timestamp is rolled back.
-    stamped: VecDeque<(u64, u64)>,
+    time_undo: VecDeque<(u64, u64)>,
     /// The last index dispatched to apply. Up to it, the log is committed and its configurations are in
     /// effect.
-    handed: u64,
+    dispatched: u64,
     /// The newest snapshot on disk.
     snapshot: Option<LogPoint>,
     /// The position at or after which the host can stream a snapshot.
-    sendable: Option<LogPoint>,
+    streamable: Option<LogPoint>,
     /// The minimum index of a snapshot that raft-rs requested and that was unavailable.
     snapshot_wanted: Cell<Option<u64>>,
-    missing: RefCell<Vec<MissingEntries>>,
+    missing_ranges: RefCell<Vec<MissingEntries>>,
     /// Entries fetched from disk, held while the sends that waited for them are retried.
     fetched: Vec<Entry>,
 }
@@ -59,31 +59,31 @@ impl LogWindow {
     pub(crate) fn new(
         hard_state: HardState,
         truncated: LogPoint,
-        base: Configuration,
+        base_configuration: Configuration,
         index: LogIndex,
         applied: u64,
     ) -> Self {
-        let started = index.configuration(applied).unwrap_or(&base).clone();
+        let initial_configuration = index.configuration(applied).unwrap_or(&base_configuration).clone();
         Self {
             hard_state,
-            started,
+            initial_configuration,
             truncated,
-            base,
+            base_configuration,
             index,
             cached: VecDeque::new(),
             cached_bytes: 0,
-            stamped: VecDeque::new(),
-            handed: applied,
+            time_undo: VecDeque::new(),
+            dispatched: applied,
             snapshot: None,
-            sendable: None,
+            streamable: None,
             snapshot_wanted: Cell::new(None),
-            missing: RefCell::default(),
+            missing_ranges: RefCell::default(),
             fetched: Vec::new(),
         }
     }
 
     /// Caches entries that are already in the index.
-    pub(crate) fn fill(&mut self, entries: impl IntoIterator<Item = LogEntry>) {
+    pub(crate) fn fill_cache(&mut self, entries: impl IntoIterator<Item = LogEntry>) {
         for entry in entries {
             self.cache(raft_entry(entry));
         }
@@ -106,22 +106,22 @@ impl LogWindow {
     }
 
     /// Raises the latest timestamp to that of the applied state on which the log builds.
-    pub(crate) fn saw_time(&mut self, time_ms: u64) {
-        self.index.saw_time(time_ms);
-        for (_, before) in &mut self.stamped {
+    pub(crate) fn observe_time(&mut self, time_ms: u64) {
+        self.index.observe_time(time_ms);
+        for (_, before) in &mut self.time_undo {
             *before = time_ms.max(*before);
         }
     }
 
-    pub(crate) fn saw_handed(&mut self, handed: u64) {
-        self.handed = handed;
-        while self.stamped.pop_front_if(|(index, _)| *index <= handed).is_some() {}
+    pub(crate) fn set_dispatched(&mut self, dispatched: u64) {
+        self.dispatched = dispatched;
+        while self.time_undo.pop_front_if(|(index, _)| *index <= dispatched).is_some() {}
     }
 
     /// Returns the index after which the entries up to `last` total at most about `bytes_max`, or 0 if all of
     /// them fit.
-    pub(crate) fn newest_bytes_begin(&self, last: u64, bytes_max: usize) -> u64 {
-        self.index.newest_bytes_begin(last, bytes_max)
+    pub(crate) fn tail_start(&self, last: u64, bytes_max: usize) -> u64 {
+        self.index.tail_start(last, bytes_max)
     }
 
     /// See [`LogIndex::bytes_between`]. Compacted entries do not count.
@@ -152,35 +152,35 @@ impl LogWindow {
     }
 
     /// Returns the index from which all configurations contain `replica`.
-    fn member_from(&self, replica: ReplicaId) -> u64 {
-        let joined = self.index.member_from(replica).unwrap_or(0);
+    fn member_since(&self, replica: ReplicaId) -> u64 {
+        let joined = self.index.member_since(replica).unwrap_or(0);
         let is_member_before = joined > 0 && self.configuration_at(joined - 1).member(replica).is_some();
         if is_member_before { self.truncated.index } else { joined }
     }
 
     /// Returns the configuration as of `index`, which must be in the log or its truncation point.
     pub(crate) fn configuration_at(&self, index: u64) -> &Configuration {
-        self.index.configuration(index).unwrap_or(&self.base)
+        self.index.configuration(index).unwrap_or(&self.base_configuration)
     }
 
     /// Appends entries that are about to be persisted, overwriting the log from the first entry's index on.
     pub(crate) fn append(&mut self, entries: &[LogEntry]) -> Result<(), crate::EntryError> {
         let Some(first) = entries.first() else { return Ok(()) };
-        let (handed, last) = (self.handed, self.last().index);
+        let (dispatched, last) = (self.dispatched, self.last().index);
         // Committed entries are never overwritten, and the log has no gaps.
         assert!(
-            first.index > handed && first.index <= last + 1,
-            "entry {} is appended to a log that ends at {last} and is applied up to {handed}",
+            first.index > dispatched && first.index <= last + 1,
+            "entry {} is appended to a log that ends at {last} and is applied up to {dispatched}",
             first.index
         );
         if first.index <= self.last().index {
             self.index.truncate_from(first.index);
-            while let Some((_, before)) = self.stamped.pop_back_if(|(index, _)| *index >= first.index) {
+            while let Some((_, before)) = self.time_undo.pop_back_if(|(index, _)| *index >= first.index) {
                 self.index.set_time(before);
             }
             while self.cached.back().is_some_and(|entry| entry.index >= first.index) {
                 if let Some(entry) = self.cached.pop_back() {
-                    self.cached_bytes -= cost(&entry);
+                    self.cached_bytes -= memory_size(&entry);
                 }
             }
         }
@@ -188,7 +188,7 @@ impl LogWindow {
             let before = self.index.time_ms();
             self.index.push(entry)?;
             if self.index.time_ms() > before {
-                self.stamped.push_back((entry.index, before));
+                self.time_undo.push_back((entry.index, before));
             }
             self.cache(raft_entry(entry.clone()));
         }
@@ -196,7 +196,7 @@ impl LogWindow {
     }
 
     fn cache(&mut self, entry: Entry) {
-        self.cached_bytes += cost(&entry);
+        self.cached_bytes += memory_size(&entry);
         self.cached.push_back(entry);
     }
 
@@ -204,26 +204,26 @@ impl LogWindow {
     pub(crate) fn restore(&mut self, point: LogPoint, configuration: Configuration) {
         let time_ms = self.index.time_ms();
         self.index = LogIndex::default();
-        self.index.saw_time(time_ms);
+        self.index.observe_time(time_ms);
         self.cached.clear();
         self.cached_bytes = 0;
-        self.stamped.clear();
+        self.time_undo.clear();
         self.truncated = point;
-        self.base = configuration;
-        self.handed = point.index;
+        self.base_configuration = configuration;
+        self.dispatched = point.index;
     }
 
     /// Compacts the log up to and including `through`, which must be after the current truncation point.
-    pub(crate) fn cut_through(&mut self, through: u64) -> Option<LogPoint> {
+    pub(crate) fn compact_through(&mut self, through: u64) -> Option<LogPoint> {
         // Compacted entries must be reflected in the state machine.
         assert!(
-            through <= self.handed,
+            through <= self.dispatched,
             "entry {through} leaves the log, which is applied up to {}",
-            self.handed
+            self.dispatched
         );
         let term = self.term_at(through)?;
-        self.base = self.configuration_at(through).clone();
-        self.index.cut_through(through);
+        self.base_configuration = self.configuration_at(through).clone();
+        self.index.compact_through(through);
         self.truncated = LogPoint { index: through, term };
         self.evict_through(through);
         Some(self.truncated)
@@ -235,12 +235,12 @@ impl LogWindow {
         &mut self,
         bytes_max: usize,
         persisted: u64,
-        handed: u64,
+        dispatched: u64,
         unapplied_bytes_max: usize,
     ) {
         self.evict_while(|entry, bytes| {
             entry.index <= persisted
-                && bytes > if entry.index <= handed { bytes_max } else { bytes_max.max(unapplied_bytes_max) }
+                && bytes > if entry.index <= dispatched { bytes_max } else { bytes_max.max(unapplied_bytes_max) }
         });
     }
 
@@ -252,7 +252,7 @@ impl LogWindow {
     fn evict_while(&mut self, condition: impl Fn(&Entry, usize) -> bool) {
         while self.cached.front().is_some_and(|entry| condition(entry, self.cached_bytes)) {
             if let Some(entry) = self.cached.pop_front() {
-                self.cached_bytes -= cost(&entry);
+                self.cached_bytes -= memory_size(&entry);
             }
         }
     }
@@ -260,27 +260,27 @@ impl LogWindow {
     pub(crate) fn shrink_to_fit(&mut self) {
         self.cached.shrink_to_fit();
         self.fetched.shrink_to_fit();
-        self.stamped.shrink_to_fit();
-        self.missing.get_mut().shrink_to_fit();
+        self.time_undo.shrink_to_fit();
+        self.missing_ranges.get_mut().shrink_to_fit();
         self.index.shrink_to_fit();
     }
 
     /// Returns the first cached index, or the last index plus one if the cache is empty.
-    pub(crate) fn cached_from(&self) -> u64 {
+    pub(crate) fn first_cached_index(&self) -> u64 {
         self.cached.front().map_or(self.last().index + 1, |entry| entry.index)
     }
 
     pub(crate) fn cached_entry(&self, index: u64) -> Option<&Entry> {
-        let place = index.checked_sub(self.cached.front()?.index)?;
-        self.cached.get(usize::try_from(place).ok()?)
+        let offset = index.checked_sub(self.cached.front()?.index)?;
+        self.cached.get(usize::try_from(offset).ok()?)
     }
 
     /// Returns the prefix of the fetched entries that still matches the log. A read may have overtaken a
     /// write.
-    pub(crate) fn still_in_log(&self, first: u64, entries: Vec<LogEntry>) -> Vec<LogEntry> {
+    pub(crate) fn matching_prefix(&self, first: u64, entries: Vec<LogEntry>) -> Vec<LogEntry> {
         let mut expected = first;
         let mut entries = entries;
-        let good = entries
+        let matching = entries
             .iter()
             .take_while(|entry| {
                 let fits = entry.index == expected && self.term_at(entry.index) == Some(entry.term);
@@ -288,7 +288,7 @@ impl LogWindow {
                 fits
             })
             .count();
-        entries.truncate(good);
+        entries.truncate(matching);
         entries
     }
 
@@ -305,12 +305,12 @@ impl LogWindow {
 
     /// Registers that the host can stream a snapshot at or after `point`, without having it on disk. Returns
     /// `false` unless `point` matches this log and is newer than the previous offer.
-    pub(crate) fn offer_to_send(&mut self, point: LogPoint) -> bool {
-        let newer = self.sendable.is_none_or(|sendable| sendable.index < point.index);
+    pub(crate) fn offer_streamable_snapshot(&mut self, point: LogPoint) -> bool {
+        let newer = self.streamable.is_none_or(|streamable| streamable.index < point.index);
         if !newer || self.term_at(point.index) != Some(point.term) {
             return false;
         }
-        self.sendable = Some(point);
+        self.streamable = Some(point);
         true
     }
 
@@ -320,8 +320,8 @@ impl LogWindow {
 
     /// Returns the first and last index of each range that sends are waiting for and that has not been
     /// requested yet, and marks it as requested.
-    pub(crate) fn missing(&self) -> Vec<(u64, u64)> {
-        let mut missing = self.missing.borrow_mut();
+    pub(crate) fn missing_ranges(&self) -> Vec<(u64, u64)> {
+        let mut missing = self.missing_ranges.borrow_mut();
         let new = missing.iter_mut().filter(|range| !range.requested);
         new.map(|range| {
             range.requested = true;
@@ -333,20 +333,20 @@ impl LogWindow {
     /// Makes fetched entries readable until `finish_fetch`, and returns the sends that waited for them.
     pub(crate) fn fetched(&mut self, first: u64, entries: Vec<LogEntry>) -> Vec<GetEntriesContext> {
         self.fetched = entries.into_iter().map(raft_entry).collect();
-        let mut missing = self.missing.borrow_mut();
-        let Some(place) = missing.iter().position(|range| range.first == first && range.requested) else {
+        let mut missing = self.missing_ranges.borrow_mut();
+        let Some(offset) = missing.iter().position(|range| range.first == first && range.requested) else {
             return Vec::new();
         };
-        missing.swap_remove(place).sends
+        missing.swap_remove(offset).sends
     }
 
-    pub(crate) fn fetch_done(&mut self) {
+    pub(crate) fn finish_fetch(&mut self) {
         self.fetched.clear();
     }
 
     /// Drops the sends that wait for a fetch, because the replica is not the leader.
-    pub(crate) fn forget_sends(&self) {
-        self.missing.borrow_mut().clear();
+    pub(crate) fn clear_waiting_sends(&self) {
+        self.missing_ranges.borrow_mut().clear();
     }
 
     /// Returns entries without payloads, for callers that need only indexes and types.
@@ -364,7 +364,7 @@ impl LogWindow {
 
 impl Storage for LogWindow {
     fn initial_state(&self) -> raft::Result<RaftState> {
-        Ok(RaftState { hard_state: self.hard_state.clone(), conf_state: conf_state(&self.started) })
+        Ok(RaftState { hard_state: self.hard_state.clone(), conf_state: conf_state(&self.initial_configuration) })
     }
 
     fn entries(
@@ -390,14 +390,14 @@ impl Storage for LogWindow {
             let mut bytes = 0_u64;
             let taken = entries.take_while(|entry| {
                 let first = bytes == 0;
-                bytes = bytes.saturating_add(u64::try_from(cost(entry)).unwrap_or(u64::MAX));
+                bytes = bytes.saturating_add(u64::try_from(memory_size(entry)).unwrap_or(u64::MAX));
                 first || bytes <= bytes_max
             });
             taken.cloned().collect::<Vec<_>>()
         };
-        let cached_from = self.cached_from();
-        if low >= cached_from {
-            let skipped = usize::try_from(low - cached_from).unwrap_or(usize::MAX);
+        let first_cached_index = self.first_cached_index();
+        if low >= first_cached_index {
+            let skipped = usize::try_from(low - first_cached_index).unwrap_or(usize::MAX);
             let count = usize::try_from(high - low).unwrap_or(usize::MAX);
             return Ok(found(&mut self.cached.iter().skip(skipped).take(count)));
         }
@@ -406,13 +406,13 @@ impl Storage for LogWindow {
         {
             return Ok(found(&mut self.fetched.iter().filter(|entry| (low..high).contains(&entry.index))));
         }
-        let mut missing = self.missing.borrow_mut();
+        let mut missing = self.missing_ranges.borrow_mut();
         match missing.iter_mut().find(|range| range.first == low) {
             Some(range) if range.sends.len() < WAITING_SENDS_MAX => range.sends.push(context),
             Some(_) => {}
             None => missing.push(MissingEntries {
                 first: low,
-                last: high.min(cached_from) - 1,
+                last: high.min(first_cached_index) - 1,
                 requested: false,
                 sends: vec![context],
             }),
@@ -436,17 +436,17 @@ impl Storage for LogWindow {
 
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
         // A replica refuses a snapshot that predates its membership.
-        let index_min = request_index.max(self.truncated.index).max(self.member_from(ReplicaId(to)));
+        let index_min = request_index.max(self.truncated.index).max(self.member_since(ReplicaId(to)));
         if self.configuration_at(self.last().index).is_witness(ReplicaId(to)) {
             // A witness needs only a log position and no state, so any applied position will do.
-            let term = self.term_at(self.handed).filter(|_| self.handed >= index_min);
-            let point = term.map(|term| LogPoint { index: self.handed, term });
+            let term = self.term_at(self.dispatched).filter(|_| self.dispatched >= index_min);
+            let point = term.map(|term| LogPoint { index: self.dispatched, term });
             return match point {
                 Some(point) => Ok(raft_snapshot(point, self.configuration_at(point.index))),
                 None => Err(StorageError::SnapshotTemporarilyUnavailable.into()),
             };
         }
-        let points = [self.sendable, self.snapshot].into_iter().flatten();
+        let points = [self.streamable, self.snapshot].into_iter().flatten();
         match points.filter(|point| point.index >= index_min).max_by_key(|point| point.index) {
             Some(point) => Ok(raft_snapshot(point, self.configuration_at(point.index))),
             None => {
@@ -482,14 +482,14 @@ pub(crate) fn read_snapshot(snapshot: &Snapshot) -> Option<(LogPoint, Configurat
 /// Converts an entry to its raft-rs form. A configuration has its own entry type there, and its encoding goes
 /// into `context`, because raft-rs interprets `data` as its own `ConfChangeV2`.
 pub(crate) fn raft_entry(entry: LogEntry) -> Entry {
-    let mut kept = Entry { index: entry.index, term: entry.term, ..Entry::default() };
+    let mut converted = Entry { index: entry.index, term: entry.term, ..Entry::default() };
     if EntryBody::is_configuration(&entry.data) {
-        kept.set_entry_type(EntryType::EntryConfChangeV2);
-        kept.context = entry.data;
+        converted.set_entry_type(EntryType::EntryConfChangeV2);
+        converted.context = entry.data;
     } else {
-        kept.data = entry.data;
+        converted.data = entry.data;
     }
-    kept
+    converted
 }
 
 /// Converts a raft-rs entry to the form that is stored and sent, taking its payload.
@@ -501,8 +501,8 @@ pub(crate) fn log_entry(entry: &mut Entry) -> LogEntry {
     LogEntry { index: entry.index, term: entry.term, data }
 }
 
-fn cost(entry: &Entry) -> usize {
-    ENTRY_FRAME_BYTES + entry.data.len() + entry.context.len()
+fn memory_size(entry: &Entry) -> usize {
+    ENTRY_OVERHEAD_BYTES + entry.data.len() + entry.context.len()
 }
 
 pub(crate) fn hard_state(state: &HardState) -> crate::HardState {

@@ -44,7 +44,7 @@ pub(crate) enum MessageError {
 }
 
 /// Maps raft-rs message types to wire message types.
-const TYPES: [(MessageType, RaftMessageType); 13] = [
+const MESSAGE_TYPES: [(MessageType, RaftMessageType); 13] = [
     (MessageType::MsgAppend, RaftMessageType::Append),
     (MessageType::MsgAppendResponse, RaftMessageType::AppendResponse),
     (MessageType::MsgRequestVote, RaftMessageType::RequestVote),
@@ -67,7 +67,7 @@ fn is_read(kind: RaftMessageType) -> bool {
 /// Converts a raft-rs message to the wire format. Returns `None` for local message types, which raft-rs never
 /// sends.
 pub(crate) fn to_wire(group: GroupId, from: NodeId, to: NodeId, mut message: Message) -> Option<RaftMessage> {
-    let kind = TYPES.iter().find(|(kind, _)| *kind == message.get_msg_type())?.1;
+    let kind = MESSAGE_TYPES.iter().find(|(kind, _)| *kind == message.get_msg_type())?.1;
     let mut wire = RaftMessage {
         group: group.0,
         from_replica: message.from,
@@ -110,7 +110,7 @@ pub(crate) fn to_wire(group: GroupId, from: NodeId, to: NodeId, mut message: Mes
 /// state ([`GroupInput::SnapshotStreamable`](crate::GroupInput::SnapshotStreamable)). The log must be applied
 /// up to `point`.
 #[must_use]
-pub fn standing_at(message: RaftMessage, point: LogPoint, configuration: &Configuration) -> RaftMessage {
+pub fn with_snapshot_point(message: RaftMessage, point: LogPoint, configuration: &Configuration) -> RaftMessage {
     let configuration = Some(configuration.into());
     let snapshot = Some(SnapshotPoint { index: point.index, term: point.term, configuration });
     RaftMessage { snapshot, ..message }
@@ -119,7 +119,7 @@ pub fn standing_at(message: RaftMessage, point: LogPoint, configuration: &Config
 /// Converts a wire message to its raft-rs form, after all the checks that need no replica state.
 pub(crate) fn from_wire(wire: RaftMessage) -> Result<Message, MessageError> {
     let kind = wire.r#type();
-    let (raft_kind, _) = TYPES.iter().find(|(_, known)| *known == kind).ok_or(MessageError::Type)?;
+    let (raft_kind, _) = MESSAGE_TYPES.iter().find(|(_, known)| *known == kind).ok_or(MessageError::Type)?;
     if wire.from_replica == raft::INVALID_ID {
         return Err(MessageError::Sender);
     }
@@ -143,18 +143,18 @@ pub(crate) fn from_wire(wire: RaftMessage) -> Result<Message, MessageError> {
     };
     message.set_msg_type(*raft_kind);
     if is_read(kind) {
-        let mark = Entry { data: wire.context, ..Entry::default() };
-        message.set_entries(vec![mark].into());
+        let context_entry = Entry { data: wire.context, ..Entry::default() };
+        message.set_entries(vec![context_entry].into());
         return Ok(message);
     }
     message.context = wire.context;
     let mut entries = Vec::with_capacity(wire.entries.len());
-    let mut before = wire.index;
+    let mut previous_index = wire.index;
     for RaftEntry { index, term, data, checksum } in wire.entries {
-        if Some(index) != before.checked_add(1) {
+        if Some(index) != previous_index.checked_add(1) {
             return Err(MessageError::Entries);
         }
-        before = index;
+        previous_index = index;
         let entry = LogEntry { index, term, data };
         if entry.checksum() != checksum {
             return Err(MessageError::Checksum { index });

@@ -57,7 +57,7 @@ pub(crate) struct SharedNodeState(Arc<Mutex<NodeState>>);
 
 impl SharedNodeState {
     pub(crate) fn new(partition: Partition) -> Self {
-        let reports = vec![RaftWorkerReport::default(); partition.shards()];
+        let reports = vec![RaftWorkerReport::default(); partition.raft_workers()];
         Self(Arc::new(Mutex::new(NodeState { reports, ..NodeState::default() })))
     }
 

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, mem};
 /// workers may differ between nodes and between restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Partition {
-    shards: usize,
+    raft_workers: usize,
 }
 
 impl Partition {
@@ -18,22 +18,22 @@ impl Partition {
 
     /// Creates a partition for `raft_workers` workers, but at least one.
     #[must_use]
-    pub fn new(shards: usize) -> Self {
-        Self { shards: shards.max(1) }
+    pub fn new(raft_workers: usize) -> Self {
+        Self { raft_workers: raft_workers.max(1) }
     }
 
     /// The number of Raft workers.
     #[must_use]
-    pub fn shards(self) -> usize {
-        self.shards
+    pub fn raft_workers(self) -> usize {
+        self.raft_workers
     }
 
     /// Returns the index of the Raft worker that runs `group`.
     #[must_use]
-    pub fn shard_of(self, group: GroupId) -> usize {
+    pub fn raft_worker_of(self, group: GroupId) -> usize {
         // Fibonacci hashing. A node often hosts or leads every nth group, and a modulo could put all of those
         // on one worker.
-        let scaled = u128::from(group.0.wrapping_mul(GOLDEN)) * self.shards as u128;
+        let scaled = u128::from(group.0.wrapping_mul(GOLDEN)) * self.raft_workers as u128;
         usize::try_from(scaled >> u64::BITS).unwrap_or(Self::PRIMARY)
     }
 
@@ -42,7 +42,7 @@ impl Partition {
     pub fn route(self, input: Input, mut deliver: impl FnMut(usize, Input)) {
         let group = match input {
             Input::Tick | Input::Unreachable { .. } | Input::Throttle(_) => {
-                return (0..self.shards).for_each(|shard| deliver(shard, input.clone()));
+                return (0..self.raft_workers).for_each(|raft_worker| deliver(raft_worker, input.clone()));
             }
             Input::Message(beat) if beat.r#type() == RaftMessageType::Beat => {
                 return self.route_beat(beat, deliver);
@@ -51,18 +51,18 @@ impl Partition {
             Input::Open(ref state) => state.group,
             Input::Close { group } | Input::Group { group, .. } => group,
         };
-        deliver(self.shard_of(group), input);
+        deliver(self.raft_worker_of(group), input);
     }
 
     /// Splits `inputs` by Raft worker index, preserving their order.
     #[must_use]
     pub fn split(self, inputs: Vec<Input>) -> Vec<Vec<Input>> {
-        if self.shards == 1 {
+        if self.raft_workers == 1 {
             return vec![inputs];
         }
-        let mut parts = vec![Vec::new(); self.shards];
+        let mut parts = vec![Vec::new(); self.raft_workers];
         for input in inputs {
-            self.route(input, |shard, input| parts[shard].push(input));
+            self.route(input, |raft_worker, input| parts[raft_worker].push(input));
         }
         parts
     }
@@ -75,10 +75,10 @@ impl Partition {
         }
         let mut parts = BTreeMap::<usize, Vec<RaftMessage>>::new();
         for heartbeat in mem::take(&mut beat.merged) {
-            parts.entry(self.shard_of(GroupId(heartbeat.group))).or_default().push(heartbeat);
+            parts.entry(self.raft_worker_of(GroupId(heartbeat.group))).or_default().push(heartbeat);
         }
-        for (shard, merged) in parts {
-            deliver(shard, Input::Message(RaftMessage { merged, ..beat.clone() }));
+        for (raft_worker, merged) in parts {
+            deliver(raft_worker, Input::Message(RaftMessage { merged, ..beat.clone() }));
         }
     }
 }

@@ -84,8 +84,8 @@ impl Shard {
     /// Fails if the configuration is [invalid](RaftWorkerConfig::check).
     pub fn for_node(mut config: RaftWorkerConfig, partition: Partition) -> Result<Vec<Self>, ConfigError> {
         config.check()?;
-        config.wakes_per_tick_max = config.wakes_per_tick_max.div_ceil(partition.shards());
-        config.replicas_per_tick = config.replicas_per_tick.div_ceil(partition.shards());
+        config.wakes_per_tick_max = config.wakes_per_tick_max.div_ceil(partition.raft_workers());
+        config.replicas_per_tick = config.replicas_per_tick.div_ceil(partition.raft_workers());
         let (config, shared) = (Arc::new(config), SharedNodeState::new(partition));
         let shard = |index| Self {
             config: config.clone(),
@@ -101,7 +101,7 @@ impl Shard {
             node: NodeView::new(shared.clone()),
             work: ShardWork::default(),
         };
-        Ok((0..partition.shards()).map(shard).collect())
+        Ok((0..partition.raft_workers()).map(shard).collect())
     }
 
     /// Returns this worker's load counters.
@@ -139,7 +139,7 @@ impl Shard {
             self.settle(now, group, AppendAllowance::OneEntry, effects);
         }
         // This must follow the replicas' work: a stalled disk must also wake those that have just hibernated.
-        self.report(now.monotonic, ticks, effects);
+        self.sync_node_state(now.monotonic, ticks, effects);
         self.send_beats(now, ticks, first, effects);
     }
 
@@ -207,7 +207,7 @@ impl Shard {
                 Ok(())
             });
         }
-        self.node.unwritten_ticks = unwritten_ticks;
+        self.node.disk_wait_ticks = unwritten_ticks;
     }
 
     fn wake(&mut self, group: GroupId, effects: &mut Vec<Effect>) {
@@ -279,7 +279,7 @@ impl Shard {
                 self.close(group, effects);
             }
             Input::Message(message) if message.r#type() == RaftMessageType::Beat => {
-                self.note_beat(&message, now.monotonic);
+                self.record_beat(&message, now.monotonic);
                 for message in coalesced_heartbeats::split(message) {
                     self.receive(now, message, touched, effects);
                 }

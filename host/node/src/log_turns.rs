@@ -115,7 +115,7 @@ mod tests {
 
     fn persist(group: GroupId, number: u64, bytes: usize) -> LogWork {
         let entry = LogEntry { index: number, term: 1, data: vec![0; bytes].into() };
-        LogWork::Persist(Persist { group, number, restored: None, entries: vec![entry], hard_state: None })
+        LogWork::Persist(Persist { group, sequence: number, restored: None, entries: vec![entry], hard_state: None })
     }
 
     fn owner(group: GroupId) -> (String, u32) {
@@ -125,7 +125,7 @@ mod tests {
     /// Returns the group and the persist number of each work item.
     fn told(work: &[LogWork]) -> Vec<(GroupId, u64)> {
         let told = work.iter().map(|work| match work {
-            LogWork::Persist(persist) => (persist.group, persist.number),
+            LogWork::Persist(persist) => (persist.group, persist.sequence),
             _ => panic!("the tests queue only `Persist` work"),
         });
         told.collect()

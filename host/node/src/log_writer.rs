@@ -83,7 +83,7 @@ impl LogWriter {
                 true
             }
             LogWork::Persist(persist) if !self.refused.contains(&persist.group) => {
-                self.writing.insert(persist.group, persist.number);
+                self.writing.insert(persist.group, persist.sequence);
                 true
             }
             LogWork::Cut { group, .. } => !self.refused.contains(group),
@@ -136,7 +136,7 @@ mod tests {
 
     fn persist(group: GroupId, number: u64) -> LogWork<()> {
         let hard_state = Some(HardState { term: 1, vote: None, commit: number });
-        LogWork::Persist(Persist { group, number, restored: None, entries: Vec::new(), hard_state })
+        LogWork::Persist(Persist { group, sequence: number, restored: None, entries: Vec::new(), hard_state })
     }
 
     fn remove(group: GroupId) -> LogWork<()> {

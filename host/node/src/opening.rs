@@ -220,7 +220,7 @@ mod tests {
     #[test]
     fn a_snapshot_belongs_to_a_log_that_had_its_last_entry() {
         let entry = |index, term| LogEntry { index, term, data: Default::default() };
-        let log = LogIndex::of(&[entry(6, 1), entry(7, 2)]).expect("no configuration");
+        let log = LogIndex::from_entries(&[entry(6, 1), entry(7, 2)]).expect("no configuration");
         let log = RaftState { truncated: point(5, 1), log, ..RaftState::joining(GROUP, REPLICA) };
         let belongs = [point(3, 9), point(5, 1), point(6, 1), point(7, 2)];
         assert_eq!(belongs.map(|point| continues(&log, point)), [true; 4]);

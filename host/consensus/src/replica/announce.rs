@@ -11,7 +11,7 @@ use quorate_types::Member;
 impl Replica {
     /// Returns the externally visible role. A leader counts as a candidate until its term and vote are
     /// durable.
-    pub(super) fn outward_role(&self) -> Role {
+    pub(super) fn visible_role(&self) -> Role {
         let raft = &self.raw.raft;
         match role(raft.state) {
             Role::Leader if !self.disk.keeps_vote(hard_state(&raft.hard_state())) => Role::Candidate,
@@ -20,52 +20,52 @@ impl Replica {
     }
 
     /// Returns the externally visible leader, which is this replica only once its term and vote are durable.
-    pub(super) fn outward_leader(&self) -> Option<Member> {
-        self.leader().filter(|_| !self.is_leader() || self.outward_role() == Role::Leader)
+    pub(super) fn visible_leader(&self) -> Option<Member> {
+        self.leader().filter(|_| !self.is_leader() || self.visible_role() == Role::Leader)
     }
 
     /// Reports changes of role, term and leader, and refuses or restarts the work that depended on the
     /// previous leader.
-    pub(super) fn announce(&mut self, peers: &Peers, effects: &mut Vec<Effect>) {
+    pub(super) fn announce_role(&mut self, peers: &Peers, effects: &mut Vec<Effect>) {
         let raft = &self.raw.raft;
-        let before = self.announced;
-        let same_term = before.term == raft.term && before.role == role(raft.state);
-        let mut now = Announced {
+        let previous = self.announced;
+        let same_term = previous.term == raft.term && previous.role == role(raft.state);
+        let mut current = Announced {
             role: role(raft.state),
-            outward_role: self.outward_role(),
+            outward_role: self.visible_role(),
             term: raft.term,
-            leader: self.outward_leader(),
-            established: same_term && before.established,
+            leader: self.visible_leader(),
+            established: same_term && previous.established,
         };
-        if now.role == Role::Leader && !now.established {
-            let first = self.raw.store().first_of_term(now.term);
-            now.established = first.is_some_and(|first| first <= self.applying.handed);
+        if current.role == Role::Leader && !current.established {
+            let first = self.raw.store().first_of_term(current.term);
+            current.established = first.is_some_and(|first| first <= self.applying.dispatched);
         }
-        self.announced = now;
-        if now.role != Role::Leader || !same_term {
-            let leader = now.leader.or_else(|| self.transfers_to());
+        self.announced = current;
+        if current.role != Role::Leader || !same_term {
+            let leader = current.leader.or_else(|| self.transfer_target());
             self.proposals.stop_leading(self.group, leader, effects);
             self.end_promotion(&Refusal::Lost, effects);
             self.lease.restart();
-            self.apply_lag.restart();
-            self.witnesses.restart();
+            self.apply_lag.reset();
+            self.witnesses.reset();
             self.preference.restart(election_ticks(&self.config));
         }
-        if !same_term || before.outward_role != now.outward_role || before.leader != now.leader {
+        if !same_term || previous.outward_role != current.outward_role || previous.leader != current.leader {
             self.reads.ask_again();
-            let Announced { outward_role: role, term, leader, .. } = now;
+            let Announced { outward_role: role, term, leader, .. } = current;
             effects.push(Effect::RoleChanged { group: self.group, role, term, leader });
         }
-        self.transfer_seen(now.leader, effects);
-        if now.established && !(same_term && before.established) {
+        self.resolve_transfer(current.leader, effects);
+        if current.established && !(same_term && previous.established) {
             // A crash must not be able to undo the vote of an established leader.
             assert_eq!(
-                now.outward_role,
+                current.outward_role,
                 Role::Leader,
                 "the replica is becoming the leader before its term and vote are on disk"
             );
-            self.tell_time(peers, effects);
-            effects.push(Effect::LeaderEstablished { group: self.group, term: now.term });
+            self.report_time(peers, effects);
+            effects.push(Effect::LeaderEstablished { group: self.group, term: current.term });
         }
     }
 }

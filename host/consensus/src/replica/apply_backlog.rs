@@ -21,7 +21,7 @@ impl ApplyBacklog {
     }
 
     /// Removes the entries up to and including `index`.
-    pub(super) fn applied(&mut self, index: u64) {
+    pub(super) fn on_applied(&mut self, index: u64) {
         while let Some((_, commands)) = self.entries.pop_front_if(|(entry, _)| *entry <= index) {
             self.commands -= commands;
         }

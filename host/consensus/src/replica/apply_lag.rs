@@ -11,9 +11,9 @@ use raft::eraftpb::MessageType;
 #[derive(Default)]
 pub(super) struct ApplyLag {
     /// This replica's applied index one to two election timeouts ago. A member below it is lagging.
-    required: u64,
+    required_index: u64,
     /// The next value of `required_index`. `sampled_ticks_ago` is its age.
-    sampled: u64,
+    sampled_index: u64,
     sampled_ticks_ago: usize,
     lagging: ByReplica<()>,
 }
@@ -22,12 +22,12 @@ impl ApplyLag {
     pub(super) fn tick(&mut self, ticks: usize, election_ticks: usize, applied: u64) {
         self.sampled_ticks_ago = self.sampled_ticks_ago.saturating_add(ticks);
         if self.sampled_ticks_ago >= election_ticks {
-            (self.required, self.sampled, self.sampled_ticks_ago) = (self.sampled, applied, 0);
+            (self.required_index, self.sampled_index, self.sampled_ticks_ago) = (self.sampled_index, applied, 0);
         }
     }
 
     /// Discards the reports of an earlier term.
-    pub(super) fn restart(&mut self) {
+    pub(super) fn reset(&mut self) {
         self.lagging.clear();
     }
 
@@ -49,7 +49,7 @@ impl Replica {
     }
 
     /// Records the applied index of an incoming message.
-    pub(super) fn note_applied(
+    pub(super) fn record_applied(
         &mut self,
         kind: MessageType,
         from: ReplicaId,
@@ -59,7 +59,7 @@ impl Replica {
         if !carries_report(kind) || !self.is_leader() || term != self.raw.raft.term {
             return;
         }
-        let is_lagging = applied.is_some_and(|applied| applied == 0 || applied < self.apply_lag.required);
+        let is_lagging = applied.is_some_and(|applied| applied == 0 || applied < self.apply_lag.required_index);
         if is_lagging && self.configuration.member(from).is_some() {
             self.apply_lag.lagging.insert(from, ());
         } else {

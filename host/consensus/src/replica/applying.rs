@@ -5,18 +5,18 @@ use std::collections::VecDeque;
 
 /// The number of committed entries that a follower dispatches as one batch. Starting a batch costs as much as
 /// applying a dozen entries, because other work has used the CPU in the meantime.
-const ENTRIES_TOGETHER: u64 = 8;
+const FOLLOWER_BATCH_ENTRIES: u64 = 8;
 
 #[derive(Default)]
-pub(crate) struct Applying {
+pub(crate) struct ApplyProgress {
     /// The last index dispatched to apply.
-    pub(crate) handed: u64,
+    pub(crate) dispatched: u64,
     /// The last index that is both committed and durable, and may therefore be dispatched.
     pub(crate) committed: u64,
     /// The last applied index.
     pub(crate) applied: u64,
     /// The highest index that a local read is waiting for.
-    awaited: u64,
+    awaited_by_reads: u64,
     /// Whether a tick has elapsed since the last dispatch.
     is_due: bool,
     in_flight: VecDeque<(u64, usize)>,
@@ -26,9 +26,9 @@ pub(crate) struct Applying {
     pub(crate) fetched: VecDeque<LogEntry>,
 }
 
-impl Applying {
+impl ApplyProgress {
     pub(crate) fn new(applied: u64) -> Self {
-        Self { handed: applied, committed: applied, applied, ..Self::default() }
+        Self { dispatched: applied, committed: applied, applied, ..Self::default() }
     }
 
     pub(crate) fn shrink_to_fit(&mut self) {
@@ -37,7 +37,7 @@ impl Applying {
     }
 
     /// Whether more entries may be dispatched before earlier ones have been applied.
-    pub(crate) fn may_take_more(&self, bytes_max: usize) -> bool {
+    pub(crate) fn has_capacity(&self, bytes_max: usize) -> bool {
         self.in_flight_bytes < bytes_max
     }
 
@@ -47,28 +47,28 @@ impl Applying {
     }
 
     /// Records that a local read is waiting for `index` to be applied.
-    pub(crate) fn read(&mut self, index: u64) {
-        self.awaited = self.awaited.max(index);
+    pub(crate) fn record_read(&mut self, index: u64) {
+        self.awaited_by_reads = self.awaited_by_reads.max(index);
     }
 
     /// Whether a follower whose log ends at `last` should dispatch its committed entries now. Entries wait
     /// for at most one tick, and not at all if the whole log is committed.
-    pub(crate) fn is_worth_handing(&self, last: u64) -> bool {
+    pub(crate) fn should_dispatch(&self, last: u64) -> bool {
         self.is_due
             || self.committed == last
-            || self.handed < self.awaited
-            || self.committed - self.handed >= ENTRIES_TOGETHER
+            || self.dispatched < self.awaited_by_reads
+            || self.committed - self.dispatched >= FOLLOWER_BATCH_ENTRIES
     }
 
-    pub(crate) fn hand(&mut self, index: u64, bytes: usize) {
-        (self.handed, self.is_due) = (index, false);
+    pub(crate) fn record_dispatch(&mut self, index: u64, bytes: usize) {
+        (self.dispatched, self.is_due) = (index, false);
         self.in_flight.push_back((index, bytes));
         self.in_flight_bytes += bytes;
     }
 
     pub(crate) fn applied(&mut self, index: u64) {
-        self.applied = self.applied.max(index.min(self.handed));
-        while let Some((_, bytes)) = self.in_flight.pop_front_if(|(handed, _)| *handed <= index) {
+        self.applied = self.applied.max(index.min(self.dispatched));
+        while let Some((_, bytes)) = self.in_flight.pop_front_if(|(dispatched, _)| *dispatched <= index) {
             self.in_flight_bytes -= bytes;
         }
     }

@@ -17,9 +17,9 @@ use raft::eraftpb::MessageType;
 use std::time::Duration;
 
 /// The log time is slewed toward the wall clocks by at most the elapsed time divided by this.
-const DRAWN_PART: u32 = 2_000;
+const SLEW_DIVISOR: u32 = 2_000;
 /// The minimum interval between two slews.
-const DRAW_INTERVAL: Duration = Duration::from_secs(1);
+const SLEW_INTERVAL: Duration = Duration::from_secs(1);
 /// Smaller deviations from the wall clocks are not corrected, because two clocks are never read at the same
 /// instant.
 const CORRECTION_MIN: Duration = Duration::from_millis(10);
@@ -29,162 +29,162 @@ const CORRECTION_MIN: Duration = Duration::from_millis(10);
 pub(super) struct GroupTime {
     /// The log time. `None` until the replica learns it from a leader or voter, or initializes it as the
     /// leader.
-    known: Option<ClockReading>,
+    current: Option<ClockReading>,
     /// The latest timestamp in the log, extrapolated from when it was first seen.
-    stamp: ClockReading,
+    last_timestamp: ClockReading,
     /// On the leader, the end of the period in which a time initialized from wall clocks may still be
     /// stepped.
-    corrected_until: Option<Duration>,
+    provisional_until: Option<Duration>,
     /// On the leader, the time last reported to the host, which extrapolates it.
-    told: ClockReading,
+    reported: ClockReading,
 }
 
 impl GroupTime {
     /// Returns the log time in milliseconds since the Unix epoch, or 0 if it is unknown.
-    pub(super) fn shown_ms(&self, now: Duration) -> u64 {
-        self.known.map_or(0, |known| known.milliseconds_at(now))
+    pub(super) fn time_ms(&self, now: Duration) -> u64 {
+        self.current.map_or(0, |current| current.milliseconds_at(now))
     }
 
     /// Records the latest timestamp in the log.
-    fn note_stamp(&mut self, time_ms: u64, now: Duration) {
+    fn record_timestamp(&mut self, time_ms: u64, now: Duration) {
         let time = Duration::from_millis(time_ms);
-        if self.stamp.value() == time {
+        if self.last_timestamp.value() == time {
             return;
         }
-        self.stamp = ClockReading::new(time, now);
+        self.last_timestamp = ClockReading::new(time, now);
         // Leaders of earlier releases send no log time, and their timestamps may be ahead of it.
-        if self.known.is_some_and(|known| known.at(now) < time) {
-            self.known = Some(self.stamp);
+        if self.current.is_some_and(|current| current.at(now) < time) {
+            self.current = Some(self.last_timestamp);
         }
     }
 
     /// Adopts the leader's time, but no less than the latest timestamp. Otherwise timestamps would stand
     /// still under this replica's leadership until the time had caught up.
-    fn follow(&mut self, time_ms: u64, now: Duration) {
-        let time = Duration::from_millis(time_ms).max(self.stamp.value());
-        self.known = Some(ClockReading::new(time, now));
-        self.corrected_until = None;
+    fn adopt_leader_time(&mut self, time_ms: u64, now: Duration) {
+        let time = Duration::from_millis(time_ms).max(self.last_timestamp.value());
+        self.current = Some(ClockReading::new(time, now));
+        self.provisional_until = None;
     }
 
     /// Adopts the time from a vote response, if the time is unknown or still provisional.
-    fn learn(&mut self, time_ms: u64, now: Duration) {
-        if self.known.is_none() || self.corrected_until.is_some() {
-            self.follow(time_ms, now);
+    fn adopt_voter_time(&mut self, time_ms: u64, now: Duration) {
+        if self.current.is_none() || self.provisional_until.is_some() {
+            self.adopt_leader_time(time_ms, now);
         }
     }
 
     /// Initializes an unknown time from the wall clocks, but not below the latest timestamp.
-    fn begin(&mut self, wall: Duration, now: Duration, corrected_until: Duration) {
-        self.known = Some(ClockReading::new(wall.max(self.stamp.at(now)), now));
-        self.corrected_until = Some(corrected_until);
+    fn initialize(&mut self, wall: Duration, now: Duration, provisional_until: Duration) {
+        self.current = Some(ClockReading::new(wall.max(self.last_timestamp.at(now)), now));
+        self.provisional_until = Some(provisional_until);
     }
 
     /// Whether the leader should compare the time with the wall clocks now.
-    fn is_due(&self, now: Duration) -> bool {
-        let elapsed = self.known.map(|known| now.saturating_sub(known.read_at()));
-        self.corrected_until.is_some() || elapsed.is_some_and(|elapsed| elapsed >= DRAW_INTERVAL)
+    fn is_adjustment_due(&self, now: Duration) -> bool {
+        let elapsed = self.current.map(|current| now.saturating_sub(current.read_at()));
+        self.provisional_until.is_some() || elapsed.is_some_and(|elapsed| elapsed >= SLEW_INTERVAL)
     }
 
     /// Adjusts the leader's time toward the wall clock time `wall`: by a step while it is provisional, and by
     /// slewing afterward.
-    fn look(&mut self, wall: Duration, now: Duration) {
-        let Some(known) = self.known else { return };
-        let time = known.at(now);
-        if let Some(until) = self.corrected_until {
-            let corrected = wall.max(self.stamp.at(now));
+    fn adjust(&mut self, wall: Duration, now: Duration) {
+        let Some(current) = self.current else { return };
+        let time = current.at(now);
+        if let Some(until) = self.provisional_until {
+            let corrected = wall.max(self.last_timestamp.at(now));
             if now < until && corrected.abs_diff(time) >= CORRECTION_MIN {
-                self.known = Some(ClockReading::new(corrected, now));
+                self.current = Some(ClockReading::new(corrected, now));
             }
-            self.corrected_until = Some(until).filter(|until| now < *until);
+            self.provisional_until = Some(until).filter(|until| now < *until);
             return;
         }
-        let drawn = now.saturating_sub(known.read_at()) / DRAWN_PART;
-        self.known = Some(ClockReading::new(wall.clamp(time.saturating_sub(drawn), time + drawn), now));
+        let slew_max = now.saturating_sub(current.read_at()) / SLEW_DIVISOR;
+        self.current = Some(ClockReading::new(wall.clamp(time.saturating_sub(slew_max), time + slew_max), now));
     }
 
     /// Whether the time deviates from the host's extrapolation of the last report.
-    fn is_told_otherwise(&self, now: Duration) -> bool {
-        let told = self.told.at(now);
-        self.known.is_some_and(|known| known.at(now).abs_diff(told) >= CORRECTION_MIN)
+    fn deviates_from_reported(&self, now: Duration) -> bool {
+        let reported = self.reported.at(now);
+        self.current.is_some_and(|current| current.at(now).abs_diff(reported) >= CORRECTION_MIN)
     }
 }
 
 impl Replica {
     /// Returns the timestamp for an entry that this leader appends now.
-    pub(super) fn stamp_ms(&mut self, peers: &Peers) -> u64 {
+    pub(super) fn next_timestamp_ms(&mut self, peers: &Peers) -> u64 {
         // The adoption of a slice can be stamped ahead of the group's time, and may not have reached the store yet.
         let unstable = self.raw.raft.raft_log.unstable_entries().iter();
         let unstable_ms = unstable.rev().find_map(|entry| EntryBody::peek_time_ms(&entry.data));
         let last_ms = self.raw.store().time_ms().max(unstable_ms.unwrap_or(0));
-        self.time.note_stamp(last_ms, self.now);
-        if self.time.known.is_none() {
-            let wall = self.wall_clocks(peers);
-            self.time.begin(wall, self.now, self.now + self.config.election_timeout);
+        self.time.record_timestamp(last_ms, self.now);
+        if self.time.current.is_none() {
+            let wall = self.median_wall_clock(peers);
+            self.time.initialize(wall, self.now, self.now + self.config.election_timeout);
         }
-        self.time.shown_ms(self.now).max(last_ms)
+        self.time.time_ms(self.now).max(last_ms)
     }
 
     /// Returns the lower median of the known wall clocks of the group's voters.
-    fn wall_clocks(&self, peers: &Peers) -> Duration {
+    fn median_wall_clock(&self, peers: &Peers) -> Duration {
         let own = Duration::from_millis(self.wall_ms);
         let voters = self.configuration.members.iter().filter(|member| member.role.votes());
-        let shown = voters.filter_map(|voter| match voter.replica == self.replica {
+        let readings = voters.filter_map(|voter| match voter.replica == self.replica {
             true => Some(own),
             false => peers.wall_clock(voter.node, self.now),
         });
-        let mut shown: Vec<Duration> = shown.collect();
-        shown.sort_unstable();
-        shown.get(shown.len().saturating_sub(1) / 2).copied().unwrap_or(own)
+        let mut readings: Vec<Duration> = readings.collect();
+        readings.sort_unstable();
+        readings.get(readings.len().saturating_sub(1) / 2).copied().unwrap_or(own)
     }
 
     /// Adjusts the leader's log time, and reports it again if the host's extrapolation has deviated.
     pub(super) fn tick_time(&mut self, peers: &Peers, effects: &mut Vec<Effect>) {
-        self.time.note_stamp(self.raw.store().time_ms(), self.now);
+        self.time.record_timestamp(self.raw.store().time_ms(), self.now);
         if !self.is_leader() {
             return;
         }
-        if self.time.is_due(self.now) {
-            let wall = self.wall_clocks(peers);
-            self.time.look(wall, self.now);
+        if self.time.is_adjustment_due(self.now) {
+            let wall = self.median_wall_clock(peers);
+            self.time.adjust(wall, self.now);
         }
-        if self.announced.established && self.time.is_told_otherwise(self.now) {
-            self.tell_time(peers, effects);
+        if self.announced.established && self.time.deviates_from_reported(self.now) {
+            self.report_time(peers, effects);
         }
     }
 
     /// Reports the log time to the host, which fires timers by it.
-    pub(super) fn tell_time(&mut self, peers: &Peers, effects: &mut Vec<Effect>) {
-        let time_ms = self.stamp_ms(peers);
-        self.time.told = ClockReading::new(Duration::from_millis(time_ms), self.now);
-        effects.push(Effect::TimeSet { group: self.group, time_ms, at: self.now });
+    pub(super) fn report_time(&mut self, peers: &Peers, effects: &mut Vec<Effect>) {
+        let time_ms = self.next_timestamp_ms(peers);
+        self.time.reported = ClockReading::new(Duration::from_millis(time_ms), self.now);
+        effects.push(Effect::SetLogTime { group: self.group, time_ms, at: self.now });
     }
 
     /// Returns the log time and the wall clock to attach to a message of this kind, with 0 for an omitted
     /// value. Vote responses carry both, so that a new leader knows the clocks of the voters that elected it.
-    pub(super) fn time_to_say(&self, kind: MessageType) -> (u64, u64) {
+    pub(super) fn times_to_send(&self, kind: MessageType) -> (u64, u64) {
         match kind {
-            MessageType::MsgHeartbeat => (self.time.shown_ms(self.now), 0),
+            MessageType::MsgHeartbeat => (self.time.time_ms(self.now), 0),
             MessageType::MsgRequestVoteResponse | MessageType::MsgRequestPreVoteResponse => {
-                (self.time.shown_ms(self.now), self.wall_ms)
+                (self.time.time_ms(self.now), self.wall_ms)
             }
             _ => (0, 0),
         }
     }
 
     /// Records the log time in a message that raft-rs has just processed.
-    pub(super) fn note_time(&mut self, kind: MessageType, from: u64, term: u64, time_ms: u64) {
+    pub(super) fn record_time(&mut self, kind: MessageType, from: u64, term: u64, time_ms: u64) {
         if time_ms == 0 {
             return;
         }
         let raft = &self.raw.raft;
         match kind {
             MessageType::MsgHeartbeat if term == raft.term && raft.leader_id == from => {
-                self.time.follow(time_ms, self.now);
+                self.time.adopt_leader_time(time_ms, self.now);
             }
             MessageType::MsgRequestVoteResponse | MessageType::MsgRequestPreVoteResponse
                 if self.configuration.member(ReplicaId(from)).is_some() =>
             {
-                self.time.learn(time_ms, self.now);
+                self.time.adopt_voter_time(time_ms, self.now);
             }
             _ => {}
         }
@@ -200,75 +200,75 @@ mod tests {
     }
 
     /// Returns a time that a leader initialized from the wall clock `wall_ms` at the monotonic time 1 s.
-    fn begun(wall_ms: u64) -> GroupTime {
+    fn initialized(wall_ms: u64) -> GroupTime {
         let mut time = GroupTime::default();
-        time.begin(ms(wall_ms), ms(1_000), ms(2_000));
+        time.initialize(ms(wall_ms), ms(1_000), ms(2_000));
         time
     }
 
     #[test]
-    fn a_time_that_was_said_advances_by_what_elapses() {
+    fn learned_time_advances_with_the_monotonic_clock() {
         let mut time = GroupTime::default();
-        assert_eq!(time.shown_ms(ms(500)), 0);
-        time.learn(7_000, ms(1_000));
-        time.learn(9_000, ms(1_000));
-        assert_eq!(time.shown_ms(ms(61_000)), 67_000, "the first voter's time is used");
-        time.follow(66_000, ms(61_000));
-        assert_eq!(time.shown_ms(ms(61_500)), 66_500, "the leader's time takes precedence");
+        assert_eq!(time.time_ms(ms(500)), 0);
+        time.adopt_voter_time(7_000, ms(1_000));
+        time.adopt_voter_time(9_000, ms(1_000));
+        assert_eq!(time.time_ms(ms(61_000)), 67_000, "the first voter's time is used");
+        time.adopt_leader_time(66_000, ms(61_000));
+        assert_eq!(time.time_ms(ms(61_500)), 66_500, "the leader's time takes precedence");
     }
 
     #[test]
-    fn wall_clocks_correct_a_time_that_nobody_knew_and_only_draw_it_later() {
-        let mut time = begun(50_000);
-        time.look(ms(50_105), ms(1_100));
-        assert_eq!(time.shown_ms(ms(1_100)), 50_100, "a small deviation is ignored");
-        time.look(ms(90_000), ms(1_200));
-        assert_eq!(time.shown_ms(ms(2_000)), 90_800, "another voter's clock steps the time");
-        time.look(ms(10_000), ms(2_000));
-        assert_eq!(time.shown_ms(ms(2_000)), 90_800, "the time is no longer provisional");
-        assert!(!time.is_due(ms(2_199)) && time.is_due(ms(2_200)));
-        time.look(ms(500_000), ms(12_000));
-        assert_eq!(time.shown_ms(ms(12_000)), 100_805);
-        time.look(ms(1), ms(22_000));
-        assert_eq!(time.shown_ms(ms(22_000)), 110_800);
+    fn wall_clocks_step_a_provisional_time_then_only_slew_it() {
+        let mut time = initialized(50_000);
+        time.adjust(ms(50_105), ms(1_100));
+        assert_eq!(time.time_ms(ms(1_100)), 50_100, "a small deviation is ignored");
+        time.adjust(ms(90_000), ms(1_200));
+        assert_eq!(time.time_ms(ms(2_000)), 90_800, "another voter's clock steps the time");
+        time.adjust(ms(10_000), ms(2_000));
+        assert_eq!(time.time_ms(ms(2_000)), 90_800, "the time is no longer provisional");
+        assert!(!time.is_adjustment_due(ms(2_199)) && time.is_adjustment_due(ms(2_200)));
+        time.adjust(ms(500_000), ms(12_000));
+        assert_eq!(time.time_ms(ms(12_000)), 100_805);
+        time.adjust(ms(1), ms(22_000));
+        assert_eq!(time.time_ms(ms(22_000)), 110_800);
     }
 
     #[test]
-    fn a_time_that_nobody_knew_begins_behind_no_stamp_and_a_voter_that_knows_it_ends_the_search() {
+    fn provisional_time_respects_timestamps_and_yields_to_a_voter() {
         let mut time = GroupTime::default();
-        time.note_stamp(80_000, ms(400));
-        time.begin(ms(50_000), ms(1_000), ms(2_000));
-        assert_eq!(time.shown_ms(ms(1_000)), 80_600, "the time is extrapolated from the latest timestamp");
-        time.learn(95_000, ms(1_500));
-        assert!(!time.is_due(ms(1_600)));
-        assert_eq!(time.shown_ms(ms(1_600)), 95_100);
+        time.record_timestamp(80_000, ms(400));
+        time.initialize(ms(50_000), ms(1_000), ms(2_000));
+        assert_eq!(time.time_ms(ms(1_000)), 80_600, "the time is extrapolated from the latest timestamp");
+        time.adopt_voter_time(95_000, ms(1_500));
+        assert!(!time.is_adjustment_due(ms(1_600)));
+        assert_eq!(time.time_ms(ms(1_600)), 95_100);
     }
 
     #[test]
-    fn a_stamp_ahead_of_the_time_is_gone_on_from() {
-        let mut time = begun(50_000);
-        time.note_stamp(60_000, ms(1_500));
-        assert_eq!(time.shown_ms(ms(2_500)), 61_000);
-        time.note_stamp(60_500, ms(2_500));
-        assert_eq!(time.shown_ms(ms(2_500)), 61_000, "an earlier timestamp has no effect");
-        time.follow(1_000, ms(3_000));
-        assert_eq!(time.shown_ms(ms(4_000)), 61_500, "the time does not follow a leader below the latest timestamp");
+    fn time_jumps_to_a_later_timestamp() {
+        let mut time = initialized(50_000);
+        time.record_timestamp(60_000, ms(1_500));
+        assert_eq!(time.time_ms(ms(2_500)), 61_000);
+        time.record_timestamp(60_500, ms(2_500));
+        assert_eq!(time.time_ms(ms(2_500)), 61_000, "an earlier timestamp has no effect");
+        time.adopt_leader_time(1_000, ms(3_000));
+        assert_eq!(time.time_ms(ms(4_000)), 61_500, "the time does not follow a leader below the latest timestamp");
     }
 
     #[test]
-    fn the_host_is_told_again_when_the_time_is_corrected_or_was_drawn_far_enough() {
-        let mut time = begun(50_000);
-        time.told = ClockReading::new(ms(50_000), ms(1_000));
-        assert!(!time.is_told_otherwise(ms(1_900)));
-        time.look(ms(90_000), ms(1_900));
-        assert!(time.is_told_otherwise(ms(1_900)));
-        let mut time = begun(50_000);
-        time.told = ClockReading::new(ms(50_000), ms(1_000));
-        time.look(ms(51_000), ms(2_000));
-        let seconds_until_told = (3..100).find(|second| {
-            time.look(ms(1), ms(second * 1_000));
-            time.is_told_otherwise(ms(second * 1_000))
+    fn time_is_reported_again_after_a_step_or_enough_slew() {
+        let mut time = initialized(50_000);
+        time.reported = ClockReading::new(ms(50_000), ms(1_000));
+        assert!(!time.deviates_from_reported(ms(1_900)));
+        time.adjust(ms(90_000), ms(1_900));
+        assert!(time.deviates_from_reported(ms(1_900)));
+        let mut time = initialized(50_000);
+        time.reported = ClockReading::new(ms(50_000), ms(1_000));
+        time.adjust(ms(51_000), ms(2_000));
+        let seconds_until_reported = (3..100).find(|second| {
+            time.adjust(ms(1), ms(second * 1_000));
+            time.deviates_from_reported(ms(second * 1_000))
         });
-        assert_eq!(seconds_until_told, Some(21), "the slew rate is 0.5 ms per second");
+        assert_eq!(seconds_until_reported, Some(21), "the slew rate is 0.5 ms per second");
     }
 }

@@ -166,7 +166,7 @@ impl Replica {
     fn is_idle(&self) -> bool {
         let log = &self.raw.raft.raft_log;
         let last = log.last_index();
-        (log.committed, log.persisted, self.applying.handed) == (last, last, last)
+        (log.committed, log.persisted, self.applying.dispatched) == (last, last, last)
             && self.restoring.is_none()
             && self.recovery.is_none()
             && self.reads.is_empty()
@@ -223,7 +223,7 @@ impl Replica {
         self.hibernation.is_proposed = idle >= hibernate_after;
         // Emitted once per idle period.
         if before < hibernate_after / 2 && idle >= hibernate_after / 2 {
-            effects.push(Effect::HibernatesSoon { group: self.group });
+            effects.push(Effect::HibernationImminent { group: self.group });
         }
         if self.hibernation.is_proposed
             && must_agree.iter().all(|replica| self.hibernation.agreed.contains(*replica))

@@ -33,14 +33,14 @@ impl Replica {
         let (mut holders, mut total) = (0, 0);
         for voter in voters {
             total += 1;
-            holders += usize::from(self.held_by(voter.replica) >= index);
+            holders += usize::from(self.durable_index_of(voter.replica) >= index);
         }
         total == 0 || holders > total / 2
     }
 
     /// Asserts that `entry` is the next entry to dispatch, and that it matches the log.
     pub(super) fn check_dispatch(&self, entry: &LogEntry) {
-        let next = self.applying.handed + 1;
+        let next = self.applying.dispatched + 1;
         assert!(entry.index == next, "entry {} is about to be applied, and {next} is next", entry.index);
         let term = self.raw.store().term_at(next);
         assert!(

@@ -19,9 +19,9 @@ impl Replica {
         raft.read_only.read_index_queue.shrink_to_fit();
         raft.raft_log.unstable.entries.shrink_to_fit();
         let persisted = raft.raft_log.persisted;
-        let handed = self.applying.handed;
+        let dispatched = self.applying.dispatched;
         let log = self.raw.mut_store();
-        log.evict_through(persisted.min(handed));
+        log.evict_through(persisted.min(dispatched));
         log.shrink_to_fit();
     }
 }

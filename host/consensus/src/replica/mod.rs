@@ -42,7 +42,7 @@ pub use recovery::answer_for_stopped;
 pub use stall::STALL_ELECTION_TIMEOUTS;
 
 use apply_lag::ApplyLag;
-use applying::Applying;
+use applying::ApplyProgress;
 use commit_notices::CommitNotices;
 use disk::Disk;
 use election::Election;
@@ -56,14 +56,14 @@ use quorate_types::{GroupId, Member, NodeId, ReplicaId};
 use raft::{RawNode, StateRole, eraftpb::Message};
 use reads::Reads;
 use recovery::{Contacts, Recovery};
-use snapshots::Restoring;
+use snapshots::PendingRestore;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::Duration,
 };
-use transfer::Transfer;
-use witness::Witnesses;
+use transfer::LeaderTransfer;
+use witness::WitnessReplication;
 
 /// The error that stopped a replica.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -98,15 +98,15 @@ pub(crate) struct Replica {
     addresses: BTreeMap<ReplicaId, NodeId>,
     election: Election,
     disk: Disk,
-    applying: Applying,
-    restoring: Option<Restoring>,
+    applying: ApplyProgress,
+    restoring: Option<PendingRestore>,
     /// A snapshot message that is deferred until the dispatched entries have been applied.
     held_snapshot: Option<Box<Message>>,
     snapshot_transfers: Vec<snapshot_transfers::InFlight>,
     stall: stall::Stall,
-    transfer: Option<Transfer>,
+    transfer: Option<LeaderTransfer>,
     promotion: Option<Promotion>,
-    witnesses: Witnesses,
+    witnesses: WitnessReplication,
     recovery: Option<Box<Recovery>>,
     contacts: Contacts,
     lease: Lease,
@@ -169,12 +169,12 @@ impl Replica {
             GroupInput::ProposeEntry(body) if self.is_leader() => self.proposals.push_own(body),
             GroupInput::ProposeCheckpoint | GroupInput::ProposeTimers | GroupInput::ProposeEntry(_) => {}
             GroupInput::Persisted { sequence: number } => self.on_persisted(number, effects),
-            GroupInput::Applied { index } => self.applied(index, effects),
-            GroupInput::Restored { index, time_ms } => self.restored(index, time_ms),
-            GroupInput::Fetched { first, entries } => self.fetched(first, entries)?,
+            GroupInput::Applied { index } => self.on_applied(index, effects),
+            GroupInput::Restored { index, time_ms } => self.on_restored(index, time_ms),
+            GroupInput::Fetched { first, entries } => self.on_fetched(first, entries)?,
             GroupInput::SnapshotSent { id, delivered } => self.snapshot_sent(id, delivered),
-            GroupInput::SnapshotTaken(point) => self.snapshot_taken(point, effects),
-            GroupInput::SnapshotStreamable(point) => self.snapshot_sendable(point),
+            GroupInput::SnapshotTaken(point) => self.on_snapshot_taken(point, effects),
+            GroupInput::SnapshotStreamable(point) => self.on_snapshot_streamable(point),
             GroupInput::HoldLog { after } => self.hold_log(after, effects),
         }
         Ok(())
@@ -299,7 +299,7 @@ impl Replica {
         for replica in gone {
             self.raw.report_unreachable(replica.0);
         }
-        self.stop_waiting_for(node);
+        self.mark_out_of_sync(node);
     }
 
     /// Refuses all pending requests. Does not touch raft-rs, which may have panicked.
@@ -319,9 +319,9 @@ impl Replica {
             group: self.group,
             replica: self.replica,
             is_witness: self.is_witness,
-            role: self.outward_role(),
+            role: self.visible_role(),
             term: raft.term,
-            leader: self.outward_leader(),
+            leader: self.visible_leader(),
             configuration: self.configuration.clone(),
             commit: raft.raft_log.committed,
             applied: self.applying.applied,

@@ -1,10 +1,10 @@
 //! Opens a replica from its persisted state.
 
 use super::{
-    Announced, Replica, ReplicaFault, apply_lag::ApplyLag, applying::Applying, commit_notices::CommitNotices,
+    Announced, Replica, ReplicaFault, apply_lag::ApplyLag, applying::ApplyProgress, commit_notices::CommitNotices,
     disk::Disk, election::Election, election_ticks, group_time::GroupTime, hibernation::Hibernation,
-    lease::Lease, preference::Preference, proposals::Proposals, reads::Reads, snapshots::Restoring,
-    witness::Witnesses,
+    lease::Lease, preference::Preference, proposals::Proposals, reads::Reads, snapshots::PendingRestore,
+    witness::WitnessReplication,
 };
 use crate::{
     Configuration, LogIndex, LogPoint, Now, RaftState, RaftWorkerConfig, log_window::LogWindow, logger,
@@ -40,7 +40,7 @@ impl Replica {
                 last.index
             ));
         }
-        index.saw_time(applied_time_ms);
+        index.observe_time(applied_time_ms);
         let hard_state = HardState {
             term: start.hard_state.term.max(last.term),
             vote: start.hard_state.vote.map_or(raft::INVALID_ID, |vote| vote.0),
@@ -51,7 +51,7 @@ impl Replica {
         let written = start.hard_state;
 
         let mut log = LogWindow::new(hard_state, truncated, configuration, index, applied);
-        log.fill(entries);
+        log.fill_cache(entries);
         let configuration = log.configuration_at(applied).clone();
         let raw = RawNode::new(&raft_config(config, replica.0, applied), log, &logger::discarding_logger())
             .map_err(|error| ReplicaFault(error.to_string()))?;
@@ -72,14 +72,14 @@ impl Replica {
             addresses: BTreeMap::new(),
             election: election_timer,
             disk: Disk::new(written, commit),
-            applying: Applying::new(applied),
+            applying: ApplyProgress::new(applied),
             restoring: None,
             held_snapshot: None,
             snapshot_transfers: Vec::new(),
             stall: super::stall::Stall::default(),
             transfer: None,
             promotion: None,
-            witnesses: Witnesses::default(),
+            witnesses: WitnessReplication::default(),
             recovery: None,
             contacts: super::recovery::Contacts::default(),
             // A new replica has never acknowledged a heartbeat, so it is bound by no promise.
@@ -110,7 +110,7 @@ impl Replica {
         opened.check_own_role(&configuration)?;
         if needs_restore {
             opened.applying.applied = start.applied;
-            opened.restoring = Some(Restoring::on_disk(truncated, configuration));
+            opened.restoring = Some(PendingRestore::on_disk(truncated, configuration));
         }
         Ok(opened)
     }
@@ -123,7 +123,7 @@ impl Replica {
 fn take_log_index(start: &mut RaftState) -> Result<LogIndex, ReplicaFault> {
     let (mut index, entries, truncated) = (mem::take(&mut start.log), &start.entries, start.truncated);
     if index.last().is_none() && !entries.is_empty() {
-        index = LogIndex::of(entries).map_err(|error| ReplicaFault(error.to_string()))?;
+        index = LogIndex::from_entries(entries).map_err(|error| ReplicaFault(error.to_string()))?;
     }
     let last = index.last().unwrap_or(truncated);
     if last.index < truncated.index {
@@ -184,9 +184,9 @@ fn raft_config(config: &RaftWorkerConfig, id: u64, applied: u64) -> Config {
     }
 }
 
-impl Restoring {
+impl PendingRestore {
     /// Returns the pending restore of the snapshot at which a persisted log begins.
     fn on_disk(point: LogPoint, configuration: Configuration) -> Self {
-        Self { point, configuration, is_asked: false }
+        Self { point, configuration, is_requested: false }
     }
 }

@@ -1,6 +1,6 @@
 //! Processes raft-rs `Ready`s: turns them into effects that persist, send and apply.
 
-use super::{Replica, ReplicaFault, lease::Lease, snapshots::Restoring};
+use super::{Replica, ReplicaFault, lease::Lease, snapshots::PendingRestore};
 use crate::{
     CommittedEntry, Effect, EntryBody, LogEntry, Persist, RaftMessage, RestoredLog,
     admission::{AppendAllowance, LogProgress},
@@ -27,7 +27,7 @@ impl Replica {
             self.campaign();
         }
         loop {
-            self.announce(peers, effects);
+            self.announce_role(peers, effects);
             let mut progressed = self.append_queued(&mut allowance, peers);
             progressed |= self.leave_joint();
             progressed |= self.promote(effects);
@@ -45,9 +45,9 @@ impl Replica {
         }
         self.cancel_obsolete_snapshots(effects);
         self.report_stall(effects);
-        self.ask_to_restore(effects);
+        self.request_restore(effects);
         self.send_released_appends(effects);
-        self.want_snapshot(effects);
+        self.request_snapshot(effects);
         self.fetch_for_sends(effects);
         self.evict_cached_entries();
         Ok(())
@@ -64,7 +64,7 @@ impl Replica {
         self.proposals.note_commit(committed, self.now);
         let packs_commands = self.proposals.are_worth_an_entry(&self.config, committed);
         while self.may_append() {
-            let time_ms = self.stamp_ms(peers);
+            let time_ms = self.next_timestamp_ms(peers);
             // A session must not expire because its tenant is throttled.
             let is_admitted = *allowance != AppendAllowance::Nothing || self.proposals.has_sign_of_life();
             let packed =
@@ -136,7 +136,7 @@ impl Replica {
         let mut ready = self.raw.ready();
         let number = ready.number();
         for state in ready.take_read_states() {
-            self.applying.read(state.index);
+            self.applying.record_read(state.index);
             self.reads.answered(self.group, &state.request_ctx.into(), state.index, effects);
         }
         let restored = if ready.snapshot().is_empty() {
@@ -150,7 +150,7 @@ impl Replica {
             self.applying.restore(point.index);
             self.recovered(configuration.epoch, effects);
             self.configuration = configuration.clone();
-            self.restoring = Some(Restoring { point, configuration: configuration.clone(), is_asked: false });
+            self.restoring = Some(PendingRestore { point, configuration: configuration.clone(), is_requested: false });
             Some(RestoredLog { truncated: point, configuration })
         };
         let entries: Vec<LogEntry> = ready.take_entries().iter_mut().map(log_entry).collect();
@@ -176,7 +176,7 @@ impl Replica {
             let (write, hard_state) = self.disk.write(number, first, hard_state(&self.raw.raft.hard_state()));
             effects.push(Effect::Persist(Persist {
                 group: self.group,
-                number: write,
+                sequence: write,
                 restored,
                 entries,
                 hard_state,
@@ -201,7 +201,7 @@ impl Replica {
         let messages = self.disk.take_sendable();
         self.decide_to_hibernate();
         for message in messages {
-            if let Some(message) = self.pass(message) {
+            if let Some(message) = self.filter_for_witness(message) {
                 self.send_message(message, effects);
             }
         }
@@ -209,7 +209,7 @@ impl Replica {
 
     /// Sends the appends that no longer need to be held back from witnesses.
     fn send_released_appends(&mut self, effects: &mut Vec<Effect>) {
-        for message in self.take_released() {
+        for message in self.take_released_appends() {
             self.send_message(message, effects);
         }
     }
@@ -224,7 +224,7 @@ impl Replica {
         }
         let to = ReplicaId(message.to);
         let is_snapshot = message.get_msg_type() == MessageType::MsgSnapshot;
-        let (group_ms, wall_ms) = self.time_to_say(message.get_msg_type());
+        let (group_ms, wall_ms) = self.times_to_send(message.get_msg_type());
         let applied = self.applied_to_report(message.get_msg_type());
         let node = self.address(to);
         let (timestamp, promise_ms) = match message.get_msg_type() {
@@ -265,24 +265,24 @@ impl Replica {
             return Ok(false);
         }
         if self.is_witness {
-            return self.witness_committed(effects);
+            return self.process_witness_commits(effects);
         }
-        if self.applying.handed >= self.applying.committed || !self.should_dispatch() {
+        if self.applying.dispatched >= self.applying.committed || !self.should_dispatch() {
             return Ok(false);
         }
         let mut entries = Vec::new();
         let mut changes_members = false;
-        while self.applying.handed < self.applying.committed
-            && self.applying.may_take_more(self.config.applying_bytes_max)
+        while self.applying.dispatched < self.applying.committed
+            && self.applying.has_capacity(self.config.applying_bytes_max)
         {
-            let index = self.applying.handed + 1;
+            let index = self.applying.dispatched + 1;
             let cached = self.raw.store().cached_entry(index).map(|entry| log_entry(&mut entry.clone()));
             let Some(entry) = cached.or_else(|| self.applying.fetched.pop_front()) else {
                 self.fetch_to_apply(index, effects);
                 break;
             };
             self.check_dispatch(&entry);
-            self.applying.hand(index, entry.data.len());
+            self.applying.record_dispatch(index, entry.data.len());
             let body = EntryBody::decode(&entry.data)
                 .map_err(|error| ReplicaFault(format!("entry {index} cannot be applied: {error}")))?;
             if EntryBody::is_withheld(&entry.data) {
@@ -301,8 +301,8 @@ impl Replica {
         }
         // For raft-rs, an entry counts as applied once its configuration is in effect. A slow state machine
         // thus does not prevent this replica from campaigning.
-        self.raw.advance_apply_to(self.applying.handed);
-        self.raw.mut_store().saw_handed(self.applying.handed);
+        self.raw.advance_apply_to(self.applying.dispatched);
+        self.raw.mut_store().set_dispatched(self.applying.dispatched);
         if changes_members {
             // The commit index is normally persisted lazily and relearned from a leader. But a voter that
             // forgot a membership change would wait for the votes of replicas that may have been destroyed.
@@ -312,7 +312,7 @@ impl Replica {
             let (restored, entries, hard_state) = (None, Vec::new(), Some(hard_state));
             effects.push(Effect::Persist(Persist {
                 group: self.group,
-                number: sequence,
+                sequence,
                 restored,
                 entries,
                 hard_state,
@@ -328,7 +328,7 @@ impl Replica {
             self.proposals.replaced(self.group, first, |_| None, effects);
         }
         effects.push(Effect::Apply { group: self.group, entries });
-        self.announce(peers, effects);
+        self.announce_role(peers, effects);
         Ok(true)
     }
 
@@ -338,8 +338,8 @@ impl Replica {
         let (applying, log) = (&self.applying, self.raw.store());
         self.is_leader()
             || self.group.is_catalog()
-            || applying.is_worth_handing(self.raw.raft.raft_log.last_index())
-            || log.configuration_at(applying.handed) != log.configuration_at(applying.committed)
+            || applying.should_dispatch(self.raw.raft.raft_log.last_index())
+            || log.configuration_at(applying.dispatched) != log.configuration_at(applying.committed)
     }
 
     fn fetch_to_apply(&mut self, first: u64, effects: &mut Vec<Effect>) {
@@ -347,7 +347,7 @@ impl Replica {
             return;
         }
         self.applying.fetching = Some(first);
-        let last = self.applying.committed.min(self.raw.store().cached_from() - 1);
+        let last = self.applying.committed.min(self.raw.store().first_cached_index() - 1);
         effects.push(Effect::Fetch {
             group: self.group,
             first,
@@ -358,11 +358,11 @@ impl Replica {
 
     fn fetch_for_sends(&mut self, effects: &mut Vec<Effect>) {
         if !self.is_leader() {
-            self.raw.store().forget_sends();
+            self.raw.store().clear_waiting_sends();
             return;
         }
         let bytes_max = self.config.append_bytes_max;
-        let missing = self.raw.store().missing().into_iter();
+        let missing = self.raw.store().missing_ranges().into_iter();
         effects.extend(missing.map(|(first, last)| Effect::Fetch {
             group: self.group,
             first,
@@ -375,7 +375,7 @@ impl Replica {
         let persisted = self.raw.raft.raft_log.persisted;
         // Entries not yet sent to a follower are retained like those not yet dispatched to apply. Reading
         // them back from disk would delay both.
-        let dispatched = self.applying.handed.min(self.sent_to_all_that_follow());
+        let dispatched = self.applying.dispatched.min(self.sent_to_all_that_follow());
         let (bytes_max, unapplied_max) = (self.config.log_cache_bytes_max, self.config.applying_bytes_max);
         let unneeded = dispatched.min(persisted).min(self.matched_by_all());
         let log = self.raw.mut_store();

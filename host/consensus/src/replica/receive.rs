@@ -2,7 +2,7 @@
 
 use super::{
     Replica, ReplicaFault,
-    snapshots::{brought_snapshot, snapshot_point},
+    snapshots::{attached_snapshot, snapshot_point},
 };
 use crate::{Effect, LogEntry, RaftMessage, RaftMessageType, message::from_wire};
 use quorate_types::{NodeId, ReplicaId};
@@ -23,15 +23,15 @@ impl Replica {
         message: RaftMessage,
         effects: &mut Vec<Effect>,
     ) -> Result<(), ReplicaFault> {
-        let brought = brought_snapshot(&message);
-        self.take_in(message, effects)?;
-        if let Some(point) = brought {
-            self.tell_unless_taken(point, effects);
+        let snapshot = attached_snapshot(&message);
+        self.handle_message(message, effects)?;
+        if let Some(point) = snapshot {
+            self.report_if_snapshot_unused(point, effects);
         }
         Ok(())
     }
 
-    fn take_in(&mut self, message: RaftMessage, effects: &mut Vec<Effect>) -> Result<(), ReplicaFault> {
+    fn handle_message(&mut self, message: RaftMessage, effects: &mut Vec<Effect>) -> Result<(), ReplicaFault> {
         // Ignore messages for an earlier or later replica of this group on this node, and messages from
         // fenced members.
         if message.to_replica != self.replica.0 || !self.is_of_epoch(&message, effects)? {
@@ -43,13 +43,13 @@ impl Replica {
             self.note_activity();
             return Ok(());
         }
-        let (stamp, promise_ms, group_ms) = (message.sent_stamp, message.promise_ms, message.group_ms);
-        let (wire_kind, mark) = (message.r#type(), (message.sleep, message.index));
+        let (timestamp, promise_ms, group_ms) = (message.sent_stamp, message.promise_ms, message.group_ms);
+        let (wire_kind, hibernation_fields) = (message.r#type(), (message.sleep, message.index));
         let applied = message.applied;
         match from_wire(message) {
             Ok(message) if !self.may_vote(&message) => {}
             Ok(mut message) => {
-                if let Err(cause) = self.fit_entries(&mut message) {
+                if let Err(cause) = self.strip_or_check_entries(&mut message) {
                     self.warn_ignored(from, node, &cause);
                     return Ok(());
                 }
@@ -58,11 +58,11 @@ impl Replica {
                 for message in self.hold_vote(message).unwrap_or_default() {
                     self.step(message, effects);
                 }
-                self.note_contact(kind, from.0, term, (stamp, promise_ms));
-                self.note_leader_log(wire_kind, term, mark.1);
-                self.note_time(kind, from.0, term, group_ms);
-                self.note_applied(kind, from, term, applied);
-                self.note_hibernation_mark(wire_kind, from.0, term, mark);
+                self.note_contact(kind, from.0, term, (timestamp, promise_ms));
+                self.note_leader_log(wire_kind, term, hibernation_fields.1);
+                self.record_time(kind, from.0, term, group_ms);
+                self.record_applied(kind, from, term, applied);
+                self.note_hibernation_mark(wire_kind, from.0, term, hibernation_fields);
             }
             Err(error) => {
                 self.warn_ignored(from, node, &error);
@@ -92,15 +92,15 @@ impl Replica {
     }
 
     /// Records that the state machine has applied the log up to `index`, and resumes a deferred snapshot.
-    pub(super) fn applied(&mut self, index: u64, effects: &mut Vec<Effect>) {
+    pub(super) fn on_applied(&mut self, index: u64, effects: &mut Vec<Effect>) {
         self.applying.applied(index);
-        self.proposals.backlog.applied(index);
-        if self.applying.applied >= self.applying.handed
+        self.proposals.backlog.on_applied(index);
+        if self.applying.applied >= self.applying.dispatched
             && let Some(snapshot) = self.held_snapshot.take()
         {
             let point = snapshot_point(&snapshot);
             self.step(*snapshot, effects);
-            self.tell_unless_taken(point, effects);
+            self.report_if_snapshot_unused(point, effects);
         }
     }
 
@@ -112,7 +112,7 @@ impl Replica {
             MessageType::MsgSnapshot if self.restoring.is_some() => return,
             // Apply may still need entries that the snapshot replaces: a memory machine that traps is rebuilt
             // from the log.
-            MessageType::MsgSnapshot if self.applying.applied < self.applying.handed => {
+            MessageType::MsgSnapshot if self.applying.applied < self.applying.dispatched => {
                 // A newer snapshot replaces a deferred one.
                 let point = self.held_snapshot.replace(Box::new(message)).as_deref().map(snapshot_point);
                 effects.extend(point.map(|point| Effect::SnapshotUnused { group: self.group, point }));
@@ -140,14 +140,14 @@ impl Replica {
     /// term.
     fn learn_commit(&mut self, message: &Message) {
         let raft = &mut self.raw.raft;
-        let is_about_votes = matches!(
+        let is_vote_message = matches!(
             message.get_msg_type(),
             MessageType::MsgRequestVote
                 | MessageType::MsgRequestVoteResponse
                 | MessageType::MsgRequestPreVote
                 | MessageType::MsgRequestPreVoteResponse
         );
-        if !is_about_votes || message.term >= raft.term || raft.state == StateRole::Leader {
+        if !is_vote_message || message.term >= raft.term || raft.state == StateRole::Leader {
             return;
         }
         let learned =
@@ -160,9 +160,9 @@ impl Replica {
     }
 
     /// Passes entries that were read from disk to apply, and to the sends that were waiting for them.
-    pub(super) fn fetched(&mut self, first: u64, entries: Vec<LogEntry>) -> Result<(), ReplicaFault> {
+    pub(super) fn on_fetched(&mut self, first: u64, entries: Vec<LogEntry>) -> Result<(), ReplicaFault> {
         let found = !entries.is_empty();
-        let entries = self.raw.store().still_in_log(first, entries);
+        let entries = self.raw.store().matching_prefix(first, entries);
         if self.applying.fetching == Some(first) {
             self.applying.fetching = None;
             if !found {
@@ -170,14 +170,14 @@ impl Replica {
                     "failed to read committed entry {first} from the log to apply it"
                 )));
             }
-            if first == self.applying.handed + 1 {
+            if first == self.applying.dispatched + 1 {
                 self.applying.fetched = entries.iter().cloned().collect();
             }
         }
         for send in self.raw.mut_store().fetched(first, entries) {
             self.raw.on_entries_fetched(send);
         }
-        self.raw.mut_store().fetch_done();
+        self.raw.mut_store().finish_fetch();
         Ok(())
     }
 }

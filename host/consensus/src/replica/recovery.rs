@@ -185,7 +185,7 @@ impl Replica {
             return false;
         }
         if self.recovers_range() {
-            let shard = EntryBody::Order { time_ms: self.stamp_ms(peers), order: RangeOrder::Shard.into() };
+            let shard = EntryBody::Order { time_ms: self.next_timestamp_ms(peers), order: RangeOrder::Shard.into() };
             if !self.append(&shard) {
                 return false;
             }
@@ -223,7 +223,7 @@ impl Replica {
         let term = self.raw.raft.term;
         self.raw.raft.become_follower(term, raft::INVALID_ID);
         // Read the configuration from the log, because the members may have changed since the recovery began.
-        let committed = self.raw.store().configuration_at(self.applying.handed).clone();
+        let committed = self.raw.store().configuration_at(self.applying.dispatched).clone();
         self.force(&committed)?;
         let cause =
             "not all survivors elected this replica: one is unreachable or has a more recent log; if a witness \

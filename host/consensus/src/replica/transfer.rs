@@ -6,16 +6,16 @@ use quorate_types::{Member, ReplicaId};
 use std::cmp::Reverse;
 
 /// A leadership transfer in progress.
-pub(super) struct Transfer {
+pub(super) struct LeaderTransfer {
     /// The request to answer, or `None` if this replica initiated the transfer itself.
     request: Option<RequestId>,
     to: ReplicaId,
     /// Whether the request named the target. If so, the election of any other voter is a failure.
-    is_named: bool,
+    is_target_explicit: bool,
     ticks_left: usize,
 }
 
-fn refused<T>(cause: &'static str) -> Result<T, Refusal> {
+fn refuse_transfer<T>(cause: &'static str) -> Result<T, Refusal> {
     Err(Refusal::NotTransferred { cause })
 }
 
@@ -33,7 +33,7 @@ impl Replica {
         }
         let successor = match to {
             Some(to) if to == self.replica => {
-                let Some(leader) = self.outward_leader() else {
+                let Some(leader) = self.visible_leader() else {
                     return Err(Refusal::Unavailable {
                         cause: "the new leader has not yet persisted its term",
                     });
@@ -42,25 +42,25 @@ impl Replica {
                 return Ok(());
             }
             Some(to) if self.configuration.is_witness(to) => {
-                return refused("the target replica is a witness, which never leads");
+                return refuse_transfer("the target replica is a witness, which never leads");
             }
             Some(to) if self.configuration.priority(to) == 0 => {
-                return refused("the target replica has priority 0 and never leads");
+                return refuse_transfer("the target replica has priority 0 and never leads");
             }
             Some(to) if self.configuration.voters().any(|voter| voter == to) => to,
-            Some(_) => return refused("the target replica is not a voter of the group"),
+            Some(_) => return refuse_transfer("the target replica is not a voter of the group"),
             None => match self.successor() {
                 Some(successor) => successor,
-                None => return refused("no other voter is eligible to lead"),
+                None => return refuse_transfer("no other voter is eligible to lead"),
             },
         };
         self.begin_transfer(successor, Some(request), to.is_some());
         Ok(())
     }
 
-    pub(super) fn begin_transfer(&mut self, to: ReplicaId, request: Option<RequestId>, is_named: bool) {
+    pub(super) fn begin_transfer(&mut self, to: ReplicaId, request: Option<RequestId>, is_target_explicit: bool) {
         let ticks_left = super::election_ticks(&self.config);
-        self.transfer = Some(Transfer { request, to, is_named, ticks_left });
+        self.transfer = Some(LeaderTransfer { request, to, is_target_explicit, ticks_left });
         self.lease.forfeit(self.raw.raft.term);
         self.raw.transfer_leader(to.0);
     }
@@ -72,12 +72,12 @@ impl Replica {
             .configuration
             .voters()
             .filter(|voter| *voter != self.replica && self.priority_now(*voter) > 0);
-        let able = others.filter_map(|voter| {
+        let eligible = others.filter_map(|voter| {
             let progress = self.follows(voter)?;
             let is_ready = !self.apply_lag.is_lagging(voter);
             Some((is_ready, progress.matched, progress.recent_active, Reverse(voter)))
         });
-        able.max().map(|(.., Reverse(voter))| voter)
+        eligible.max().map(|(.., Reverse(voter))| voter)
     }
 
     /// Aborts a transfer that has taken longer than an election timeout, so that the group resumes serving
@@ -98,13 +98,13 @@ impl Replica {
     }
 
     /// Completes or fails the transfer in progress, depending on which replica is now the leader.
-    pub(super) fn transfer_seen(&mut self, leader: Option<Member>, effects: &mut Vec<Effect>) {
-        let Some(Transfer { request, to, is_named, .. }) = self.transfer else { return };
+    pub(super) fn resolve_transfer(&mut self, leader: Option<Member>, effects: &mut Vec<Effect>) {
+        let Some(LeaderTransfer { request, to, is_target_explicit, .. }) = self.transfer else { return };
         match leader {
             // The transfer is still in progress.
             Some(leader) if leader.replica == self.replica && self.raw.raft.lead_transferee.is_some() => {}
             None => {}
-            Some(leader) if leader.replica == to || (leader.replica != self.replica && !is_named) => {
+            Some(leader) if leader.replica == to || (leader.replica != self.replica && !is_target_explicit) => {
                 self.transfer = None;
                 let group = self.group;
                 let answer = |request| Effect::LeaderTransferred { group, request, leader };
@@ -122,7 +122,7 @@ impl Replica {
     }
 
     /// Returns the target of the transfer in progress, as a leader hint for clients.
-    pub(super) fn transfers_to(&self) -> Option<Member> {
+    pub(super) fn transfer_target(&self) -> Option<Member> {
         let transfer = self.transfer.as_ref()?;
         self.configuration.member(transfer.to).copied()
     }

@@ -26,21 +26,21 @@ const COMMITTED_ENTRIES_MAX: u64 = 1_024;
 
 /// A leader's state for replicating to witnesses.
 #[derive(Default)]
-pub(super) struct Witnesses {
+pub(super) struct WitnessReplication {
     /// The appends that are held back from each witness, in order.
-    held: BTreeMap<ReplicaId, VecDeque<Message>>,
+    held_appends: BTreeMap<ReplicaId, VecDeque<Message>>,
     /// The ticks since a held append was last released.
     held_ticks: usize,
     /// The data voters that, at some tick, had the log as of the previous tick, and have not fallen behind
     /// since.
-    keeping_up: BTreeSet<ReplicaId>,
+    in_sync: BTreeSet<ReplicaId>,
     /// The last index at the previous tick.
-    last: u64,
+    previous_last_index: u64,
 }
 
-impl Witnesses {
+impl WitnessReplication {
     /// Clears the state, such as after a change of term or leader.
-    pub(super) fn restart(&mut self) {
+    pub(super) fn reset(&mut self) {
         *self = Self::default();
     }
 }
@@ -69,12 +69,12 @@ impl Replica {
     ///
     /// # Errors
     /// Fails if a data replica receives a stripped entry, or an entry cannot be decoded.
-    pub(super) fn fit_entries(&self, message: &mut Message) -> Result<(), String> {
+    pub(super) fn strip_or_check_entries(&self, message: &mut Message) -> Result<(), String> {
         if message.get_msg_type() != MessageType::MsgAppend {
             return Ok(());
         }
         if self.is_witness {
-            return withhold(message);
+            return strip_payloads(message);
         }
         match message.entries.iter().find(|entry| EntryBody::is_withheld(&entry.data)) {
             Some(entry) => {
@@ -86,56 +86,56 @@ impl Replica {
 
     /// Processes a witness's committed entries, of which only configurations have an effect. Returns whether
     /// there were any.
-    pub(super) fn witness_committed(&mut self, effects: &mut Vec<Effect>) -> Result<bool, ReplicaFault> {
-        if self.applying.handed >= self.applying.committed {
+    pub(super) fn process_witness_commits(&mut self, effects: &mut Vec<Effect>) -> Result<bool, ReplicaFault> {
+        if self.applying.dispatched >= self.applying.committed {
             return Ok(false);
         }
         let before = self.configuration.clone();
-        while self.applying.handed < self.applying.committed {
-            let index = self.applying.handed + 1;
-            self.applying.hand(index, 0);
+        while self.applying.dispatched < self.applying.committed {
+            let index = self.applying.dispatched + 1;
+            self.applying.record_dispatch(index, 0);
             let configuration = self.raw.store().configuration_entry(index).cloned();
             if let Some(configuration) = configuration {
                 self.enter(&configuration, effects)?;
             }
         }
-        self.applying.applied(self.applying.handed);
-        self.raw.advance_apply_to(self.applying.handed);
-        self.raw.mut_store().saw_handed(self.applying.handed);
+        self.applying.applied(self.applying.dispatched);
+        self.raw.advance_apply_to(self.applying.dispatched);
+        self.raw.mut_store().set_dispatched(self.applying.dispatched);
         if self.configuration != before {
             // Every voter persists the commit index after a membership change: see `dispatch_committed`.
-            let (number, hard_state) = self.disk.write_unasked(hard_state(&self.raw.raft.hard_state()));
+            let (sequence, hard_state) = self.disk.write_unasked(hard_state(&self.raw.raft.hard_state()));
             let (group, hard_state) = (self.group, Some(hard_state));
             effects.push(Effect::Persist(Persist {
                 group,
-                number,
+                sequence,
                 restored: None,
                 entries: vec![],
                 hard_state,
             }));
         }
-        self.cut_witness_log(effects);
+        self.compact_witness_log(effects);
         Ok(true)
     }
 
-    fn cut_witness_log(&mut self, effects: &mut Vec<Effect>) {
-        let through = self.applying.handed;
+    fn compact_witness_log(&mut self, effects: &mut Vec<Effect>) {
+        let through = self.applying.dispatched;
         let log = self.raw.mut_store();
         if through < log.truncated().index + COMMITTED_ENTRIES_MAX {
             return;
         }
-        let Some(truncated) = log.cut_through(through) else { return };
+        let Some(truncated) = log.compact_through(through) else { return };
         let configuration = log.configuration_at(through).clone();
-        effects.push(Effect::CutLog { group: self.group, truncated, configuration });
+        effects.push(Effect::CompactLog { group: self.group, truncated, configuration });
     }
 
     /// Completes a witness's restore once its reset log is on disk. There is no state to load.
-    pub(super) fn witness_restored(&mut self) {
+    pub(super) fn finish_witness_restore(&mut self) {
         let Some(restoring) = &mut self.restoring else { return };
         if self.raw.raft.raft_log.persisted >= restoring.point.index {
-            restoring.is_asked = true;
+            restoring.is_requested = true;
             let LogPoint { index, .. } = restoring.point;
-            self.restored(index, 0);
+            self.on_restored(index, 0);
         }
     }
 
@@ -148,45 +148,45 @@ impl Replica {
     /// Returns the last index that may be sent to witnesses.
     fn witness_limit(&self) -> u64 {
         let raft = &self.raw.raft;
-        let keeping_up =
-            self.data_voters().filter(|voter| self.witnesses.keeping_up.contains(&voter.replica));
-        let matched = keeping_up.filter_map(|voter| Some(raft.prs().get(voter.replica.0)?.matched));
+        let in_sync =
+            self.data_voters().filter(|voter| self.witnesses.in_sync.contains(&voter.replica));
+        let matched = in_sync.filter_map(|voter| Some(raft.prs().get(voter.replica.0)?.matched));
         let newest = self.raw.store().configuration_at(self.raw.store().last().index);
-        let limit = raft.raft_log.persisted.min(self.held_by_data(newest)).min(self.held_by_enough());
+        let limit = raft.raft_log.persisted.min(self.max_data_voter_index(newest)).min(self.data_quorum_index());
         matched.fold(limit, u64::min)
     }
 
     /// Returns the last index that enough data voters have on disk to form a majority with the witnesses.
     /// This must hold in the current configuration and, after a newer configuration entry, in that
     /// configuration too. The commit index never exceeds it.
-    fn held_by_enough(&self) -> u64 {
+    fn data_quorum_index(&self) -> u64 {
         let log = self.raw.store();
         let enough = |configuration: &Configuration| {
             let halves = [&configuration.members, &configuration.outgoing];
             let halves = halves.into_iter().filter(|half| half.iter().any(|member| member.role.votes()));
-            halves.map(|half| self.held_by_enough_of(half)).min().unwrap_or(u64::MAX)
+            halves.map(|half| self.data_quorum_index_of(half)).min().unwrap_or(u64::MAX)
         };
-        let in_force = enough(&self.configuration);
+        let current = enough(&self.configuration);
         match log.newest_configuration_entry() {
             // The new members of a configuration receive entries only once it is in effect.
-            Some((index, newest)) if index > self.applying.handed => in_force.min(enough(newest).max(index)),
-            _ => in_force,
+            Some((index, newest)) if index > self.applying.dispatched => current.min(enough(newest).max(index)),
+            _ => current,
         }
     }
 
-    fn held_by_enough_of(&self, members: &[Member]) -> u64 {
+    fn data_quorum_index_of(&self, members: &[Member]) -> u64 {
         let voters = members.iter().filter(|member| member.role.votes());
         let (witnesses, data): (Vec<&Member>, Vec<&Member>) =
             voters.partition(|voter| voter.role.is_witness());
         let majority = (witnesses.len() + data.len()) / 2 + 1;
-        let mut held: Vec<u64> = data.iter().map(|voter| self.held_by(voter.replica)).collect();
+        let mut held: Vec<u64> = data.iter().map(|voter| self.durable_index_of(voter.replica)).collect();
         held.sort_unstable_by(|one, other| other.cmp(one));
         let enough = majority.saturating_sub(witnesses.len()).max(1);
         held.get(enough - 1).copied().unwrap_or(0)
     }
 
     /// Returns the last index that a member has on disk, as far as the leader knows.
-    pub(super) fn held_by(&self, replica: ReplicaId) -> u64 {
+    pub(super) fn durable_index_of(&self, replica: ReplicaId) -> u64 {
         let raft = &self.raw.raft;
         if replica == self.replica {
             return raft.raft_log.persisted;
@@ -196,27 +196,27 @@ impl Replica {
 
     /// Returns the last index that any data voter of `configuration` has on disk. Members outside it do not
     /// count: once a witness had an entry that only they have, the remaining voters could not be elected.
-    fn held_by_data(&self, configuration: &Configuration) -> u64 {
+    fn max_data_voter_index(&self, configuration: &Configuration) -> u64 {
         let voters = configuration.members.iter().chain(&configuration.outgoing);
         let held = voters.filter(|voter| voter.role == MemberRole::Voter);
-        let held = held.map(|voter| self.held_by(voter.replica));
+        let held = held.map(|voter| self.durable_index_of(voter.replica));
         held.max().unwrap_or(0)
     }
 
     /// Returns `message` if it may be sent now. An append to a witness is stripped of its payloads, and may
     /// be held back.
-    pub(super) fn pass(&mut self, mut message: Message) -> Option<Message> {
+    pub(super) fn filter_for_witness(&mut self, mut message: Message) -> Option<Message> {
         let to = ReplicaId(message.to);
         if message.get_msg_type() != MessageType::MsgAppend || !self.configuration.is_witness(to) {
             return Some(message);
         }
-        if withhold(&mut message).is_err() {
+        if strip_payloads(&mut message).is_err() {
             // An entry that this build cannot decode cannot be stripped. It is not sent, and the witness
             // lags.
             return None;
         }
         let limit = self.witness_limit();
-        let held = self.witnesses.held.entry(to).or_default();
+        let held = self.witnesses.held_appends.entry(to).or_default();
         if held.front().is_some_and(|front| message.index < front.index) {
             // The witness lacks entries before the held appends, so those are obsolete.
             held.clear();
@@ -238,19 +238,19 @@ impl Replica {
     }
 
     /// Removes and returns the held appends that may now be sent.
-    pub(super) fn take_released(&mut self) -> Vec<Message> {
-        if self.witnesses.held.is_empty() {
+    pub(super) fn take_released_appends(&mut self) -> Vec<Message> {
+        if self.witnesses.held_appends.is_empty() {
             return Vec::new();
         }
         let limit = self.witness_limit();
         let mut released = Vec::new();
-        for held in self.witnesses.held.values_mut() {
+        for held in self.witnesses.held_appends.values_mut() {
             while let Some(message) = held.pop_front_if(|message| last_index(message) <= limit) {
                 released.push(message);
             }
         }
-        self.witnesses.held.retain(|_, held| !held.is_empty());
-        if !released.is_empty() || self.witnesses.held.is_empty() {
+        self.witnesses.held_appends.retain(|_, held| !held.is_empty());
+        if !released.is_empty() || self.witnesses.held_appends.is_empty() {
             self.witnesses.held_ticks = 0;
         }
         released
@@ -260,44 +260,44 @@ impl Replica {
     pub(super) fn tick_witnesses(&mut self) {
         let has_witness = self.configuration.members.iter().any(|member| member.role.is_witness());
         if !self.is_leader() || !has_witness {
-            self.witnesses.restart();
+            self.witnesses.reset();
             return;
         }
-        let before = self.witnesses.last;
-        self.witnesses.last = self.raw.raft.raft_log.last_index();
-        let keeps_up = |voter: &&Member| {
-            let heard = self.lease.answers(voter.replica, self.now, self.config.election_timeout);
-            let follows = self.follows(voter.replica);
-            before > 0 && heard && follows.is_some_and(|progress| progress.matched >= before)
+        let before = self.witnesses.previous_last_index;
+        self.witnesses.previous_last_index = self.raw.raft.raft_log.last_index();
+        let is_in_sync = |voter: &&Member| {
+            let is_responsive = self.lease.answers(voter.replica, self.now, self.config.election_timeout);
+            let replicating = self.follows(voter.replica);
+            before > 0 && is_responsive && replicating.is_some_and(|progress| progress.matched >= before)
         };
-        let keeping: Vec<ReplicaId> =
-            self.data_voters().filter(keeps_up).map(|voter| voter.replica).collect();
-        self.witnesses.keeping_up.extend(keeping);
-        if self.witnesses.held.is_empty() {
+        let caught_up: Vec<ReplicaId> =
+            self.data_voters().filter(is_in_sync).map(|voter| voter.replica).collect();
+        self.witnesses.in_sync.extend(caught_up);
+        if self.witnesses.held_appends.is_empty() {
             return;
         }
         self.witnesses.held_ticks += 1;
         if self.witnesses.held_ticks > election_ticks(&self.config) / 2 {
             self.witnesses.held_ticks = 0;
-            let first = self.witnesses.held.values().filter_map(|held| held.front()).map(last_index).min();
+            let first = self.witnesses.held_appends.values().filter_map(|held| held.front()).map(last_index).min();
             let prs = self.raw.raft.prs();
-            let lacks = |voter: &ReplicaId| {
+            let is_lagging = |voter: &ReplicaId| {
                 prs.get(voter.0).is_none_or(|progress| first.is_some_and(|first| progress.matched < first))
             };
-            self.witnesses.keeping_up.retain(|voter| !lacks(voter));
+            self.witnesses.in_sync.retain(|voter| !is_lagging(voter));
         }
     }
 
     /// Removes the voters on an unreachable node from the in-sync set.
-    pub(super) fn stop_waiting_for(&mut self, node: NodeId) {
-        let gone: Vec<ReplicaId> =
+    pub(super) fn mark_out_of_sync(&mut self, node: NodeId) {
+        let unreachable_voters: Vec<ReplicaId> =
             self.data_voters().filter(|voter| voter.node == node).map(|voter| voter.replica).collect();
-        self.witnesses.keeping_up.retain(|voter| !gone.contains(voter));
+        self.witnesses.in_sync.retain(|voter| !unreachable_voters.contains(voter));
     }
 }
 
 /// Strips the payloads from all entries of an append except configurations.
-fn withhold(message: &mut Message) -> Result<(), String> {
+fn strip_payloads(message: &mut Message) -> Result<(), String> {
     for entry in message.mut_entries().iter_mut() {
         if entry.get_entry_type() == EntryType::EntryNormal {
             entry.data = EntryBody::withhold(&entry.data).map_err(|error| error.to_string())?;

@@ -16,14 +16,14 @@ use std::{mem, sync::Arc, time::Duration};
 pub(super) struct NodeView {
     shared: SharedNodeState,
     /// Compares the cluster's wall clocks. Used only by the primary worker.
-    comparison: ClockMonitor,
+    clock_monitor: ClockMonitor,
     pub(super) clocks: Arc<ClockReport>,
     pub(super) is_disk_stalled: bool,
-    has_stuck_shard: bool,
+    has_stuck_raft_worker: bool,
     /// Whether a write has completed since the last report.
     pub(super) has_persisted: bool,
     /// The value of [`RaftWorkerReport::disk_wait_ticks`] at the last tick.
-    pub(super) unwritten_ticks: usize,
+    pub(super) disk_wait_ticks: usize,
     idle_until: Option<Duration>,
 }
 
@@ -31,12 +31,12 @@ impl NodeView {
     pub(super) fn new(shared: SharedNodeState) -> Self {
         Self {
             shared,
-            comparison: ClockMonitor::default(),
+            clock_monitor: ClockMonitor::default(),
             clocks: Arc::default(),
             is_disk_stalled: false,
-            has_stuck_shard: false,
+            has_stuck_raft_worker: false,
             has_persisted: false,
-            unwritten_ticks: 0,
+            disk_wait_ticks: 0,
             idle_until: None,
         }
     }
@@ -54,8 +54,8 @@ impl Shard {
     /// Whether another Raft worker of the node was more than an election timeout overdue at this worker's
     /// last tick.
     #[must_use]
-    pub fn sees_stuck_shard(&self) -> bool {
-        self.node.has_stuck_shard
+    pub fn sees_stuck_raft_worker(&self) -> bool {
+        self.node.has_stuck_raft_worker
     }
 
     fn is_primary(&self) -> bool {
@@ -67,7 +67,7 @@ impl Shard {
     }
 
     /// Records a peer's beat (coalesced heartbeat) for all Raft workers.
-    pub(super) fn note_beat(&mut self, beat: &RaftMessage, now: Duration) {
+    pub(super) fn record_beat(&mut self, beat: &RaftMessage, now: Duration) {
         let node = NodeId(beat.from_node);
         self.peers.record_beat(node, beat.run, now);
         self.peers.record_wall_clock(node, beat.wall_ms, now);
@@ -85,24 +85,24 @@ impl Shard {
     /// Detects the nodes whose wall clocks are wrong. Only the primary worker does this, because it knows the
     /// catalog's nodes.
     pub(super) fn compare_clocks(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        if !self.is_primary() || !self.node.comparison.is_due(now.monotonic) {
+        if !self.is_primary() || !self.node.clock_monitor.is_due(now.monotonic) {
             return;
         }
         if let Some(Slot::Running(catalog)) = self.slots.get(&GroupId::CATALOG) {
             self.peers.set_catalog_nodes(&catalog.nodes());
         }
-        let mut shown = self.peers.wall_clocks(now.monotonic);
-        shown.insert(self.config.node, Duration::from_millis(now.wall_ms));
-        if self.node.comparison.compare(&shown, now.monotonic) {
-            let report = self.node.comparison.reported().clone();
+        let mut readings = self.peers.wall_clocks(now.monotonic);
+        readings.insert(self.config.node, Duration::from_millis(now.wall_ms));
+        if self.node.clock_monitor.compare(&readings, now.monotonic) {
+            let report = self.node.clock_monitor.reported().clone();
             self.node.shared.lock().clocks = report.clone();
-            effects.push(Effect::ClocksJudged(report.as_ref().clone()));
+            effects.push(Effect::ClockReportChanged(report.as_ref().clone()));
             self.set_clocks(report);
         }
     }
 
     /// Exchanges state with the other Raft workers after a tick, or when this worker becomes idle or active.
-    pub(super) fn report(&mut self, now: Duration, ticks: u32, effects: &mut Vec<Effect>) {
+    pub(super) fn sync_node_state(&mut self, now: Duration, ticks: u32, effects: &mut Vec<Effect>) {
         if ticks == 0 && self.is_idle() == self.node.idle_until.is_some() {
             return;
         }
@@ -112,7 +112,7 @@ impl Shard {
         let idle_until = self.peers.next_timeout().unwrap_or(Duration::MAX).clamp(next_tick, now + timeout);
         let report = RaftWorkerReport {
             due: Some(if self.is_idle() { idle_until } else { next_tick }),
-            disk_wait_ticks: if self.is_idle() { 0 } else { self.node.unwritten_ticks },
+            disk_wait_ticks: if self.is_idle() { 0 } else { self.node.disk_wait_ticks },
             beat_targets: self.peers.beat_targets().collect(),
         };
 
@@ -129,7 +129,7 @@ impl Shard {
                 effects.push(Effect::DiskStalled(is_stalled));
             }
         }
-        self.node.has_stuck_shard = shared.has_stuck_raft_worker(now, timeout);
+        self.node.has_stuck_raft_worker = shared.has_stuck_raft_worker(now, timeout);
         let (clocks, is_disk_stalled) = (shared.clocks.clone(), shared.is_disk_stalled);
         drop(shared);
 
@@ -143,7 +143,7 @@ impl Shard {
     pub(super) fn send_beats(&self, now: Now, ticks: u32, first: usize, effects: &mut Vec<Effect>) {
         // A beat vouches for every hibernating leader on this node. Without beats, the followers of a stuck
         // worker wake and elect new leaders, while active groups continue with individual heartbeats.
-        if self.node.has_stuck_shard {
+        if self.node.has_stuck_raft_worker {
             return;
         }
         let mut due: Vec<NodeId> = Vec::new();
@@ -166,7 +166,7 @@ impl Shard {
         if self.node.clocks == report {
             return;
         }
-        self.running().for_each(|replica| replica.set_clocks(report.clone()));
+        self.running_replicas().for_each(|replica| replica.set_clocks(report.clone()));
         // A corrected clock may give the leaders on a node with a stalled disk an eligible successor.
         if report.is_wrong(self.config.node) || self.node.is_disk_stalled {
             self.peers.wake_local_leaders();
@@ -180,13 +180,13 @@ impl Shard {
         if mem::replace(&mut self.node.is_disk_stalled, is_stalled) == is_stalled {
             return;
         }
-        self.running().for_each(|replica| replica.set_disk_stalled(is_stalled));
+        self.running_replicas().for_each(|replica| replica.set_disk_stalled(is_stalled));
         if is_stalled {
             self.peers.wake_local_leaders();
         }
     }
 
-    fn running(&mut self) -> impl Iterator<Item = &mut Replica> {
+    fn running_replicas(&mut self) -> impl Iterator<Item = &mut Replica> {
         self.slots.values_mut().filter_map(|slot| match slot {
             Slot::Running(replica) => Some(replica.as_mut()),
             Slot::Failed(_) => None,

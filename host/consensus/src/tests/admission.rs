@@ -45,7 +45,7 @@ impl TestLeader {
         let effects = self.lone.step(self.apply_reports.drain(..).chain(inputs).collect());
         self.apply_reports = apply_reports(&effects);
         assert!(!effects.iter().any(|effect| matches!(effect, Effect::Refused { .. })), "{effects:?}");
-        self.pending_writes.extend(persists(&effects).map(|persist| (persist.group.0, persist.number)));
+        self.pending_writes.extend(persists(&effects).map(|persist| (persist.group.0, persist.sequence)));
         persists(&effects)
             .filter(|persist| !persist.entries.is_empty())
             .map(|persist| persist.group.0)

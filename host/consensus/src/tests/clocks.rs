@@ -9,7 +9,7 @@ const HOUR_MS: i64 = 3_600_000;
 /// Returns the last clock report that `node` emitted.
 fn last_clock_report(cluster: &Cluster, node: u64) -> ClockReport {
     let reports = cluster.effects.iter().filter_map(|(source, effect)| match effect {
-        Effect::ClocksJudged(report) if source.0 == node => Some(report),
+        Effect::ClockReportChanged(report) if source.0 == node => Some(report),
         _ => None,
     });
     reports.last().cloned().unwrap_or_default()

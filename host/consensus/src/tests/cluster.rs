@@ -379,7 +379,7 @@ impl Cluster {
         let life = self.nodes[&id].life;
         match effect {
             Effect::Persist(persist) => self.write(id, persist.group, Write::Persist(persist)),
-            Effect::CutLog { group, truncated, configuration } => {
+            Effect::CompactLog { group, truncated, configuration } => {
                 self.write(id, group, Write::Cut { truncated, configuration });
             }
             Effect::Send(message) => self.send(id, &message),
@@ -390,7 +390,7 @@ impl Cluster {
                 let hosted = &self.nodes[&id].groups[&group];
                 let (snapshot, message) = if self.sends_live {
                     let machine = hosted.machine.clone();
-                    let message = crate::standing_at(message, machine.applied, &machine.configuration);
+                    let message = crate::with_snapshot_point(message, machine.applied, &machine.configuration);
                     (Some(machine), message)
                 } else {
                     (hosted.disk.snapshots.get(&index).cloned(), message)
@@ -440,12 +440,12 @@ impl Cluster {
                 let log = &self.checks.committed[&group];
                 assert!(log.values().any(|(of, _)| *of == term), "an entry of term {term} is committed");
             }
-            Effect::TimeSet { .. }
+            Effect::SetLogTime { .. }
             | Effect::CancelSnapshot(_)
             | Effect::ReplicationStalled { .. }
-            | Effect::ClocksJudged(_)
+            | Effect::ClockReportChanged(_)
             | Effect::DiskStalled(_)
-            | Effect::HibernatesSoon { .. }
+            | Effect::HibernationImminent { .. }
             | Effect::Hibernated { .. } => {}
             Effect::SnapshotWanted { group, .. } if self.sends_live => {
                 let applied = self.nodes[&id].groups[&group].machine.applied;
@@ -561,7 +561,7 @@ impl Cluster {
         match hosted.writes.pop_front() {
             Some(Write::Persist(persist)) => {
                 hosted.disk.write(&persist);
-                self.input(id, Input::group(group, GroupInput::Persisted { sequence: persist.number }));
+                self.input(id, Input::group(group, GroupInput::Persisted { sequence: persist.sequence }));
             }
             Some(Write::Cut { truncated, configuration }) => hosted.disk.cut(truncated, &configuration),
             None => {}

@@ -101,7 +101,7 @@ fn commands_queued_at_the_in_flight_limit_share_an_entry() {
         effects.extend(lone.step(vec![propose(request, 10)]));
     }
     assert_eq!(commands_per_entry(&effects), [1, 1], "the limit on entries in flight is reached");
-    let sequence = persists(&effects).last().expect("a write").number;
+    let sequence = persists(&effects).last().expect("a write").sequence;
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
     assert_eq!(commands_per_entry(&effects), [8]);
 }
@@ -119,7 +119,7 @@ fn commands_wait_until_they_match_those_in_flight() {
     assert_eq!(commands_per_entry(&effects), [2], "the commands fill an entry, so waiting would not help");
 
     lone.step(vec![propose(23, 10)]);
-    let sequence = persists(&effects).last().expect("a write").number;
+    let sequence = persists(&effects).last().expect("a write").sequence;
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
     assert_eq!(commands_per_entry(&effects), [1], "no entry is in flight anymore");
 }
@@ -172,7 +172,7 @@ fn full_queue_refuses_commands_immediately() {
     assert!(matches!(refused[0].1, Refusal::Overloaded { waiting_bytes_max: 10_000, .. }));
     assert!(lone.status().waiting_bytes <= 10_000);
     // Committing entries frees capacity.
-    let sequence = persists(&effects).last().expect("a write").number;
+    let sequence = persists(&effects).last().expect("a write").sequence;
     lone.step_and_persist(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
     assert_eq!(lone.status().waiting_bytes, 0);
     assert!(refusals(&lone.step(vec![propose(21, 1_000)])).is_empty());
@@ -384,7 +384,7 @@ fn host_entries_are_not_duplicated_while_pending() {
         assert_eq!(EntryBody::decode(&bodies[0].data), Ok(entry));
         // No second entry is appended while the first is in flight.
         assert!(lone.step(vec![input.clone()]).is_empty(), "{input:?}");
-        let sequence = persists(&effects).last().expect("a write").number;
+        let sequence = persists(&effects).last().expect("a write").sequence;
         lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
         assert_eq!(persists(&lone.step(vec![input])).count(), 1);
     }

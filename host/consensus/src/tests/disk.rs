@@ -33,7 +33,7 @@ fn vote_is_sent_only_once_durable() {
     let writes: Vec<&Persist> = persists(&effects).collect();
     let hard_state = HardState { term: 5, vote: Some(ReplicaId(2)), commit: 1 };
     assert_eq!(writes[0].hard_state, Some(hard_state));
-    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence: writes[0].number })]);
+    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence: writes[0].sequence })]);
     assert_eq!(kinds(&effects), [RaftMessageType::RequestVoteResponse]);
 }
 
@@ -44,7 +44,7 @@ fn entries_are_acknowledged_only_once_durable() {
     let before = LogPoint { index: 2, term: 2 };
     let second = lone.receive(append(2, 2, before, &[commands(1, &[b"more"])], 1));
     assert!(kinds(&first).is_empty() && kinds(&second).is_empty());
-    let sequence = |effects: &[Effect]| persists(effects).last().expect("a write").number;
+    let sequence = |effects: &[Effect]| persists(effects).last().expect("a write").sequence;
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence: sequence(&first) })]);
     assert_eq!(sent(&effects).map(|message| message.index).collect::<Vec<_>>(), [2]);
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence: sequence(&second) })]);
@@ -56,7 +56,7 @@ fn completed_write_acknowledges_all_earlier_writes() {
     let mut lone = Lone::new(3);
     lone.receive(append(2, 2, BOOTSTRAP, &[EntryBody::Empty], 1));
     let second = lone.receive(append(2, 2, LogPoint { index: 2, term: 2 }, &[EntryBody::Empty], 1));
-    let sequence = persists(&second).last().expect("a write").number;
+    let sequence = persists(&second).last().expect("a write").sequence;
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
     assert_eq!(sent(&effects).map(|message| message.index).collect::<Vec<_>>(), [2, 3]);
 }
@@ -68,7 +68,7 @@ fn durable_entry_is_acknowledged_while_the_next_is_overwritten() {
     let before = LogPoint { index: 2, term: 2 };
     let probed = lone.receive(append(3, 3, before, &[], 1));
     lone.receive(append(3, 3, before, &[EntryBody::Empty], 1));
-    let sequence = persists(&probed).last().expect("the new term is written").number;
+    let sequence = persists(&probed).last().expect("the new term is written").sequence;
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
     assert_eq!(lone.status().failure, None);
     let acknowledged: Vec<_> = sent(&effects).map(|message| (message.term, message.index)).collect();
@@ -93,7 +93,7 @@ fn leader_commits_without_its_disk_but_waits_to_apply() {
     let mut lone = Lone::new(3);
     lone.lead();
     let effects = lone.propose(1, b"fast followers");
-    let sequence = persists(&effects).last().expect("a write").number;
+    let sequence = persists(&effects).last().expect("a write").sequence;
     let term = lone.status().term;
     let acknowledged =
         |from| RaftMessage { index: 3, ..message(RaftMessageType::AppendResponse, from, term) };
@@ -114,7 +114,7 @@ fn sole_voter_sends_nothing_before_its_term_is_durable() {
     let mut lone = Lone::closed(config());
     let effects = lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), members));
     assert!(kinds(&effects).is_empty(), "{effects:?}");
-    let sequence = persists(&effects).last().expect("a write").number;
+    let sequence = persists(&effects).last().expect("a write").sequence;
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
     assert!(kinds(&effects).contains(&RaftMessageType::Append));
 }
@@ -149,7 +149,7 @@ fn leadership_is_hidden_until_the_term_is_durable() {
     let mut sequences = Vec::new();
     for effect in &effects {
         match effect {
-            Effect::Persist(persist) => sequences.push(persist.number),
+            Effect::Persist(persist) => sequences.push(persist.sequence),
             Effect::RoleChanged { role: Role::Candidate, .. } => {}
             other => panic!("{other:?}"),
         }
@@ -194,7 +194,7 @@ fn candidate_turned_sole_voter_waits_for_a_durable_term() {
     let unwritten = persists(&effects).filter(|persist| {
         persist.hard_state.is_some_and(|state| state.term == 3 && state.vote == Some(ReplicaId(1)))
     });
-    let sequence = unwritten.last().expect("the replica votes for itself").number;
+    let sequence = unwritten.last().expect("the replica votes for itself").sequence;
     assert!(!roles(&effects).iter().any(|(role, ..)| *role == Role::Leader), "{effects:?}");
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
     assert_eq!(roles(&effects), [(Role::Leader, 3, Some(ReplicaId(1)))]);
@@ -235,7 +235,7 @@ fn follower_reports_a_membership_commit_only_once_durable() {
     let heartbeat = || RaftMessage { commit: 2, ..message(RaftMessageType::Heartbeat, 2, 2) };
     let reported_commits = |effects: &[Effect]| sent(effects).map(|message| message.commit).collect::<Vec<_>>();
     let effects = lone.receive(heartbeat());
-    let sequence = persists(&effects).last().expect("a write").number;
+    let sequence = persists(&effects).last().expect("a write").sequence;
     assert_eq!(reported_commits(&effects), [1]);
     assert_eq!(reported_commits(&lone.receive(heartbeat())), [0; 0]);
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
@@ -336,14 +336,14 @@ fn sole_voter_with_unpersisted_log_does_not_campaign() {
     lone.step_and_persist(vec![Input::Message(append(2, 2, BOOTSTRAP, &[alone], 2))]);
     assert_eq!(lone.status().configuration.members.len(), 1);
     let effects = lone.receive(append(2, 2, LogPoint { index: 2, term: 2 }, &[commands(1, &[b"tail"])], 2));
-    let sequence = persists(&effects).last().expect("a write").number;
+    let sequence = persists(&effects).last().expect("a write").sequence;
     lone.ticks(30);
     lone.receive(message(RaftMessageType::TimeoutNow, 2, 2));
     assert_eq!(lone.status().role, Role::Follower);
     assert_eq!(lone.status().failure, None);
     lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
     let effects = lone.ticks(30);
-    let sequence = persists(&effects).last().expect("a write with the vote").number;
+    let sequence = persists(&effects).last().expect("a write with the vote").sequence;
     lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
     assert_eq!(lone.status().role, Role::Leader);
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 fn sole_voter_leads_immediately() {
     let mut lone = Lone::closed(config());
     let effects = lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), voters([1])));
-    let sequence = persists(&effects).last().expect("the replica votes in the step that opens it").number;
+    let sequence = persists(&effects).last().expect("the replica votes in the step that opens it").sequence;
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
     assert_eq!(lone.status().role, Role::Leader);
     assert!(effects.contains(&Effect::LeaderEstablished { group: GROUP, term: 2 }), "{effects:?}");

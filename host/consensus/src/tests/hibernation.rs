@@ -9,29 +9,29 @@ use quorate_types::{GroupId, MemberRole, NodeId, ReplicaId};
 use std::{collections::BTreeMap, time::Duration};
 
 /// The idle time after which a group hibernates.
-const IDLE: Duration = Duration::from_millis(500);
+const HIBERNATE_AFTER: Duration = Duration::from_millis(500);
 
 fn cluster(nodes: u64, seed: u64) -> Cluster {
-    let mut cluster = Cluster::with(nodes, seed, |config| config.hibernate_after = Some(IDLE));
+    let mut cluster = Cluster::with(nodes, seed, |config| config.hibernate_after = Some(HIBERNATE_AFTER));
     cluster.commit(b"before");
     cluster
 }
 
 /// Returns the number of hibernating replicas on `node`.
-fn hibernating(cluster: &Cluster, node: u64) -> usize {
-    cluster.nodes[&NodeId(node)].shards.iter().map(|shard| shard.work().hibernating).sum()
+fn hibernating_count(cluster: &Cluster, node: u64) -> usize {
+    cluster.nodes[&NodeId(node)].shards.iter().map(|raft_worker| raft_worker.work().hibernating).sum()
 }
 
 /// Runs until the group is hibernating on all of `nodes`.
 #[track_caller]
-fn hibernate(cluster: &mut Cluster, nodes: &[u64]) {
-    cluster.until("hibernating", |cluster| nodes.iter().all(|node| hibernating(cluster, *node) == 1));
+fn wait_for_hibernation(cluster: &mut Cluster, nodes: &[u64]) {
+    cluster.until("hibernating", |cluster| nodes.iter().all(|node| hibernating_count(cluster, *node) == 1));
 }
 
 #[test]
-fn an_idle_group_hibernates_on_all_nodes() {
+fn idle_group_hibernates_on_all_nodes() {
     let mut cluster = cluster(3, 1);
-    hibernate(&mut cluster, &[1, 2, 3]);
+    wait_for_hibernation(&mut cluster, &[1, 2, 3]);
     // Let delayed responses arrive.
     cluster.run_ms(300);
     let before: Vec<_> = cluster.nodes.values().map(|node| node.shards[0].work()).collect();
@@ -49,56 +49,56 @@ fn an_idle_group_hibernates_on_all_nodes() {
 }
 
 #[test]
-fn a_leader_says_once_that_its_group_will_hibernate_and_what_is_done_then_comes_before() {
+fn leader_announces_imminent_hibernation_once_per_idle_period() {
     let mut cluster = cluster(3, 11);
     let leader = cluster.leader();
-    let soon = |cluster: &Cluster| {
-        let said =
-            cluster.effects.iter().filter(|(_, effect)| matches!(effect, Effect::HibernatesSoon { .. }));
-        said.map(|(node, _)| *node).collect::<Vec<_>>()
+    let announcements = |cluster: &Cluster| {
+        let announced =
+            cluster.effects.iter().filter(|(_, effect)| matches!(effect, Effect::HibernationImminent { .. }));
+        announced.map(|(node, _)| *node).collect::<Vec<_>>()
     };
     for _ in 0..2 {
         cluster.commit(b"idle from here on");
         cluster.effects.clear();
         cluster.records = true;
-        cluster.until("said", |cluster| !soon(cluster).is_empty());
-        assert_eq!(hibernating(&cluster, leader), 0, "the leader is still awake");
+        cluster.until("said", |cluster| !announcements(cluster).is_empty());
+        assert_eq!(hibernating_count(&cluster, leader), 0, "the leader is still awake");
         let body = EntryBody::ComputeDigest { time_ms: 0 };
         cluster.input(NodeId(leader), Input::group(GROUP, GroupInput::ProposeEntry(body)));
-        hibernate(&mut cluster, &[1, 2, 3]);
+        wait_for_hibernation(&mut cluster, &[1, 2, 3]);
         // One announcement for the idle period that the entry ended, and one for the period that led to
         // hibernation.
-        assert_eq!(soon(&cluster), [NodeId(leader); 2]);
+        assert_eq!(announcements(&cluster), [NodeId(leader); 2]);
         cluster.run_ms(60_000);
-        assert_eq!(soon(&cluster).len(), 2, "a hibernating leader announces nothing");
+        assert_eq!(announcements(&cluster).len(), 2, "a hibernating leader announces nothing");
         cluster.records = false;
     }
 }
 
 #[test]
-fn a_group_that_is_busy_does_not_hibernate() {
+fn busy_group_does_not_hibernate() {
     let mut cluster = cluster(3, 2);
     for _ in 0..20 {
         cluster.run_ms(300);
         cluster.commit(b"busy");
-        assert_eq!(hibernating(&cluster, cluster.leader_of(GROUP).expect("a leader").0), 0);
+        assert_eq!(hibernating_count(&cluster, cluster.leader_of(GROUP).expect("a leader").0), 0);
     }
 }
 
 #[test]
-fn none_hibernates_where_that_is_not_wanted() {
+fn hibernation_can_be_disabled() {
     let mut cluster = Cluster::with(3, 3, |config| config.hibernate_after = None);
     cluster.commit(b"before");
     cluster.run_ms(60_000);
-    assert_eq!((1..=3).map(|node| hibernating(&cluster, node)).sum::<usize>(), 0);
+    assert_eq!((1..=3).map(|node| hibernating_count(&cluster, node)).sum::<usize>(), 0);
 }
 
 #[test]
-fn a_command_wakes_a_group_at_once_and_then_it_hibernates_again() {
+fn command_wakes_the_group_which_then_hibernates_again() {
     let mut cluster = cluster(3, 4);
     let leader = cluster.leader();
     for _ in 0..3 {
-        hibernate(&mut cluster, &[1, 2, 3]);
+        wait_for_hibernation(&mut cluster, &[1, 2, 3]);
         let (term, before) = (cluster.status(leader).term, cluster.now);
         let request = cluster.propose(leader, b"wake");
         let Answer::Applied { index } = cluster.answer(request) else { panic!("the command was not applied") };
@@ -109,12 +109,12 @@ fn a_command_wakes_a_group_at_once_and_then_it_hibernates_again() {
 }
 
 #[test]
-fn a_read_wakes_a_group_on_any_replica() {
+fn read_on_any_replica_wakes_the_group() {
     for mode in [ReadMode::Linearizable, ReadMode::Lease] {
         let mut cluster = cluster(3, 5);
         let term = cluster.status(1).term;
         for node in 1..=3 {
-            hibernate(&mut cluster, &[1, 2, 3]);
+            wait_for_hibernation(&mut cluster, &[1, 2, 3]);
             let request = cluster.read_by(node, mode);
             assert!(cluster.checks.is_waiting(request), "a hibernating leader has no lease");
             assert!(matches!(cluster.answer(request), Answer::Read { .. }));
@@ -124,32 +124,32 @@ fn a_read_wakes_a_group_on_any_replica() {
 }
 
 #[test]
-fn a_follower_that_wakes_alone_calls_its_leader_and_does_not_campaign() {
+fn follower_waking_alone_wakes_its_leader_without_campaigning() {
     let mut cluster = cluster(3, 6);
     let leader = cluster.leader();
-    hibernate(&mut cluster, &[1, 2, 3]);
+    wait_for_hibernation(&mut cluster, &[1, 2, 3]);
     let term = cluster.status(leader).term;
     // A duplicate of an old heartbeat arrives.
     let follower = 1 + leader % 3;
-    let late = crate::RaftMessage {
+    let stale_heartbeat = crate::RaftMessage {
         from_replica: leader,
         to_replica: follower,
         from_node: leader,
         to_node: follower,
         ..super::lone::message(RaftMessageType::Heartbeat, leader, term)
     };
-    cluster.input(NodeId(follower), Input::Message(late));
-    assert_eq!(hibernating(&cluster, follower), 0);
-    hibernate(&mut cluster, &[1, 2, 3]);
+    cluster.input(NodeId(follower), Input::Message(stale_heartbeat));
+    assert_eq!(hibernating_count(&cluster, follower), 0);
+    wait_for_hibernation(&mut cluster, &[1, 2, 3]);
     assert_eq!((cluster.leader_of(GROUP), cluster.status(leader).term), (Some(NodeId(leader)), term));
 }
 
 #[test]
-fn a_dead_leader_is_followed_by_another_though_all_hibernated() {
+fn hibernating_group_replaces_a_dead_leader() {
     for seed in 0..10 {
         let mut cluster = cluster(3, seed);
         let leader = cluster.leader();
-        hibernate(&mut cluster, &[1, 2, 3]);
+        wait_for_hibernation(&mut cluster, &[1, 2, 3]);
         let before = cluster.now;
         cluster.crash(NodeId(leader));
         let next = cluster.leader_among(&[leader]);
@@ -158,51 +158,51 @@ fn a_dead_leader_is_followed_by_another_though_all_hibernated() {
         cluster.commit(b"after");
         // The remaining members can hibernate although one node is down.
         let others: Vec<u64> = (1..=3).filter(|node| *node != leader).collect();
-        hibernate(&mut cluster, &others);
+        wait_for_hibernation(&mut cluster, &others);
         // The node catches up when it returns.
         cluster.start(NodeId(leader));
         let index = cluster.checks.committed_up_to(GROUP);
         cluster.applied([leader], index);
-        hibernate(&mut cluster, &[1, 2, 3]);
+        wait_for_hibernation(&mut cluster, &[1, 2, 3]);
     }
 }
 
 #[test]
-fn a_dead_follower_wakes_nobody() {
+fn dead_follower_does_not_wake_the_group() {
     let mut cluster = cluster(3, 7);
     let leader = cluster.leader();
     let dead = 1 + leader % 3;
     let other = 1 + dead % 3;
-    hibernate(&mut cluster, &[1, 2, 3]);
+    wait_for_hibernation(&mut cluster, &[1, 2, 3]);
     cluster.crash(NodeId(dead));
     for _ in 0..100 {
         cluster.run_ms(300);
-        assert_eq!((hibernating(&cluster, leader), hibernating(&cluster, other)), (1, 1));
+        assert_eq!((hibernating_count(&cluster, leader), hibernating_count(&cluster, other)), (1, 1));
     }
 }
 
 #[test]
-fn a_group_does_not_hibernate_without_a_majority() {
+fn group_does_not_hibernate_without_a_majority() {
     let mut cluster = cluster(3, 8);
     let leader = cluster.leader();
     for node in (1..=3).filter(|node| *node != leader) {
         cluster.crash(NodeId(node));
     }
     cluster.run_ms(10_000);
-    assert_eq!(hibernating(&cluster, leader), 0);
+    assert_eq!(hibernating_count(&cluster, leader), 0);
     assert_ne!(cluster.status(leader).role, Role::Leader);
 }
 
 #[test]
-fn a_hibernating_leader_that_is_cut_off_gives_way() {
+fn isolated_hibernating_leader_is_replaced_and_steps_down() {
     let mut cluster = cluster(3, 9);
     let leader = cluster.leader();
-    hibernate(&mut cluster, &[1, 2, 3]);
+    wait_for_hibernation(&mut cluster, &[1, 2, 3]);
     cluster.isolate(&[leader]);
     let next = cluster.leader_among(&[leader]);
     let request = cluster.propose(next, b"without it");
     assert!(matches!(cluster.answer(request), Answer::Applied { .. }));
-    assert_eq!((cluster.status(leader).role, hibernating(&cluster, leader)), (Role::Leader, 1));
+    assert_eq!((cluster.status(leader).role, hibernating_count(&cluster, leader)), (Role::Leader, 1));
     // The old leader is still hibernating, and must not serve a read from its stale state.
     let read = cluster.read_by(leader, ReadMode::Lease);
     cluster.run_ms(3_000);
@@ -212,15 +212,15 @@ fn a_hibernating_leader_that_is_cut_off_gives_way() {
     assert!(matches!(answer, Answer::Read { .. } | Answer::Refused(_)), "{answer:?}");
     let index = cluster.commit(b"together");
     cluster.applied(1..=3, index);
-    hibernate(&mut cluster, &[1, 2, 3]);
+    wait_for_hibernation(&mut cluster, &[1, 2, 3]);
     assert_ne!(next, leader);
 }
 
 #[test]
-fn only_the_groups_that_a_dead_node_led_wake() {
+fn only_groups_led_by_a_dead_node_wake() {
     const GROUPS: u64 = 30;
     let mut cluster = Cluster::empty(3, 10);
-    cluster.config.hibernate_after = Some(IDLE);
+    cluster.config.hibernate_after = Some(HIBERNATE_AFTER);
     cluster.config.wakes_per_tick_max = 2;
     for node in 1..=3 {
         cluster.crash(NodeId(node));
@@ -228,14 +228,14 @@ fn only_the_groups_that_a_dead_node_led_wake() {
     }
     for group in 1..=GROUPS {
         // Each node has the highest priority in a third of the groups.
-        let best = ReplicaId(1 + group % 3);
+        let preferred = ReplicaId(1 + group % 3);
         for member in voters(1..=3) {
             let mut start = RaftState::bootstrap(GroupId(group), member.replica, voters(1..=3));
-            start.configuration.priorities = [(best, 200)].into();
+            start.configuration.priorities = [(preferred, 200)].into();
             cluster.host(member.node, start);
         }
     }
-    cluster.until("all hibernate", |cluster| (1..=3).all(|node| hibernating(cluster, node) == 30));
+    cluster.until("all hibernate", |cluster| (1..=3).all(|node| hibernating_count(cluster, node) == 30));
     let led: Vec<GroupId> =
         (1..=GROUPS).map(GroupId).filter(|group| cluster.leader_of(*group) == Some(NodeId(1))).collect();
     assert_eq!(led.len(), 10);
@@ -245,7 +245,7 @@ fn only_the_groups_that_a_dead_node_led_wake() {
     while !led.iter().all(|group| cluster.leader_of(*group).is_some_and(|node| node != NodeId(1))) {
         cluster.run_ms(50);
         for node in [2, 3] {
-            let awake = 30 - hibernating(&cluster, node);
+            let awake = 30 - hibernating_count(&cluster, node);
             let max: &mut usize = awake_max.entry(node).or_default();
             *max = awake.max(*max);
         }
@@ -256,19 +256,19 @@ fn only_the_groups_that_a_dead_node_led_wake() {
 }
 
 #[test]
-fn a_learner_that_comes_back_while_its_group_hibernates_gets_what_it_missed() {
+fn learner_returning_to_a_hibernating_group_catches_up() {
     let mut cluster = cluster(4, 21);
     let mut members = voters(1..=4);
     let leader = cluster.leader();
-    let away = 1 + leader % 4;
-    let learner = members.iter_mut().find(|member| member.node.0 == away).expect("a member");
+    let absent = 1 + leader % 4;
+    let learner = members.iter_mut().find(|member| member.node.0 == absent).expect("a member");
     learner.role = MemberRole::Learner;
     let request = cluster.change_members(leader, members);
     assert!(matches!(cluster.answer(request), Answer::Applied { .. }));
-    cluster.crash(NodeId(away));
-    let others: Vec<u64> = (1..=4).filter(|node| *node != away).collect();
+    cluster.crash(NodeId(absent));
+    let others: Vec<u64> = (1..=4).filter(|node| *node != absent).collect();
     let index = cluster.commit(b"missed");
-    hibernate(&mut cluster, &others);
-    cluster.start(NodeId(away));
-    cluster.applied([away], index);
+    wait_for_hibernation(&mut cluster, &others);
+    cluster.start(NodeId(absent));
+    cluster.applied([absent], index);
 }

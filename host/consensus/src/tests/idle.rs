@@ -65,7 +65,7 @@ impl ZeroLatencyCluster {
     fn execute(&mut self, position: usize, effect: Effect) {
         match effect {
             Effect::Persist(persist) => {
-                let (group, sequence) = (persist.group, persist.number);
+                let (group, sequence) = (persist.group, persist.sequence);
                 self.inputs[position].push(Input::group(group, GroupInput::Persisted { sequence }));
             }
             Effect::Apply { group, entries } => {

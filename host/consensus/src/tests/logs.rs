@@ -16,11 +16,11 @@ fn entries(range: std::ops::RangeInclusive<u64>) -> Vec<LogEntry> {
 }
 
 /// Opens a replica with the committed entries 2 to 100 on disk, of which the newest ten are cached.
-fn restarted() -> (Lone, Vec<Effect>) {
+fn restarted_replica() -> (Lone, Vec<Effect>) {
     let all = entries(2..=100);
     let mut start = RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3));
     start.hard_state.commit = 100;
-    start.log = LogIndex::of(&all).expect("an index");
+    start.log = LogIndex::from_entries(&all).expect("an index");
     start.entries = all[89..].to_vec();
     let mut lone = Lone::closed(config());
     let effects = lone.open(start);
@@ -40,8 +40,8 @@ fn fetched(first: u64, entries: Vec<LogEntry>) -> Input {
 }
 
 #[test]
-fn entries_that_are_only_on_disk_are_fetched_to_be_applied() {
-    let (mut lone, effects) = restarted();
+fn uncached_entries_are_fetched_for_apply() {
+    let (mut lone, effects) = restarted_replica();
     assert_eq!(fetches(&effects), [(2, 90)]);
     assert!(applied(&effects).is_empty());
     // The entries are fetched in two parts and applied in order. The newest come from the cache.
@@ -54,8 +54,8 @@ fn entries_that_are_only_on_disk_are_fetched_to_be_applied() {
 }
 
 #[test]
-fn entries_that_cannot_be_read_back_end_the_replica() {
-    let (mut lone, _) = restarted();
+fn unreadable_entries_stop_the_replica() {
+    let (mut lone, _) = restarted_replica();
     let effects = lone.step(vec![fetched(2, vec![])]);
     let failed = effects.iter().any(
         |effect| matches!(effect, Effect::ReplicaFailed { cause, .. } if cause.contains("failed to read")),
@@ -64,8 +64,8 @@ fn entries_that_cannot_be_read_back_end_the_replica() {
 }
 
 #[test]
-fn entries_that_are_not_what_the_log_has_are_fetched_again() {
-    let (mut lone, _) = restarted();
+fn stale_fetched_entries_are_fetched_again() {
+    let (mut lone, _) = restarted_replica();
     let mut wrong = entries(2..=9);
     wrong[3].term = 9;
     let effects = lone.step(vec![fetched(2, wrong)]);
@@ -74,7 +74,7 @@ fn entries_that_are_not_what_the_log_has_are_fetched_again() {
 }
 
 #[test]
-fn a_slow_follower_gets_entries_from_disk() {
+fn slow_follower_gets_entries_from_disk() {
     let mut cluster = Cluster::with(3, 1, |config| {
         config.log_cache_bytes_max = 500;
         config.append_bytes_max = 300;
@@ -101,7 +101,7 @@ fn a_slow_follower_gets_entries_from_disk() {
 }
 
 #[test]
-fn an_entry_that_is_applied_stays_in_memory_only_while_a_follower_lacks_it() {
+fn applied_entry_stays_cached_until_all_followers_have_it() {
     let mut lone = Lone::closed(config());
     lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3)));
     lone.lead();
@@ -119,8 +119,8 @@ fn an_entry_that_is_applied_stays_in_memory_only_while_a_follower_lacks_it() {
 }
 
 #[test]
-fn sends_that_wait_for_the_disk_are_asked_for_once() {
-    let (mut lone, _) = restarted();
+fn sends_waiting_for_the_same_entries_share_one_fetch() {
+    let (mut lone, _) = restarted_replica();
     lone.step(vec![fetched(2, entries(2..=90))]);
     lone.lead();
     let term = lone.status().term;
@@ -133,14 +133,14 @@ fn sends_that_wait_for_the_disk_are_asked_for_once() {
     };
     // Both followers lack the same entries. They have acknowledged the whole log, so both must first return
     // to probing.
-    let mut lone_two = lone;
-    lone_two.step(vec![Input::Unreachable { node: NodeId(2) }, Input::Unreachable { node: NodeId(3) }]);
-    let effects = lone_two.step(vec![Input::Message(rejected(2, 101)), Input::Message(rejected(3, 101))]);
+    let mut leader = lone;
+    leader.step(vec![Input::Unreachable { node: NodeId(2) }, Input::Unreachable { node: NodeId(3) }]);
+    let effects = leader.step(vec![Input::Message(rejected(2, 101)), Input::Message(rejected(3, 101))]);
     assert!(fetches(&effects).len() <= 1, "{effects:?}");
 }
 
 #[test]
-fn an_entry_is_not_let_go_before_it_is_on_disk() {
+fn entry_is_not_evicted_before_it_is_durable() {
     let mut config = config();
     config.log_cache_bytes_max = 1;
     config.applying_bytes_max = 1;
@@ -186,13 +186,13 @@ fn appends_are_bounded_by_bytes() {
 }
 
 #[test]
-fn an_entry_of_another_format_ends_the_replica() {
+fn entry_of_unknown_format_stops_the_replica() {
     let mut lone = Lone::new(3);
-    let mut odd = super::lone::append(2, 2, RaftState::BOOTSTRAP, &[EntryBody::Empty], 2);
+    let mut message = super::lone::append(2, 2, RaftState::BOOTSTRAP, &[EntryBody::Empty], 2);
     let entry = LogEntry { index: 2, term: 2, data: Bytes::from_static(&[9, 1, 1]) };
-    odd.entries[0].checksum = entry.checksum();
-    odd.entries[0].data = entry.data;
-    let effects = lone.step_and_persist(vec![Input::Message(odd)]);
+    message.entries[0].checksum = entry.checksum();
+    message.entries[0].data = entry.data;
+    let effects = lone.step_and_persist(vec![Input::Message(message)]);
     let failed = effects
         .iter()
         .any(|effect| matches!(effect, Effect::ReplicaFailed { cause, .. } if cause.contains("format 9")));

@@ -54,7 +54,7 @@ impl Lone {
         let mut effects = self.step(inputs);
         let mut seen = 0;
         while seen < effects.len() {
-            let numbers = persists(&effects[seen..]).map(|persist| persist.number).collect::<Vec<_>>();
+            let numbers = persists(&effects[seen..]).map(|persist| persist.sequence).collect::<Vec<_>>();
             seen = effects.len();
             for number in numbers {
                 effects.extend(self.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence: number })]));

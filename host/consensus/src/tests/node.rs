@@ -131,7 +131,7 @@ impl Disk {
             hard_state: self.hard_state,
             truncated: self.truncated,
             configuration: self.configuration.clone(),
-            log: LogIndex::of(self.entries.values()).expect("decodable entries"),
+            log: LogIndex::from_entries(self.entries.values()).expect("decodable entries"),
             entries: self.entries.values().skip(skipped).cloned().collect(),
             applied: self.machine.applied.index,
             applied_time_ms: self.machine.time_ms,

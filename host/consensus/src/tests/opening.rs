@@ -60,7 +60,7 @@ fn log_with_gaps_fails_to_open() {
     overlapping.entries = vec![entry(1, 1)];
     assert!(open_failure(overlapping).contains("not consecutive"));
     let mut short = initial_state();
-    short.log = crate::LogIndex::of(&[entry(2, 1), entry(3, 1)]).expect("an index");
+    short.log = crate::LogIndex::from_entries(&[entry(2, 1), entry(3, 1)]).expect("an index");
     short.entries = vec![entry(2, 1)];
     assert!(open_failure(short).contains("entries end at index 2"));
 }

@@ -121,7 +121,7 @@ fn reads_wait_for_a_leader_then_time_out() {
     let mut lone = Lone::new(3);
     assert!(lone.step(vec![read(1)]).is_empty());
     let effects = lone.receive(message(RaftMessageType::Heartbeat, 2, 3));
-    let sequence = super::lone::persists(&effects).last().expect("a write").number;
+    let sequence = super::lone::persists(&effects).last().expect("a write").sequence;
     assert_eq!(
         read_index_contexts(&effects).len()
             + read_index_contexts(&lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })])).len(),

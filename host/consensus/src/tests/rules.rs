@@ -72,7 +72,7 @@ fn rule_2_a_call_to_campaign_is_ignored_while_a_snapshot_is_not_on_disk() {
 #[test]
 fn rule_2_nothing_is_applied_and_nobody_campaigns_until_the_snapshot_is_loaded() {
     let (mut lone, effects) = restoring();
-    let number = persists(&effects).last().expect("a write").number;
+    let number = persists(&effects).last().expect("a write").sequence;
     let restores = |effects: &[Effect]| effects.iter().any(|effect| matches!(effect, Effect::Restore { .. }));
     assert!(!restores(&effects), "the restore must wait until the log reset is persisted");
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence: number })]);
@@ -273,7 +273,7 @@ fn rule_9_a_campaign_looks_through_committed_entries_without_reading_them() {
         .collect();
     let mut start = RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3));
     start.hard_state.commit = 500;
-    start.log = crate::LogIndex::of(&entries).expect("an index");
+    start.log = crate::LogIndex::from_entries(&entries).expect("an index");
     let effects = lone.open(start);
     assert!(effects.iter().any(|effect| matches!(effect, Effect::Fetch { first: 2, last: 500, .. })));
     let effects = lone.ticks(20);

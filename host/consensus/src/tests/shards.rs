@@ -17,7 +17,7 @@ fn groups() -> impl Iterator<Item = GroupId> {
 }
 
 fn groups_of(shard: usize) -> impl Iterator<Item = GroupId> {
-    groups().filter(move |group| Partition::new(4).shard_of(*group) == shard)
+    groups().filter(move |group| Partition::new(4).raft_worker_of(*group) == shard)
 }
 
 fn all_hibernate(cluster: &Cluster) -> bool {
@@ -55,13 +55,13 @@ fn hibernating(shards: [usize; 3], seed: u64) -> Cluster {
 fn every_nth_group_is_spread_evenly_and_the_catalog_is_on_the_primary_shard() {
     for shards in 1..=8 {
         let partition = Partition::new(shards);
-        assert_eq!(partition.shard_of(GroupId::CATALOG), Partition::PRIMARY);
+        assert_eq!(partition.raft_worker_of(GroupId::CATALOG), Partition::PRIMARY);
         for stride in 1..=8 {
             let mut counts = vec![0; shards];
             (1..)
                 .step_by(stride)
                 .take(50 * shards)
-                .for_each(|id| counts[partition.shard_of(GroupId(id))] += 1);
+                .for_each(|id| counts[partition.raft_worker_of(GroupId(id))] += 1);
             assert!(counts.iter().all(|count| (44..=56).contains(count)), "stride {stride}: {counts:?}");
         }
     }
@@ -146,6 +146,6 @@ fn a_wrong_clock_is_reported_once_and_moves_the_leaders_of_all_shards() {
     let mut cluster = hibernating([4, 2, 1], 5);
     cluster.wall_offset_ms.insert(LEADER, 3_600_000);
     cluster.until("new leaders", |cluster| groups().all(|group| has_moved(cluster, group)));
-    cluster.effects.retain(|(node, effect)| *node == LEADER && matches!(effect, Effect::ClocksJudged(_)));
+    cluster.effects.retain(|(node, effect)| *node == LEADER && matches!(effect, Effect::ClockReportChanged(_)));
     assert_eq!(cluster.effects.len(), 1);
 }

@@ -9,7 +9,7 @@ use quorate_types::{NodeId, ReplicaId};
 
 fn compactions(effects: &[Effect]) -> Vec<LogPoint> {
     let compactions = effects.iter().filter_map(|effect| match effect {
-        Effect::CutLog { truncated, .. } => Some(*truncated),
+        Effect::CompactLog { truncated, .. } => Some(*truncated),
         _ => None,
     });
     compactions.collect()

@@ -75,9 +75,9 @@ crate::thread_safety::threads_share!(ShardInbox { partition, queues, requests_ma
 impl ShardInbox {
     pub(crate) fn new(partition: Partition, requests_max: usize, measures_waits: bool) -> Self {
         let waits = Arc::<Durations>::default();
-        let bytes_max = (MESSAGES_BYTES_MAX / partition.shards()).max(SHARD_MESSAGES_BYTES_MIN);
+        let bytes_max = (MESSAGES_BYTES_MAX / partition.raft_workers()).max(SHARD_MESSAGES_BYTES_MIN);
         let queue = |_| ShardQueue::new(bytes_max, measures_waits.then(|| waits.clone()));
-        let queues = (0..partition.shards()).map(queue).collect();
+        let queues = (0..partition.raft_workers()).map(queue).collect();
         Self { partition, queues, requests_max: requests_max.into(), waits }
     }
 
@@ -144,7 +144,7 @@ impl ShardInbox {
 
     /// Closes a replica and removes it permanently.
     pub(crate) fn retire(&self, retirement: Retirement) {
-        let queue = &self.queues[self.partition.shard_of(retirement.group)];
+        let queue = &self.queues[self.partition.raft_worker_of(retirement.group)];
         queue.feedback([Input::Close { group: retirement.group }], Wakeup::None);
         queue.call(ShardCall::Retire(retirement));
     }

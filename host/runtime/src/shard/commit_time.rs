@@ -52,7 +52,7 @@ mod tests {
 
     fn written(index: u64) -> Effect {
         let entries = vec![LogEntry { index, term: 1, data: bytes::Bytes::new() }];
-        Effect::Persist(Persist { group: GROUP, number: 1, restored: None, entries, hard_state: None })
+        Effect::Persist(Persist { group: GROUP, sequence: 1, restored: None, entries, hard_state: None })
     }
 
     fn committed(group: GroupId, index: u64) -> Effect {

@@ -158,7 +158,7 @@ mod tests {
     fn persist(group: GroupId, first: u64) -> LogWork {
         let entry = LogEntry { index: first, term: 1, data: bytes::Bytes::from_static(&[1, 1, 1]) };
         let hard_state = Some(HardState { term: 1, vote: None, commit: 1 });
-        LogWork::Persist(Persist { group, number: 4, restored: None, entries: vec![entry], hard_state })
+        LogWork::Persist(Persist { group, sequence: 4, restored: None, entries: vec![entry], hard_state })
     }
 
     /// Writes `work` as one batch. Returns the inputs sent to the Raft worker, and whether the disk is still

@@ -8,7 +8,7 @@ use crate::{
     snapshot_source::{StateSource, StoredSource},
 };
 use quorate_consensus::{
-    GroupInput, Input, Lane, LogPoint, RaftMessage, SnapshotTransferId, lane, standing_at,
+    GroupInput, Input, Lane, LogPoint, RaftMessage, SnapshotTransferId, lane, with_snapshot_point,
 };
 use quorate_node::applying::ApplyInput;
 use quorate_storage::RaftStore;
@@ -130,7 +130,7 @@ async fn state_now(replica: &LocalReplica, message: RaftMessage) -> Result<Opene
     let stream = state.into_stream();
     let point = &stream.header().point;
     let place = LogPoint { index: point.index, term: point.term };
-    let message = standing_at(message, place, &point.configuration);
+    let message = with_snapshot_point(message, place, &point.configuration);
     let snapshots = replica.shared.snapshots.clone();
     let source = run_blocking(move || StateSource::open(&snapshots, stream)).await?;
     Ok((Box::new(source), message))

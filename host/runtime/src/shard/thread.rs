@@ -124,7 +124,7 @@ impl ShardThread {
             Effect::SnapshotUnused { group, point } => {
                 self.apply(group, ApplyInput::SnapshotUnused { index: point.index });
             }
-            Effect::CutLog { group, truncated, configuration } => {
+            Effect::CompactLog { group, truncated, configuration } => {
                 writes.push(LogWork::Cut { group, truncated, configuration });
             }
             Effect::Fetch { group, first, last, bytes_max } => {
@@ -154,22 +154,22 @@ impl ShardThread {
                     witness.set_lead(change);
                 }
             }
-            Effect::TimeSet { group, time_ms, at } => {
+            Effect::SetLogTime { group, time_ms, at } => {
                 self.apply(group, ApplyInput::TimeSet { time_ms, at });
             }
             Effect::LeaderEstablished { group, term } => self.apply(group, ApplyInput::Established { term }),
             // Run the divergence check now. At its scheduled time it would wake the group, which would then
             // need a full idle period to hibernate again.
-            Effect::HibernatesSoon { group } if self.config.borrow().check_interval.is_some() => {
+            Effect::HibernationImminent { group } if self.config.borrow().check_interval.is_some() => {
                 self.apply(group, ApplyInput::ComparisonDue);
             }
-            Effect::HibernatesSoon { .. } => {}
+            Effect::HibernationImminent { .. } => {}
             Effect::Hibernated { group } => self.apply(group, ApplyInput::FellAsleep),
             Effect::SnapshotWanted { group, index_min } => {
                 self.apply(group, ApplyInput::SnapshotWanted { index_min });
             }
             Effect::DiskStalled(is_stalled) => self.health.set_stalled(is_stalled),
-            Effect::ClocksJudged(report) => {
+            Effect::ClockReportChanged(report) => {
                 log_clocks(&report);
                 self.clocks.send_replace(report);
             }
@@ -259,9 +259,9 @@ impl Stepped {
                 thread.resume(self.suspended - before);
             }
         }
-        let saw_stuck_shard = thread.shard.sees_stuck_shard();
+        let saw_stuck_shard = thread.shard.sees_stuck_raft_worker();
         thread.shard.step(now, inputs, effects);
-        if thread.shard.sees_stuck_shard() && !saw_stuck_shard {
+        if thread.shard.sees_stuck_raft_worker() && !saw_stuck_shard {
             tracing::warn!(
                 "a consensus thread is unresponsive; peers will take over this node's idle groups"
             );
@@ -274,7 +274,7 @@ impl Stepped {
         }
         // Submit writes first, because sending takes a while, and a leader applies nothing before its own
         // disk has it.
-        let is_write = |effect: &mut Effect| matches!(effect, Effect::Persist(_) | Effect::CutLog { .. });
+        let is_write = |effect: &mut Effect| matches!(effect, Effect::Persist(_) | Effect::CompactLog { .. });
         let mut reads = ConfirmedReads::default();
         let mut writes = Vec::new();
         for write in effects.extract_if(.., is_write) {

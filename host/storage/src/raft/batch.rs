@@ -90,7 +90,7 @@ impl RaftBatch {
     /// Adds the changes of a `Persist` request from consensus, which must be durable before it is
     /// acknowledged.
     pub fn persist(&mut self, persist: Persist) {
-        let Persist { group, number: _, restored, entries, hard_state } = persist;
+        let Persist { group, sequence: _, restored, entries, hard_state } = persist;
         if let Some(restored) = restored {
             self.restore(group, restored.truncated, restored.configuration);
         }

@@ -122,9 +122,9 @@ impl GroupLog {
         let half = bug == Some(Bug::JointByHalf);
         let skipped = self.entries.len().saturating_sub(ENTRIES_ON_START_MAX);
         let log = if half {
-            LogIndex::of(&self.entries.values().map(without_outgoing).collect::<Vec<_>>())
+            LogIndex::from_entries(&self.entries.values().map(without_outgoing).collect::<Vec<_>>())
         } else {
-            LogIndex::of(self.entries.values())
+            LogIndex::from_entries(self.entries.values())
         };
         let mut configuration = self.configuration.clone();
         if half {

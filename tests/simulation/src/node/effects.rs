@@ -115,7 +115,7 @@ impl Simulation {
             Effect::SnapshotUnused { group, point } => {
                 self.work(id, group, ApplyInput::SnapshotUnused { index: point.index });
             }
-            Effect::CutLog { group, truncated, configuration } => {
+            Effect::CompactLog { group, truncated, configuration } => {
                 self.coverage.logs_cut += 1;
                 self.check_cut(id, group, truncated.index);
                 if self.check_durable(id, group, truncated.index) {
@@ -159,7 +159,7 @@ impl Simulation {
                 self.role_changed(id, group, role, term);
                 self.work(id, group, ApplyInput::Role(RoleChange { role, term, leader }));
             }
-            Effect::TimeSet { group, time_ms, at } => {
+            Effect::SetLogTime { group, time_ms, at } => {
                 if let Some(local) = self.local(id, group) {
                     local.time = (time_ms, at);
                 }
@@ -175,7 +175,7 @@ impl Simulation {
                 self.coverage.transferred += 1;
                 self.answered(request);
             }
-            Effect::HibernatesSoon { group } => self.work(id, group, ApplyInput::ComparisonDue),
+            Effect::HibernationImminent { group } => self.work(id, group, ApplyInput::ComparisonDue),
             Effect::Hibernated { group } => self.work(id, group, ApplyInput::FellAsleep),
             Effect::SnapshotWanted { group, index_min } => {
                 self.work(id, group, ApplyInput::SnapshotWanted { index_min });
@@ -186,7 +186,7 @@ impl Simulation {
                     running.is_disk_stalled = is_stalled;
                 }
             }
-            Effect::ClocksJudged(report) => {
+            Effect::ClockReportChanged(report) => {
                 self.coverage.clocks_wrong += u64::from(report.is_wrong(id));
                 if let Some(running) = self.running(id) {
                     running.clocks = report;

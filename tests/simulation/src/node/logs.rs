@@ -20,7 +20,7 @@ const TIME_SAID: Duration = Duration::from_secs(1);
 
 impl Simulation {
     pub(super) fn persist(&mut self, id: NodeId, persist: Persist) {
-        let (group, number) = (persist.group, persist.number);
+        let (group, number) = (persist.group, persist.sequence);
         self.trace.add(&[1, id.0, group.0, number, persist.entries.len() as u64]);
         self.check_stamps(id, &persist);
         if let Some(local) = self.local(id, group) {

@@ -32,7 +32,7 @@ impl Shards {
     }
 
     pub(crate) fn status(&self, group: GroupId) -> Option<ReplicaStatus> {
-        self.shards[self.partition.shard_of(group)].status(group)
+        self.shards[self.partition.raft_worker_of(group)].status(group)
     }
 
     pub(crate) fn work(&self) -> ShardWork {

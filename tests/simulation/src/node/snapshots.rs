@@ -9,7 +9,7 @@ use crate::{
     network::delay,
     planted::Bug,
 };
-use quorate_consensus::{LogPoint, RaftMessage, SnapshotTransferId, standing_at};
+use quorate_consensus::{LogPoint, RaftMessage, SnapshotTransferId, with_snapshot_point};
 use quorate_replica::{
     BackgroundCheckpoint, StoreSnapshot,
     ports::{SnapshotHeader, SnapshotInfo, Snapshots},
@@ -102,7 +102,7 @@ impl Simulation {
         let header = shelf.written(stream.header());
         let point = &header.point;
         let place = LogPoint { index: point.index, term: point.term };
-        let message = standing_at(message, place, &stream.header().point.configuration);
+        let message = with_snapshot_point(message, place, &stream.header().point.configuration);
         let bytes = u64::try_from(content.len()).unwrap_or(u64::MAX);
         let snapshot =
             WrittenSnapshot { info: SnapshotInfo { header, bytes, table_bytes: 0 }, content: content.into() };

@@ -189,7 +189,7 @@ fn a_received_snapshot_replaces_the_log_and_entries_follow_it() {
         let mut batch = RaftBatch::new();
         batch.persist(Persist {
             group: G,
-            number: 1,
+            sequence: 1,
             restored: Some(RestoredLog { truncated: at(index, 5), configuration: configuration.clone() }),
             entries: entries([index + 1], 6),
             hard_state: Some(hard_state),
@@ -262,7 +262,7 @@ fn what_is_loaded_is_bounded_and_says_of_the_rest_what_it_is() {
     let replica = raft.load_replica(G).unwrap();
     // By default, 256 KiB of entries are loaded.
     assert_eq!(replica.entries, log[log.len() - 8..]);
-    assert_eq!(replica.log, LogIndex::of(&log).unwrap());
+    assert_eq!(replica.log, LogIndex::from_entries(&log).unwrap());
     assert_eq!(replica.last, at(40, 5));
     let state = replica.clone().into_raft_state();
     assert_eq!((state.log, state.entries), (replica.log, replica.entries));

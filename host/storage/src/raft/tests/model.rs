@@ -134,7 +134,7 @@ fn random_histories_read_back_as_they_were_written() {
         assert!(loaded.damaged.is_empty(), "seed {seed}: {:?}", loaded.damaged);
         for (replica, (group, plain)) in loaded.replicas.iter().zip(&plains) {
             assert_eq!((replica.group, replica.hard_state), (*group, plain.hard_state), "seed {seed}");
-            assert_eq!(replica.log, LogIndex::of(&plain.entries).unwrap(), "seed {seed}");
+            assert_eq!(replica.log, LogIndex::from_entries(&plain.entries).unwrap(), "seed {seed}");
         }
     }
 }
