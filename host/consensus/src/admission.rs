@@ -8,7 +8,7 @@
 //! Each Raft worker has its own window per tenant. The windows react to the same queues, like flows that
 //! share a link.
 
-use crate::{Partition, replica::saturated};
+use crate::{Partition, replica::saturating_u32};
 use quorate_types::{GroupId, NodeId};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -187,7 +187,7 @@ impl Admission {
         }
         for (tenant, raft_workers) in raft_workers {
             let window = old_windows.remove(tenant).unwrap_or_default();
-            self.windows.insert(tenant.clone(), TenantWindow { raft_workers: saturated(raft_workers.len()), ..window });
+            self.windows.insert(tenant.clone(), TenantWindow { raft_workers: saturating_u32(raft_workers.len()), ..window });
         }
         self.groups = groups;
         // Groups that are still throttled keep their order in the queue.

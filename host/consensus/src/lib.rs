@@ -52,7 +52,7 @@ mod random;
 mod refusal;
 mod replica;
 mod round_trips;
-mod shard;
+mod raft_worker;
 mod slot;
 mod status;
 
@@ -72,8 +72,8 @@ pub use quorate_proto::entry::{
 pub use quorate_proto::peer::v1::{RaftMessage, RaftMessageType};
 pub use raft_state::{HardState, RaftState};
 pub use refusal::Refusal;
-pub use replica::{STALL_ELECTION_TIMEOUTS, answer_for_stopped};
-pub use shard::{Shard, ShardWork};
+pub use replica::{STALL_ELECTION_TIMEOUTS, stopped_response};
+pub use raft_worker::{RaftWorker, RaftWorkerStats};
 pub use status::{MemberProgress, ReplicaLag, ReplicaStatus, Role};
 
 #[cfg(test)]

@@ -188,7 +188,7 @@ impl Peers {
             if restarted {
                 leads_there || hibernated.leader == Some(self.local_node)
             } else {
-                hibernated.absent.contains(&node)
+                hibernated.absent_nodes.contains(&node)
             }
         });
         let woken: Vec<_> = woken.map(|(group, _)| self.wake_key(group)).collect();
@@ -227,7 +227,7 @@ impl Peers {
         if hibernated.leader != Some(self.local_node) {
             return hibernated.leader.is_some_and(|leader| self.is_alive(leader));
         }
-        let other_voters = hibernated.others.iter().filter(|node| !hibernated.learners.contains(node));
+        let other_voters = hibernated.other_nodes.iter().filter(|node| !hibernated.learner_nodes.contains(node));
         2 * other_voters.clone().filter(|node| self.is_alive(**node)).count() >= other_voters.count()
     }
 
@@ -241,7 +241,7 @@ impl Peers {
     /// Registers a group as hibernating.
     pub(crate) fn hibernate(&mut self, group: GroupId, hibernated: HibernatedGroup) {
         let local_node = self.local_node;
-        for node in &hibernated.others {
+        for node in &hibernated.other_nodes {
             if *node != local_node {
                 self.peers.entry(*node).or_default().groups.insert(group);
             }
@@ -258,7 +258,7 @@ impl Peers {
     pub(crate) fn wake(&mut self, group: GroupId) {
         let Some(hibernated) = self.hibernated.remove(&group) else { return };
         self.wake_queue.remove(&self.wake_key(group));
-        for node in hibernated.others {
+        for node in hibernated.other_nodes {
             if let Some(peer) = self.peers.get_mut(&node) {
                 peer.groups.remove(&group);
             }
@@ -282,9 +282,9 @@ mod tests {
         let absent_nodes = absent.iter().copied().map(NodeId).collect();
         HibernatedGroup {
             leader: (leader > 0).then_some(NodeId(leader)),
-            others: vec![NodeId(2), NodeId(3)],
-            learners: Vec::new(),
-            absent: absent_nodes,
+            other_nodes: vec![NodeId(2), NodeId(3)],
+            learner_nodes: Vec::new(),
+            absent_nodes,
         }
     }
 

@@ -38,7 +38,7 @@ pub enum Refusal {
     #[error(
         "replica {replica} cannot become a voter because it has not caught up: {} (the allowed lag is \
         {lag_entries_max} entries)",
-        lacks(*lag_entries)
+        describe_lag(*lag_entries)
     )]
     NotCaughtUp {
         replica: ReplicaId,
@@ -55,7 +55,7 @@ pub enum Refusal {
     NotTransferred { cause: &'static str },
     /// Leadership was lost after the entry was appended. The entry may or may not be applied.
     #[error("leadership was lost before the entry was committed: the outcome is unknown")]
-    Lost,
+    LeadershipLost,
     /// The replica was closed or has failed. An entry that was already appended may or may not be applied.
     #[error("the replica was closed")]
     Closed {
@@ -64,13 +64,13 @@ pub enum Refusal {
     },
     /// No replica of the group is open on this node.
     #[error("no replica of this group is open on this node")]
-    NotHere,
+    NoLocalReplica,
     /// The replica is a witness, which has no state to read.
     #[error("this replica is a witness, which holds no state")]
     Witness,
 }
 
-fn lacks(lag_entries: Option<u64>) -> String {
+fn describe_lag(lag_entries: Option<u64>) -> String {
     match lag_entries {
         Some(lag_entries) => format!("it is {lag_entries} entries behind"),
         None => "it is not responding, or is still receiving or applying entries".to_owned(),

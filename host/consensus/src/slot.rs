@@ -28,22 +28,22 @@ impl Slot {
 
 /// Runs `work` on a running replica. An error or a panic, such as a failed raft-rs assertion, stops only this
 /// replica.
-pub(crate) fn run(
+pub(crate) fn run_isolated(
     group: GroupId,
     slot: &mut Slot,
     effects: &mut Vec<Effect>,
     work: impl FnOnce(&mut Replica, &mut Vec<Effect>) -> Result<(), ReplicaFault>,
 ) {
     let Slot::Running(replica) = slot else { return };
-    let before = effects.len();
-    let worked = catch_unwind(AssertUnwindSafe(|| work(replica, effects)));
-    let Err(ReplicaFault(cause)) = worked.unwrap_or_else(|panic| Err(ReplicaFault(panic_message(&*panic))))
+    let first_effect = effects.len();
+    let result = catch_unwind(AssertUnwindSafe(|| work(replica, effects)));
+    let Err(ReplicaFault(cause)) = result.unwrap_or_else(|panic| Err(ReplicaFault(panic_message(&*panic))))
     else {
         return;
     };
     // Discard the writes and messages of the failed operation. Responses and committed entries remain valid.
-    let told: Vec<Effect> = effects.drain(before..).filter(is_final).collect();
-    effects.extend(told);
+    let retained: Vec<Effect> = effects.drain(first_effect..).filter(survives_failure).collect();
+    effects.extend(retained);
     replica.close(effects);
     let status = catch_unwind(AssertUnwindSafe(|| replica.status()));
     let status = status.unwrap_or_else(|_| unknown_status(group));
@@ -51,7 +51,7 @@ pub(crate) fn run(
     *slot = Slot::Failed(Box::new(ReplicaStatus { failure: Some(cause), role: Role::Follower, ..status }));
 }
 
-fn is_final(effect: &Effect) -> bool {
+fn survives_failure(effect: &Effect) -> bool {
     matches!(
         effect,
         Effect::Refused { .. }

@@ -1,7 +1,7 @@
 //! Routes the Raft messages and snapshots that other nodes send to this node's replicas.
 
 use crate::{applying::ApplyInput, planted::planted};
-use quorate_consensus::{RaftMessage, RaftMessageType, RequestId, answer_for_stopped};
+use quorate_consensus::{RaftMessage, RaftMessageType, RequestId, stopped_response};
 use quorate_types::{GroupId, ReplicaId};
 
 /// Looks up the replicas and witnesses on a node's disk.
@@ -37,7 +37,7 @@ pub enum Delivery {
 /// Decides how to deliver an incoming message.
 pub fn deliver(message: RaftMessage, held: &impl HeldReplicas) -> Delivery {
     let (group, replica) = (GroupId(message.group), ReplicaId(message.to_replica));
-    if let Some(answer) = answer_for_stopped(&message)
+    if let Some(answer) = stopped_response(&message)
         && held.has_stopped(group, replica)
         && !planted!(StoppedReplicaSilent)
     {

@@ -4,7 +4,7 @@
 //! being written. If it crashed then, it would forget the term, and another replica could lead in it. It is
 //! therefore reported as a candidate until the write is durable.
 
-use super::{Announced, Replica, election_ticks, role};
+use super::{AnnouncedRole, Replica, election_ticks, role};
 use crate::{Effect, Refusal, Role, log_window::hard_state, peers::Peers};
 use quorate_types::Member;
 
@@ -12,9 +12,9 @@ impl Replica {
     /// Returns the externally visible role. A leader counts as a candidate until its term and vote are
     /// durable.
     pub(super) fn visible_role(&self) -> Role {
-        let raft = &self.raw.raft;
+        let raft = &self.raw_node.raft;
         match role(raft.state) {
-            Role::Leader if !self.disk.keeps_vote(hard_state(&raft.hard_state())) => Role::Candidate,
+            Role::Leader if !self.disk.is_vote_durable(hard_state(&raft.hard_state())) => Role::Candidate,
             role => role,
         }
     }
@@ -27,40 +27,40 @@ impl Replica {
     /// Reports changes of role, term and leader, and refuses or restarts the work that depended on the
     /// previous leader.
     pub(super) fn announce_role(&mut self, peers: &Peers, effects: &mut Vec<Effect>) {
-        let raft = &self.raw.raft;
-        let previous = self.announced;
+        let raft = &self.raw_node.raft;
+        let previous = self.announced_role;
         let same_term = previous.term == raft.term && previous.role == role(raft.state);
-        let mut current = Announced {
+        let mut current = AnnouncedRole {
             role: role(raft.state),
-            outward_role: self.visible_role(),
+            visible_role: self.visible_role(),
             term: raft.term,
             leader: self.visible_leader(),
             established: same_term && previous.established,
         };
         if current.role == Role::Leader && !current.established {
-            let first = self.raw.store().first_of_term(current.term);
-            current.established = first.is_some_and(|first| first <= self.applying.dispatched);
+            let first = self.raw_node.store().first_of_term(current.term);
+            current.established = first.is_some_and(|first| first <= self.apply_progress.dispatched);
         }
-        self.announced = current;
+        self.announced_role = current;
         if current.role != Role::Leader || !same_term {
             let leader = current.leader.or_else(|| self.transfer_target());
-            self.proposals.stop_leading(self.group, leader, effects);
-            self.end_promotion(&Refusal::Lost, effects);
-            self.lease.restart();
+            self.proposals.on_leadership_lost(self.group, leader, effects);
+            self.end_promotion(&Refusal::LeadershipLost, effects);
+            self.lease.reset();
             self.apply_lag.reset();
             self.witnesses.reset();
-            self.preference.restart(election_ticks(&self.config));
+            self.preference.reset(election_ticks(&self.config));
         }
-        if !same_term || previous.outward_role != current.outward_role || previous.leader != current.leader {
-            self.reads.ask_again();
-            let Announced { outward_role: role, term, leader, .. } = current;
+        if !same_term || previous.visible_role != current.visible_role || previous.leader != current.leader {
+            self.reads.retry_all();
+            let AnnouncedRole { visible_role: role, term, leader, .. } = current;
             effects.push(Effect::RoleChanged { group: self.group, role, term, leader });
         }
         self.resolve_transfer(current.leader, effects);
         if current.established && !(same_term && previous.established) {
             // A crash must not be able to undo the vote of an established leader.
             assert_eq!(
-                current.outward_role,
+                current.visible_role,
                 Role::Leader,
                 "the replica is becoming the leader before its term and vote are on disk"
             );

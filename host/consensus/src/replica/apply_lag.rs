@@ -4,7 +4,7 @@
 //! applying a backlog. Lag is measured in time, since the cost of an entry varies widely, and relative to the leader, so
 //! that a group under heavy load can still change its members.
 
-use super::{Replica, by_replica::ByReplica};
+use super::{Replica, by_replica::ReplicaMap};
 use quorate_types::ReplicaId;
 use raft::eraftpb::MessageType;
 
@@ -15,7 +15,7 @@ pub(super) struct ApplyLag {
     /// The next value of `required_index`. `sampled_ticks_ago` is its age.
     sampled_index: u64,
     sampled_ticks_ago: usize,
-    lagging: ByReplica<()>,
+    lagging: ReplicaMap<()>,
 }
 
 impl ApplyLag {
@@ -44,7 +44,7 @@ fn carries_report(kind: MessageType) -> bool {
 impl Replica {
     /// The applied index to attach to an outgoing message.
     pub(super) fn applied_to_report(&self, kind: MessageType) -> Option<u64> {
-        let applied = if self.restoring.is_some() { 0 } else { self.applying.applied };
+        let applied = if self.pending_restore.is_some() { 0 } else { self.apply_progress.applied };
         (carries_report(kind) && !self.is_witness).then_some(applied)
     }
 
@@ -56,7 +56,7 @@ impl Replica {
         term: u64,
         applied: Option<u64>,
     ) {
-        if !carries_report(kind) || !self.is_leader() || term != self.raw.raft.term {
+        if !carries_report(kind) || !self.is_leader() || term != self.raw_node.raft.term {
             return;
         }
         let is_lagging = applied.is_some_and(|applied| applied == 0 || applied < self.apply_lag.required_index);
@@ -71,8 +71,8 @@ impl Replica {
     pub(super) fn awaits_preferred_voter(&self) -> bool {
         self.configuration.voters().any(|voter| {
             self.apply_lag.is_lagging(voter)
-                && self.priority_now(voter) > self.own_priority()
-                && self.answers(voter)
+                && self.effective_priority(voter) > self.own_priority()
+                && self.is_responsive(voter)
         })
     }
 }

@@ -11,20 +11,20 @@ use super::Replica;
 #[derive(Default)]
 pub(super) struct CommitNotices {
     /// The commit index in the last notice.
-    told: u64,
+    notified_commit: u64,
     /// The commit index at the last heartbeats. A heartbeat caps it at the follower's matched index.
-    told_by_heartbeat: u64,
+    heartbeat_commit: u64,
     /// Whether the followers have been notified since the last tick.
-    is_told_in_tick: bool,
+    notified_this_tick: bool,
     /// Whether a follower has requested a read index. Its read waits until it learns the current commit
     /// index.
-    is_awaited: bool,
+    has_waiting_read: bool,
 }
 
 impl CommitNotices {
     /// Records that a follower has requested a read index.
-    pub(super) fn follower_reads(&mut self) {
-        self.is_awaited = true;
+    pub(super) fn record_follower_read(&mut self) {
+        self.has_waiting_read = true;
     }
 }
 
@@ -33,26 +33,26 @@ impl Replica {
     /// all busy groups at the same instant.
     pub(super) fn tick_commit_notices(&mut self) {
         let is_leader = self.is_leader();
-        let (committed, notices) = (self.raw.raft.raft_log.committed, &mut self.commit_notices);
-        notices.is_told_in_tick = is_leader && committed > notices.told_by_heartbeat.max(notices.told);
-        notices.told_by_heartbeat = committed;
+        let (committed, notices) = (self.raw_node.raft.raft_log.committed, &mut self.commit_notices);
+        notices.notified_this_tick = is_leader && committed > notices.heartbeat_commit.max(notices.notified_commit);
+        notices.heartbeat_commit = committed;
     }
 
     /// Sends the commit index to the followers if a notice is due. Returns whether one was sent.
-    pub(super) fn tell_commit(&mut self) -> bool {
+    pub(super) fn send_commit_notice(&mut self) -> bool {
         let (is_leader, is_catalog) = (self.is_leader(), self.group.is_catalog());
-        let (raft, notices) = (&mut self.raw.raft, &mut self.commit_notices);
+        let (raft, notices) = (&mut self.raw_node.raft, &mut self.commit_notices);
         let committed = raft.raft_log.committed;
-        if !is_leader || committed <= notices.told {
+        if !is_leader || committed <= notices.notified_commit {
             return false;
         }
         // Notices of the catalog are not rate limited, because nodes act on its entries.
-        let is_untold = !notices.is_told_in_tick && committed > notices.told_by_heartbeat;
-        let is_idle = committed == raft.raft_log.last_index() && (is_catalog || is_untold);
-        if !is_idle && !notices.is_awaited {
+        let is_notice_due = !notices.notified_this_tick && committed > notices.heartbeat_commit;
+        let is_idle = committed == raft.raft_log.last_index() && (is_catalog || is_notice_due);
+        if !is_idle && !notices.has_waiting_read {
             return false;
         }
-        (notices.told, notices.is_told_in_tick, notices.is_awaited) = (committed, true, false);
+        (notices.notified_commit, notices.notified_this_tick, notices.has_waiting_read) = (committed, true, false);
         // During a membership change, raft-rs broadcasts the commit index itself.
         if raft.should_bcast_commit() {
             return false;

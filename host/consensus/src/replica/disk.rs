@@ -5,126 +5,126 @@ use raft::eraftpb::Message;
 use std::{collections::VecDeque, mem};
 
 /// A write that has been issued and is not yet durable.
-struct Outstanding {
-    number: u64,
+struct PendingWrite {
+    sequence: u64,
     /// The number of the last raft-rs `Ready` that depends on neither this write nor a later one.
     ready_before: u64,
     /// The first index that the write appends or removes, or `u64::MAX` if it leaves the log unchanged.
-    first: u64,
+    first_index: u64,
     /// The commit index in the write's hard state.
     commit: u64,
 }
 
 #[derive(Default)]
-pub(crate) struct Disk {
+pub(crate) struct DiskState {
     /// The writes that have been issued and are not yet durable, oldest first.
-    outstanding: VecDeque<Outstanding>,
+    pending: VecDeque<PendingWrite>,
     /// The sequence number of the last issued write.
-    last: u64,
+    last_sequence: u64,
     /// The number of the last raft-rs `Ready`.
     last_ready: u64,
     /// The commit index that is on disk.
     commit: u64,
     /// The sequence number of the write that carries the latest term and vote.
-    vote_number: u64,
-    written: HardState,
-    held: Vec<(u64, Message)>,
+    vote_sequence: u64,
+    last_hard_state: HardState,
+    held_messages: Vec<(u64, Message)>,
     /// The sequence number of the oldest pending write at the last tick, and the ticks for which it has been
     /// the oldest.
-    oldest: (u64, usize),
+    oldest_pending: (u64, usize),
 }
 
-impl Disk {
+impl DiskState {
     /// `commit` is the commit index established when the replica was opened, which may exceed that in
     /// `last_hard_state`.
-    pub(crate) fn new(written: HardState, commit: u64) -> Self {
-        Self { written, commit, ..Self::default() }
+    pub(crate) fn new(last_hard_state: HardState, commit: u64) -> Self {
+        Self { last_hard_state, commit, ..Self::default() }
     }
 
     pub(crate) fn shrink_to_fit(&mut self) {
-        self.outstanding.shrink_to_fit();
-        self.held.shrink_to_fit();
+        self.pending.shrink_to_fit();
+        self.held_messages.shrink_to_fit();
     }
 
     /// Whether there are no pending writes and no held messages.
     pub(crate) fn is_empty(&self) -> bool {
-        self.outstanding.is_empty() && self.held.is_empty()
+        self.pending.is_empty() && self.held_messages.is_empty()
     }
 
     /// Ages the oldest pending write by `elapsed` ticks.
-    pub(crate) fn tick(&mut self, passed: usize) {
-        let (number, ticks) = self.oldest;
-        self.oldest = match self.outstanding.front() {
-            Some(write) if write.number == number => (number, ticks.saturating_add(passed)),
-            Some(write) => (write.number, 0),
+    pub(crate) fn tick(&mut self, elapsed: usize) {
+        let (sequence, ticks) = self.oldest_pending;
+        self.oldest_pending = match self.pending.front() {
+            Some(write) if write.sequence == sequence => (sequence, ticks.saturating_add(elapsed)),
+            Some(write) => (write.sequence, 0),
             None => (0, 0),
         };
     }
 
     /// Returns the ticks for which a write has been pending without any write completing.
-    pub(crate) fn unwritten_ticks(&self) -> usize {
-        self.oldest.1
+    pub(crate) fn wait_ticks(&self) -> usize {
+        self.oldest_pending.1
     }
 
     /// Registers the write for a `Ready`. Returns its sequence number, and the hard state if that has
     /// changed. `first` is the first index that the write changes, or `None` if the log is unchanged.
-    pub(crate) fn write(
+    pub(crate) fn start_write(
         &mut self,
         ready: u64,
         first: Option<u64>,
         state: HardState,
     ) -> (u64, Option<HardState>) {
-        self.check(state);
-        let number = self.begin(ready - 1, first, state);
-        if (state.term, state.vote) != (self.written.term, self.written.vote) {
-            self.vote_number = number;
+        self.assert_valid_transition(state);
+        let sequence = self.push_write(ready - 1, first, state);
+        if (state.term, state.vote) != (self.last_hard_state.term, self.last_hard_state.vote) {
+            self.vote_sequence = sequence;
         }
-        let is_new = state != self.written;
-        self.written = state;
-        (number, is_new.then_some(state))
+        let is_new = state != self.last_hard_state;
+        self.last_hard_state = state;
+        (sequence, is_new.then_some(state))
     }
 
     /// Registers a write of the hard state that raft-rs did not request. Returns its sequence number and the
     /// state.
-    pub(crate) fn write_unasked(&mut self, state: HardState) -> (u64, HardState) {
-        self.check(state);
-        self.written = state;
-        (self.begin(self.last_ready, None, state), state)
+    pub(crate) fn start_hard_state_write(&mut self, state: HardState) -> (u64, HardState) {
+        self.assert_valid_transition(state);
+        self.last_hard_state = state;
+        (self.push_write(self.last_ready, None, state), state)
     }
 
-    fn begin(&mut self, ready_before: u64, first: Option<u64>, state: HardState) -> u64 {
-        self.last += 1;
-        let (number, first) = (self.last, first.unwrap_or(u64::MAX));
-        self.outstanding.push_back(Outstanding { number, ready_before, first, commit: state.commit });
-        number
+    fn push_write(&mut self, ready_before: u64, first: Option<u64>, state: HardState) -> u64 {
+        self.last_sequence += 1;
+        let (sequence, first_index) = (self.last_sequence, first.unwrap_or(u64::MAX));
+        self.pending.push_back(PendingWrite { sequence, ready_before, first_index, commit: state.commit });
+        sequence
     }
 
     /// Asserts that the term and the commit index never decrease, and that the vote never changes within a
     /// term. Otherwise this replica could help elect two leaders in one term.
-    fn check(&self, next: HardState) {
-        let last = self.written;
-        let is_next = next.term > last.term
+    fn assert_valid_transition(&self, next: HardState) {
+        let last = self.last_hard_state;
+        let is_valid = next.term > last.term
             || (next.term == last.term && (last.vote.is_none() || next.vote == last.vote));
         assert!(
-            is_next && next.commit >= last.commit,
+            is_valid && next.commit >= last.commit,
             "invalid hard state transition from {last:?} to {next:?}"
         );
     }
 
     /// Records a new `Ready`. Returns its number if no write is pending, in which case it already counts as
     /// persisted.
-    pub(crate) fn made(&mut self, number: u64) -> Option<u64> {
+    pub(crate) fn record_ready(&mut self, number: u64) -> Option<u64> {
         self.last_ready = number;
-        self.outstanding.is_empty().then_some(number)
+        self.pending.is_empty().then_some(number)
     }
 
     /// Completes all writes up to `sequence`. Returns the number of the last `Ready` that now counts as
     /// persisted.
-    pub(crate) fn persisted(&mut self, number: u64) -> u64 {
-        while let Some(write) = self.outstanding.pop_front_if(|write| write.number <= number) {
+    pub(crate) fn on_persisted(&mut self, sequence: u64) -> u64 {
+        while let Some(write) = self.pending.pop_front_if(|write| write.sequence <= sequence) {
             self.commit = write.commit;
         }
-        self.outstanding.front().map_or(self.last_ready, |write| write.ready_before)
+        self.pending.front().map_or(self.last_ready, |write| write.ready_before)
     }
 
     /// The commit index on disk, which is all that the replica would know after a crash.
@@ -133,42 +133,42 @@ impl Disk {
     }
 
     /// Returns the sequence number up to which all writes are durable.
-    fn persisted_up_to(&self) -> u64 {
-        self.outstanding.front().map_or(self.last, |write| write.number - 1)
+    fn durable_sequence(&self) -> u64 {
+        self.pending.front().map_or(self.last_sequence, |write| write.sequence - 1)
     }
 
     /// Holds a message until all writes issued so far are durable.
     pub(crate) fn hold(&mut self, message: Message) {
-        self.held.push((self.outstanding.back().map_or(0, |write| write.number), message));
+        self.held_messages.push((self.pending.back().map_or(0, |write| write.sequence), message));
     }
 
     /// Holds a leader's message until its term and vote are durable, since a leader that forgot its term
     /// could lead in it twice. The entries need not be durable: they are written in parallel with
     /// replication.
     pub(crate) fn hold_for_vote(&mut self, message: Message) {
-        self.held.push((self.vote_number, message));
+        self.held_messages.push((self.vote_sequence, message));
     }
 
     /// Whether the log is durable up to `index`.
-    pub(crate) fn keeps_log(&self, index: u64) -> bool {
-        self.outstanding.iter().all(|write| index < write.first)
+    pub(crate) fn is_log_durable(&self, index: u64) -> bool {
+        self.pending.iter().all(|write| index < write.first_index)
     }
 
     /// Whether the term and the vote of `state` are durable.
-    pub(crate) fn keeps_vote(&self, state: HardState) -> bool {
-        (state.term, state.vote) == (self.written.term, self.written.vote)
-            && self.vote_number <= self.persisted_up_to()
+    pub(crate) fn is_vote_durable(&self, state: HardState) -> bool {
+        (state.term, state.vote) == (self.last_hard_state.term, self.last_hard_state.vote)
+            && self.vote_sequence <= self.durable_sequence()
     }
 
     /// Removes and returns the held messages whose writes are durable, in their original order.
     pub(crate) fn take_sendable(&mut self) -> Vec<Message> {
-        if self.held.is_empty() {
+        if self.held_messages.is_empty() {
             return Vec::new();
         }
-        let persisted = self.persisted_up_to();
-        let (ready, held) =
-            mem::take(&mut self.held).into_iter().partition(|(number, _)| *number <= persisted);
-        self.held = held;
+        let persisted = self.durable_sequence();
+        let (ready, held_messages) =
+            mem::take(&mut self.held_messages).into_iter().partition(|(sequence, _)| *sequence <= persisted);
+        self.held_messages = held_messages;
         let ready: Vec<(u64, Message)> = ready;
         ready.into_iter().map(|(_, message)| message).collect()
     }
@@ -181,9 +181,9 @@ mod tests {
     use std::panic::catch_unwind;
 
     #[test]
-    fn neither_term_nor_vote_nor_commit_is_taken_back() {
+    fn term_vote_and_commit_never_regress() {
         let state = |term, vote, commit| HardState { term, vote: Some(ReplicaId(vote)), commit };
-        let is_written = |next| catch_unwind(|| Disk::new(state(5, 1, 9), 9).write(1, None, next)).is_ok();
+        let is_written = |next| catch_unwind(|| DiskState::new(state(5, 1, 9), 9).start_write(1, None, next)).is_ok();
         for next in [state(5, 1, 9), state(5, 1, 10), state(6, 2, 9)] {
             assert!(is_written(next), "{next:?}");
         }
@@ -195,15 +195,15 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_is_on_disk_once_no_write_on_its_way_changes_it() {
-        let mut disk = Disk::default();
-        disk.write(1, Some(5), HardState::default());
-        disk.write(2, None, HardState::default());
-        disk.write(3, Some(6), HardState::default());
-        assert_eq!([4, 5, 6].map(|index| disk.keeps_log(index)), [true, false, false]);
-        disk.persisted(2);
-        assert_eq!([4, 5, 6].map(|index| disk.keeps_log(index)), [true, true, false]);
-        disk.persisted(3);
-        assert!(disk.keeps_log(6));
+    fn entry_is_durable_once_no_pending_write_changes_it() {
+        let mut disk = DiskState::default();
+        disk.start_write(1, Some(5), HardState::default());
+        disk.start_write(2, None, HardState::default());
+        disk.start_write(3, Some(6), HardState::default());
+        assert_eq!([4, 5, 6].map(|index| disk.is_log_durable(index)), [true, false, false]);
+        disk.on_persisted(2);
+        assert_eq!([4, 5, 6].map(|index| disk.is_log_durable(index)), [true, true, false]);
+        disk.on_persisted(3);
+        assert!(disk.is_log_durable(6));
     }
 }

@@ -113,15 +113,15 @@ impl Replica {
     /// Returns the timestamp for an entry that this leader appends now.
     pub(super) fn next_timestamp_ms(&mut self, peers: &Peers) -> u64 {
         // The adoption of a slice can be stamped ahead of the group's time, and may not have reached the store yet.
-        let unstable = self.raw.raft.raft_log.unstable_entries().iter();
+        let unstable = self.raw_node.raft.raft_log.unstable_entries().iter();
         let unstable_ms = unstable.rev().find_map(|entry| EntryBody::peek_time_ms(&entry.data));
-        let last_ms = self.raw.store().time_ms().max(unstable_ms.unwrap_or(0));
-        self.time.record_timestamp(last_ms, self.now);
-        if self.time.current.is_none() {
+        let last_ms = self.raw_node.store().time_ms().max(unstable_ms.unwrap_or(0));
+        self.group_time.record_timestamp(last_ms, self.now);
+        if self.group_time.current.is_none() {
             let wall = self.median_wall_clock(peers);
-            self.time.initialize(wall, self.now, self.now + self.config.election_timeout);
+            self.group_time.initialize(wall, self.now, self.now + self.config.election_timeout);
         }
-        self.time.time_ms(self.now).max(last_ms)
+        self.group_time.time_ms(self.now).max(last_ms)
     }
 
     /// Returns the lower median of the known wall clocks of the group's voters.
@@ -139,15 +139,15 @@ impl Replica {
 
     /// Adjusts the leader's log time, and reports it again if the host's extrapolation has deviated.
     pub(super) fn tick_time(&mut self, peers: &Peers, effects: &mut Vec<Effect>) {
-        self.time.record_timestamp(self.raw.store().time_ms(), self.now);
+        self.group_time.record_timestamp(self.raw_node.store().time_ms(), self.now);
         if !self.is_leader() {
             return;
         }
-        if self.time.is_adjustment_due(self.now) {
+        if self.group_time.is_adjustment_due(self.now) {
             let wall = self.median_wall_clock(peers);
-            self.time.adjust(wall, self.now);
+            self.group_time.adjust(wall, self.now);
         }
-        if self.announced.established && self.time.deviates_from_reported(self.now) {
+        if self.announced_role.established && self.group_time.deviates_from_reported(self.now) {
             self.report_time(peers, effects);
         }
     }
@@ -155,7 +155,7 @@ impl Replica {
     /// Reports the log time to the host, which fires timers by it.
     pub(super) fn report_time(&mut self, peers: &Peers, effects: &mut Vec<Effect>) {
         let time_ms = self.next_timestamp_ms(peers);
-        self.time.reported = ClockReading::new(Duration::from_millis(time_ms), self.now);
+        self.group_time.reported = ClockReading::new(Duration::from_millis(time_ms), self.now);
         effects.push(Effect::SetLogTime { group: self.group, time_ms, at: self.now });
     }
 
@@ -163,9 +163,9 @@ impl Replica {
     /// value. Vote responses carry both, so that a new leader knows the clocks of the voters that elected it.
     pub(super) fn times_to_send(&self, kind: MessageType) -> (u64, u64) {
         match kind {
-            MessageType::MsgHeartbeat => (self.time.time_ms(self.now), 0),
+            MessageType::MsgHeartbeat => (self.group_time.time_ms(self.now), 0),
             MessageType::MsgRequestVoteResponse | MessageType::MsgRequestPreVoteResponse => {
-                (self.time.time_ms(self.now), self.wall_ms)
+                (self.group_time.time_ms(self.now), self.wall_ms)
             }
             _ => (0, 0),
         }
@@ -176,15 +176,15 @@ impl Replica {
         if time_ms == 0 {
             return;
         }
-        let raft = &self.raw.raft;
+        let raft = &self.raw_node.raft;
         match kind {
             MessageType::MsgHeartbeat if term == raft.term && raft.leader_id == from => {
-                self.time.adopt_leader_time(time_ms, self.now);
+                self.group_time.adopt_leader_time(time_ms, self.now);
             }
             MessageType::MsgRequestVoteResponse | MessageType::MsgRequestPreVoteResponse
                 if self.configuration.member(ReplicaId(from)).is_some() =>
             {
-                self.time.adopt_voter_time(time_ms, self.now);
+                self.group_time.adopt_voter_time(time_ms, self.now);
             }
             _ => {}
         }

@@ -10,13 +10,13 @@
 //! leader wakes without a lease. To avoid needless elections, an awake follower that receives no heartbeats
 //! sends `Wake` to its leader before it campaigns.
 
-use super::{Replica, by_replica::ByReplica, election_ticks};
+use super::{Replica, by_replica::ReplicaMap, election_ticks};
 use crate::{Effect, GroupInput, RaftMessage, RaftMessageType, peers::Peers};
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
 use raft::StateRole;
 
 /// Divides the idle time before a new group's first hibernation on a crowded Raft worker.
-const HURRIED_DIVISOR: u32 = 10;
+const EXPEDITED_DIVISOR: u32 = 10;
 
 #[derive(Default)]
 pub(super) struct Hibernation {
@@ -24,15 +24,15 @@ pub(super) struct Hibernation {
     /// Whether the replica bootstrapped its group in this process, and has not hibernated since.
     is_new: bool,
     /// Whether the idle time is divided by [`EXPEDITED_DIVISOR`].
-    is_hurried: bool,
+    is_expedited: bool,
     /// On the leader, the number of consecutive idle ticks.
     idle_ticks: usize,
     /// On the leader, whether heartbeats propose hibernation.
     is_proposed: bool,
     /// On the leader, the members that have agreed to hibernate.
-    agreed: ByReplica<()>,
+    agreed_members: ReplicaMap<()>,
     /// On a follower, whether it accepts the proposal in the last heartbeat.
-    agrees: bool,
+    accepts_proposal: bool,
 }
 
 /// The information that a Raft worker needs in order to decide when to wake a hibernating replica.
@@ -42,17 +42,17 @@ pub(crate) struct HibernatedGroup {
     /// queued to wake.
     pub(crate) leader: Option<NodeId>,
     /// The nodes of the other members.
-    pub(crate) others: Vec<NodeId>,
+    pub(crate) other_nodes: Vec<NodeId>,
     /// The nodes among `other_nodes` whose members do not vote.
-    pub(crate) learners: Vec<NodeId>,
+    pub(crate) learner_nodes: Vec<NodeId>,
     /// On the leader, the nodes among `other_nodes` whose members have not agreed because the node seemed
     /// dead.
-    pub(crate) absent: Vec<NodeId>,
+    pub(crate) absent_nodes: Vec<NodeId>,
 }
 
 /// Whether `event` wakes a hibernating group. New requests do, but completions of the replica's own work do
 /// not.
-pub(crate) fn wakes(event: &GroupInput) -> bool {
+pub(crate) fn wakes_group(event: &GroupInput) -> bool {
     match event {
         GroupInput::Request { .. }
         | GroupInput::Commands { .. }
@@ -74,7 +74,7 @@ impl Hibernation {
     /// Returns the state of a newly opened replica. A replica of an existing group hibernates until it
     /// receives input or is dequeued to wake, so that a node that restarts with thousands of groups does not
     /// tick them or campaign for them all at once.
-    pub(super) fn opened(is_hibernating: bool, is_new: bool) -> Self {
+    pub(super) fn on_open(is_hibernating: bool, is_new: bool) -> Self {
         Self { is_hibernating, is_new, ..Self::default() }
     }
 }
@@ -86,23 +86,23 @@ impl Replica {
 
     /// Whether this leader is hibernating with the agreement of `member`.
     pub(super) fn hibernates_with(&self, member: ReplicaId) -> bool {
-        self.hibernation.is_hibernating && self.hibernation.agreed.contains(member)
+        self.hibernation.is_hibernating && self.hibernation.agreed_members.contains(member)
     }
 
     /// Returns the replica's wake conditions, or `None` if it is awake.
-    pub(crate) fn hibernated(&self) -> Option<HibernatedGroup> {
+    pub(crate) fn hibernation_info(&self) -> Option<HibernatedGroup> {
         if !self.hibernation.is_hibernating {
             return None;
         }
         let leader = self.leader().map(|leader| leader.node);
         let others = || self.configuration.members.iter().filter(|member| member.replica != self.replica);
         let has_agreed =
-            |member: &&Member| !self.is_leader() || self.hibernation.agreed.contains(member.replica);
+            |member: &&Member| !self.is_leader() || self.hibernation.agreed_members.contains(member.replica);
         Some(HibernatedGroup {
             leader,
-            others: others().map(|member| member.node).collect(),
-            learners: others().filter(|member| !member.role.votes()).map(|member| member.node).collect(),
-            absent: others().filter(|member| !has_agreed(member)).map(|member| member.node).collect(),
+            other_nodes: others().map(|member| member.node).collect(),
+            learner_nodes: others().filter(|member| !member.role.votes()).map(|member| member.node).collect(),
+            absent_nodes: others().filter(|member| !has_agreed(member)).map(|member| member.node).collect(),
         })
     }
 
@@ -123,14 +123,14 @@ impl Replica {
 
     /// Wakes the replica, because it has input or its leader's node has failed.
     pub(crate) fn wake(&mut self, peers: &Peers) {
-        self.note_activity();
+        self.record_activity();
         if !std::mem::take(&mut self.hibernation.is_hibernating) {
             return;
         }
-        (self.hibernation.is_new, self.hibernation.is_hurried) = (false, false);
-        self.hibernation.agrees = false;
+        (self.hibernation.is_new, self.hibernation.is_expedited) = (false, false);
+        self.hibernation.accepts_proposal = false;
         let leader = self.leader();
-        let raft = &mut self.raw.raft;
+        let raft = &mut self.raw_node.raft;
         if raft.state == StateRole::Leader {
             // Allow the followers a full election timeout to respond, and wake them with a heartbeat.
             raft.election_elapsed = 0;
@@ -147,77 +147,77 @@ impl Replica {
     /// Shortens the idle time before a new group's first hibernation, because its Raft worker is so crowded
     /// that ticks are batched. After a burst of creations, the heartbeats of unused groups would otherwise
     /// cost more than creating them.
-    pub(super) fn hurry_first_hibernation(&mut self) {
-        if self.hibernation.is_new && !std::mem::replace(&mut self.hibernation.is_hurried, true) {
+    pub(super) fn expedite_first_hibernation(&mut self) {
+        if self.hibernation.is_new && !std::mem::replace(&mut self.hibernation.is_expedited, true) {
             // Restarts the idle time, so that its midpoint is not skipped.
-            self.note_activity();
+            self.record_activity();
         }
     }
 
     /// Restarts the idle time, and withdraws any proposal to hibernate.
-    pub(super) fn note_activity(&mut self) {
+    pub(super) fn record_activity(&mut self) {
         self.hibernation.idle_ticks = 0;
         self.hibernation.is_proposed = false;
-        self.hibernation.agreed.clear();
+        self.hibernation.agreed_members.clear();
     }
 
     /// Whether the replica has no pending work, and its whole log is committed, durable and dispatched to
     /// apply.
     fn is_idle(&self) -> bool {
-        let log = &self.raw.raft.raft_log;
+        let log = &self.raw_node.raft.raft_log;
         let last = log.last_index();
-        (log.committed, log.persisted, self.applying.dispatched) == (last, last, last)
-            && self.restoring.is_none()
+        (log.committed, log.persisted, self.apply_progress.dispatched) == (last, last, last)
+            && self.pending_restore.is_none()
             && self.recovery.is_none()
             && self.reads.is_empty()
             && self.proposals.is_empty()
             && self.disk.is_empty()
             && !self.configuration.is_joint()
-            && !self.raw.raft.has_pending_conf()
+            && !self.raw_node.raft.has_pending_conf()
     }
 
     /// Whether the member has the whole log and knows that it is committed.
-    fn has_all(&self, replica: ReplicaId) -> bool {
-        let last = self.raw.raft.raft_log.last_index();
-        self.follows(replica)
+    fn is_caught_up(&self, replica: ReplicaId) -> bool {
+        let last = self.raw_node.raft.raft_log.last_index();
+        self.replicating_progress(replica)
             .is_some_and(|progress| (progress.matched, progress.committed_index) == (last, last))
     }
 
     /// Returns the members that must agree before this leader hibernates, which are those on live nodes.
     /// Returns `None` if they do not form a majority with the leader, or one of them is not caught up.
-    fn must_agree(&self, peers: &Peers) -> Option<Vec<ReplicaId>> {
+    fn required_members(&self, peers: &Peers) -> Option<Vec<ReplicaId>> {
         let others = self.configuration.members.iter().filter(|member| member.replica != self.replica);
-        let living = others.filter(|member| peers.is_alive(member.node)).map(|member| member.replica);
-        let living: Vec<ReplicaId> = living.collect();
+        let live = others.filter(|member| peers.is_alive(member.node)).map(|member| member.replica);
+        let live: Vec<ReplicaId> = live.collect();
         let voters: Vec<ReplicaId> = self.configuration.voters().collect();
-        let counted = voters.iter().filter(|voter| **voter == self.replica || living.contains(voter)).count();
-        (counted > voters.len() / 2 && living.iter().all(|replica| self.has_all(*replica))).then_some(living)
+        let counted = voters.iter().filter(|voter| **voter == self.replica || live.contains(voter)).count();
+        (counted > voters.len() / 2 && live.iter().all(|replica| self.is_caught_up(*replica))).then_some(live)
     }
 
     /// Advances the idle time of a leader. On a follower, sends `Wake` if the leader has been silent.
     pub(super) fn tick_hibernation(&mut self, peers: &Peers, effects: &mut Vec<Effect>) {
         let Some(mut hibernate_after) = self.config.hibernate_after else { return };
-        if self.hibernation.is_hurried {
-            hibernate_after = (hibernate_after / HURRIED_DIVISOR).max(self.config.election_timeout);
+        if self.hibernation.is_expedited {
+            hibernate_after = (hibernate_after / EXPEDITED_DIVISOR).max(self.config.election_timeout);
         }
         if !self.is_leader() {
-            self.call_leader(effects);
+            self.send_wake(effects);
             return;
         }
-        let is_idle = self.announced.established
+        let is_idle = self.announced_role.established
             && self.transfer.is_none()
             && self.promotion.is_none()
             && self.snapshot_wanted.is_none()
             && self.is_idle()
             && !self.awaits_preferred_voter()
-            && self.better_leader().is_none();
-        let must_agree = if is_idle { self.must_agree(peers) } else { None };
-        let Some(must_agree) = must_agree else {
-            self.note_activity();
+            && self.preferred_leader().is_none();
+        let required_members = if is_idle { self.required_members(peers) } else { None };
+        let Some(required_members) = required_members else {
+            self.record_activity();
             return;
         };
         self.hibernation.idle_ticks += 1;
-        let idle_for = |ticks| self.config.heartbeat_interval.saturating_mul(saturated(ticks));
+        let idle_for = |ticks| self.config.heartbeat_interval.saturating_mul(saturating_u32(ticks));
         let ticks = self.hibernation.idle_ticks;
         let (before, idle) = (idle_for(ticks - 1), idle_for(ticks));
         self.hibernation.is_proposed = idle >= hibernate_after;
@@ -226,22 +226,22 @@ impl Replica {
             effects.push(Effect::HibernationImminent { group: self.group });
         }
         if self.hibernation.is_proposed
-            && must_agree.iter().all(|replica| self.hibernation.agreed.contains(*replica))
+            && required_members.iter().all(|replica| self.hibernation.agreed_members.contains(*replica))
         {
             self.hibernation.is_hibernating = true;
-            self.lease.restart();
-            self.raw.raft.maybe_free_inflight_buffers();
+            self.lease.reset();
+            self.raw_node.raft.maybe_free_inflight_buffers();
         }
     }
 
     /// Sends `Wake` to a silent leader. A follower may have woken alone, and must wake its leader before it
     /// campaigns. A non-voter never campaigns, so after an election timeout it sends `Wake` to all voters
     /// that could lead: the group may have hibernated without it, under a leader that it does not know.
-    fn call_leader(&self, effects: &mut Vec<Effect>) {
-        let (raft, ticks) = (&self.raw.raft, election_ticks(&self.config));
+    fn send_wake(&self, effects: &mut Vec<Effect>) {
+        let (raft, ticks) = (&self.raw_node.raft, election_ticks(&self.config));
         let elapsed = raft.election_elapsed;
-        let votes = self.configuration.voters().any(|voter| voter == self.replica);
-        let called: Vec<Member> = if votes || elapsed < ticks {
+        let is_voter = self.configuration.voters().any(|voter| voter == self.replica);
+        let recipients: Vec<Member> = if is_voter || elapsed < ticks {
             let is_due = elapsed >= ticks / 2 && elapsed.is_multiple_of(2);
             self.leader().into_iter().filter(|_| is_due).collect()
         } else {
@@ -249,8 +249,8 @@ impl Replica {
             let members = self.configuration.members.iter().filter(|member| member.role == MemberRole::Voter);
             members.filter(|_| is_due).copied().collect()
         };
-        for member in called {
-            let mut call = RaftMessage {
+        for member in recipients {
+            let mut message = RaftMessage {
                 group: self.group.0,
                 from_replica: self.replica.0,
                 to_replica: member.replica.0,
@@ -259,41 +259,41 @@ impl Replica {
                 term: raft.term,
                 ..RaftMessage::default()
             };
-            call.set_type(RaftMessageType::Wake);
-            effects.push(Effect::Send(call));
+            message.set_type(RaftMessageType::Wake);
+            effects.push(Effect::Send(message));
         }
     }
 
     /// Returns the fields for a heartbeat or its response: whether this replica is willing to hibernate, and
     /// its last index.
-    pub(super) fn hibernation_mark(&self) -> (bool, u64) {
-        let would = if self.is_leader() { self.hibernation.is_proposed } else { self.hibernation.agrees };
-        (would, self.raw.raft.raft_log.last_index())
+    pub(super) fn hibernation_fields(&self) -> (bool, u64) {
+        let is_willing = if self.is_leader() { self.hibernation.is_proposed } else { self.hibernation.accepts_proposal };
+        (is_willing, self.raw_node.raft.raft_log.last_index())
     }
 
     /// Records the hibernation fields of a message that raft-rs has just processed.
-    pub(super) fn note_hibernation_mark(
+    pub(super) fn record_hibernation_fields(
         &mut self,
         kind: RaftMessageType,
         from: u64,
         term: u64,
-        mark: (bool, u64),
+        fields: (bool, u64),
     ) {
-        let raft = &self.raw.raft;
-        let (would, last) = mark;
-        let fits = would && term == raft.term && last == raft.raft_log.last_index();
+        let raft = &self.raw_node.raft;
+        let (is_willing, last) = fields;
+        let is_acceptable = is_willing && term == raft.term && last == raft.raft_log.last_index();
         match kind {
-            RaftMessageType::Heartbeat => self.hibernation.agrees = fits && raft.leader_id == from,
+            RaftMessageType::Heartbeat => self.hibernation.accepts_proposal = is_acceptable && raft.leader_id == from,
             RaftMessageType::HeartbeatResponse if self.hibernation.is_hibernating => {}
-            RaftMessageType::HeartbeatResponse if fits && self.hibernation.is_proposed => {
-                self.hibernation.agreed.insert(ReplicaId(from), ());
+            RaftMessageType::HeartbeatResponse if is_acceptable && self.hibernation.is_proposed => {
+                self.hibernation.agreed_members.insert(ReplicaId(from), ());
             }
             RaftMessageType::HeartbeatResponse => {
-                self.hibernation.agreed.remove(ReplicaId(from));
+                self.hibernation.agreed_members.remove(ReplicaId(from));
             }
             _ => {
-                self.hibernation.agrees = false;
-                self.note_activity();
+                self.hibernation.accepts_proposal = false;
+                self.record_activity();
             }
         }
     }
@@ -304,14 +304,14 @@ impl Replica {
         if self.is_leader() {
             return;
         }
-        self.hibernation.agrees &= self.config.hibernate_after.is_some()
-            && self.raw.raft.state == StateRole::Follower
+        self.hibernation.accepts_proposal &= self.config.hibernate_after.is_some()
+            && self.raw_node.raft.state == StateRole::Follower
             && self.leader().is_some()
             && self.is_idle();
-        self.hibernation.is_hibernating = self.hibernation.agrees;
+        self.hibernation.is_hibernating = self.hibernation.accepts_proposal;
     }
 }
 
-pub(crate) fn saturated(count: usize) -> u32 {
+pub(crate) fn saturating_u32(count: usize) -> u32 {
     u32::try_from(count).unwrap_or(u32::MAX)
 }

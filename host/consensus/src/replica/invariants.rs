@@ -14,11 +14,11 @@ impl Replica {
     /// Asserts that the commit index never decreases, and that a majority has a newly committed entry on
     /// disk. It counts the current configuration, so it must run before the next one takes effect.
     pub(super) fn check_commit(&mut self) {
-        let committed = self.raw.raft.raft_log.committed;
+        let committed = self.raw_node.raft.raft_log.committed;
         let before = self.checked_commit;
         assert!(committed >= before, "the commit index moved back from {before} to {committed}");
         // This replica may have learned of commits in earlier terms before it was elected.
-        let is_current_term = || self.raw.raft.raft_log.term(committed).is_ok_and(|term| term == self.raw.raft.term);
+        let is_current_term = || self.raw_node.raft.raft_log.term(committed).is_ok_and(|term| term == self.raw_node.raft.term);
         if committed > before && self.is_leader() && is_current_term() {
             let incoming = self.configuration.members.iter().filter(|member| member.role.votes());
             let is_replicated = self.has_majority(incoming, committed)
@@ -40,9 +40,9 @@ impl Replica {
 
     /// Asserts that `entry` is the next entry to dispatch, and that it matches the log.
     pub(super) fn check_dispatch(&self, entry: &LogEntry) {
-        let next = self.applying.dispatched + 1;
+        let next = self.apply_progress.dispatched + 1;
         assert!(entry.index == next, "entry {} is about to be applied, and {next} is next", entry.index);
-        let term = self.raw.store().term_at(next);
+        let term = self.raw_node.store().term_at(next);
         assert!(
             term == Some(entry.term),
             "entry {next} is of term {}, and in the log of {term:?}",
@@ -54,14 +54,14 @@ impl Replica {
     /// acknowledgment, and the term and vote before a vote request, a vote, or a leader's message. Messages
     /// of earlier terms are exempt, because Raft allows their entries to have been overwritten since.
     pub(super) fn check_durable_before_send(&self, message: &Message) {
-        let raft = &self.raw.raft;
+        let raft = &self.raw_node.raft;
         if message.term != raft.term || message.reject {
             return;
         }
         match message.get_msg_type() {
             MessageType::MsgAppendResponse => {
                 let index = message.index;
-                assert!(self.disk.keeps_log(index), "entry {index} is acknowledged and not yet on disk");
+                assert!(self.disk.is_log_durable(index), "entry {index} is acknowledged and not yet on disk");
             }
             MessageType::MsgRequestVote
             | MessageType::MsgRequestVoteResponse
@@ -69,7 +69,7 @@ impl Replica {
             | MessageType::MsgAppend
             | MessageType::MsgSnapshot
             | MessageType::MsgTimeoutNow => {
-                let is_durable = self.disk.keeps_vote(hard_state(&raft.hard_state()));
+                let is_durable = self.disk.is_vote_durable(hard_state(&raft.hard_state()));
                 assert!(is_durable, "a message relies on the vote in term {}, which is not yet on disk", raft.term);
             }
             _ => {}
@@ -93,8 +93,8 @@ mod tests {
         let start = RaftState::bootstrap(GroupId(1), ReplicaId(1), (1..=3).map(member).collect());
         let config = Arc::new(RaftWorkerConfig::new(NodeId(1), 1));
         let mut replica = Replica::open(&config, start, Now::default()).expect("a new group");
-        replica.raw.raft.become_candidate();
-        replica.raw.raft.become_leader();
+        replica.raw_node.raft.become_candidate();
+        replica.raw_node.raft.become_leader();
         replica
     }
 
@@ -106,14 +106,14 @@ mod tests {
     fn commit_without_a_majority_stops_the_leader() {
         let mut replica = leader();
         assert!(!panics(&mut replica, Replica::check_commit));
-        replica.raw.raft.raft_log.committed += 1;
+        replica.raw_node.raft.raft_log.committed += 1;
         assert!(panics(&mut replica, Replica::check_commit));
     }
 
     #[test]
     fn decreasing_commit_index_stops_the_replica() {
         let mut replica = leader();
-        replica.raw.raft.raft_log.committed -= 1;
+        replica.raw_node.raft.raft_log.committed -= 1;
         assert!(panics(&mut replica, Replica::check_commit));
     }
 
@@ -139,13 +139,13 @@ mod tests {
         let heartbeat = message(MessageType::MsgHeartbeat, 0);
         assert!(panics(&mut replica, |replica| replica.check_durable_before_send(&heartbeat)), "the vote is not on disk");
         let vote = HardState { term: 2, vote: Some(ReplicaId(1)), commit: 1 };
-        replica.disk.write(1, Some(2), vote);
-        replica.disk.made(1);
+        replica.disk.start_write(1, Some(2), vote);
+        replica.disk.record_ready(1);
         assert!(panics(&mut replica, |replica| replica.check_durable_before_send(&heartbeat)), "the vote is still being written");
         let acknowledged = |index| message(MessageType::MsgAppendResponse, index);
         assert!(!panics(&mut replica, |replica| replica.check_durable_before_send(&acknowledged(1))));
         assert!(panics(&mut replica, |replica| replica.check_durable_before_send(&acknowledged(2))), "the entry is still being written");
-        replica.disk.persisted(1);
+        replica.disk.on_persisted(1);
         assert!(!panics(&mut replica, |replica| replica.check_durable_before_send(&heartbeat)));
         assert!(!panics(&mut replica, |replica| replica.check_durable_before_send(&acknowledged(2))));
     }

@@ -11,7 +11,7 @@
 //! timeout. A leadership transfer overrides the promises, so a leader that starts one has no lease for the
 //! rest of its term.
 
-use super::{Replica, by_replica::ByReplica};
+use super::{Replica, by_replica::ReplicaMap};
 use quorate_types::ReplicaId;
 use raft::{
     StateRole,
@@ -27,35 +27,35 @@ pub(super) struct Lease {
     /// The time before which this replica must not vote.
     promised_until: Duration,
     /// The term and the send timestamp of the newest heartbeat received.
-    heard: (u64, u64),
+    last_heartbeat: (u64, u64),
     /// On the leader, the newest heartbeat that each member has acknowledged.
-    answered: ByReplica<Answered>,
+    acks: ReplicaMap<HeartbeatAck>,
     /// The last term in which this replica started a leadership transfer, and thereby forfeited its lease.
-    forfeited_in: u64,
+    forfeited_term: u64,
 }
 
 /// The newest heartbeat that a member has acknowledged. Times are on the leader's clock.
 #[derive(Default)]
-struct Answered {
+struct HeartbeatAck {
     /// When the heartbeat was sent.
-    sent: Duration,
+    sent_at: Duration,
     /// The time until which the member has promised not to vote.
-    until: Duration,
+    promised_until: Duration,
 }
 
 impl Lease {
     /// Returns the state of a replica that may have promised not to vote before `promised_until`.
-    pub(super) fn promised(promised_until: Duration) -> Self {
+    pub(super) fn with_promise(promised_until: Duration) -> Self {
         Self { promised_until, ..Self::default() }
     }
 
     /// Discards the acknowledgments, such as after a change of term or leader.
-    pub(super) fn restart(&mut self) {
-        self.answered.clear();
+    pub(super) fn reset(&mut self) {
+        self.acks.clear();
     }
 
     pub(super) fn forfeit(&mut self, term: u64) {
-        self.forfeited_in = term;
+        self.forfeited_term = term;
     }
 
     /// Whether voting at `now` would break this replica's promise to its leader not to vote.
@@ -65,38 +65,38 @@ impl Lease {
 
     /// Returns the time since the last contact with the leader, or `None` once the promise, whose length is
     /// `promise`, has expired.
-    pub(super) fn silence(&self, now: Duration, promise: Duration) -> Option<Duration> {
+    pub(super) fn time_since_contact(&self, now: Duration, promise: Duration) -> Option<Duration> {
         self.promised_until.checked_sub(now).map(|left| promise.saturating_sub(left))
     }
 
     /// Whether `voter` has acknowledged a heartbeat that was sent less than `within` ago.
-    pub(super) fn answers(&self, voter: ReplicaId, now: Duration, within: Duration) -> bool {
-        self.answered.get(voter).is_some_and(|answered| now < answered.sent + within)
+    pub(super) fn has_acked_within(&self, voter: ReplicaId, now: Duration, within: Duration) -> bool {
+        self.acks.get(voter).is_some_and(|ack| now < ack.sent_at + within)
     }
 
     /// Whether every member that has acknowledged a heartbeat promised not to vote for at least `promise_ms`.
-    pub(super) fn all_promise(&self, promise_ms: u64) -> bool {
-        self.answered
+    pub(super) fn all_promises_last(&self, promise_ms: u64) -> bool {
+        self.acks
             .values()
-            .all(|answered| answered.until >= answered.sent + Duration::from_millis(promise_ms))
+            .all(|ack| ack.promised_until >= ack.sent_at + Duration::from_millis(promise_ms))
     }
 
     /// Returns the send timestamp for a heartbeat: `now` in microseconds plus one, because 0 means "absent".
-    pub(super) fn stamp(now: Duration) -> u64 {
+    pub(super) fn heartbeat_timestamp(now: Duration) -> u64 {
         u64::try_from(now.as_micros()).unwrap_or(u64::MAX - 1) + 1
     }
 
     /// Returns the timestamp to echo in a heartbeat response in `term`, or 0 if there is none.
-    pub(super) fn stamp_heard(&self, term: u64) -> u64 {
-        if self.heard.0 == term { self.heard.1 } else { 0 }
+    pub(super) fn timestamp_to_echo(&self, term: u64) -> u64 {
+        if self.last_heartbeat.0 == term { self.last_heartbeat.1 } else { 0 }
     }
 
     /// Returns the time until which a majority of `voters` has promised not to vote. The leader counts as
     /// promising indefinitely.
-    fn until(&self, voters: impl Iterator<Item = ReplicaId>, leader: ReplicaId) -> Option<Duration> {
+    fn majority_promised_until(&self, voters: impl Iterator<Item = ReplicaId>, leader: ReplicaId) -> Option<Duration> {
         let promised = |voter: ReplicaId| match voter == leader {
             true => Some(Duration::MAX),
-            false => self.answered.get(voter).map(|answered| answered.until),
+            false => self.acks.get(voter).map(|ack| ack.promised_until),
         };
         let mut until: Vec<Option<Duration>> = voters.map(promised).collect();
         until.sort_unstable_by(|one, other| other.cmp(one));
@@ -108,9 +108,9 @@ impl Lease {
 impl Replica {
     /// Whether this replica is the leader and holds a valid lease.
     pub(super) fn holds_lease(&self) -> bool {
-        let raft = &self.raw.raft;
+        let raft = &self.raw_node.raft;
         if !self.is_leader()
-            || self.lease.forfeited_in == raft.term
+            || self.lease.forfeited_term == raft.term
             || !self.may_confirm_reads()
             // After a membership change, the voters may differ from those that promised not to vote.
             || raft.has_pending_conf()
@@ -118,7 +118,7 @@ impl Replica {
         {
             return false;
         }
-        let until = self.lease.until(self.configuration.voters(), self.replica);
+        let until = self.lease.majority_promised_until(self.configuration.voters(), self.replica);
         until.is_some_and(|until| self.now + self.config.lease_margin < until)
     }
 
@@ -135,20 +135,20 @@ impl Replica {
         // A request from an earlier term is rejected anyway, and the rejection tells the sender the current
         // term.
         !is_request
-            || message.term < self.raw.raft.term
+            || message.term < self.raw_node.raft.term
             || message.context == CAMPAIGN_TRANSFER
             || !self.lease.forbids_vote(self.now)
     }
 
     /// Updates the lease from a message that raft-rs has just processed.
-    pub(super) fn note_contact(
+    pub(super) fn update_lease(
         &mut self,
         kind: MessageType,
         from: u64,
         term: u64,
-        (stamp, promise_ms): (u64, u64),
+        (timestamp, promise_ms): (u64, u64),
     ) {
-        let raft = &self.raw.raft;
+        let raft = &self.raw_node.raft;
         if term != raft.term {
             return;
         }
@@ -158,21 +158,21 @@ impl Replica {
             {
                 self.lease.promised_until = self.now + self.config.election_timeout;
                 if kind == MessageType::MsgHeartbeat {
-                    self.lease.heard = (term, stamp);
+                    self.lease.last_heartbeat = (term, timestamp);
                 }
             }
-            MessageType::MsgHeartbeatResponse if raft.state == StateRole::Leader && stamp > 0 => {
-                let sent = Duration::from_micros(stamp - 1);
+            MessageType::MsgHeartbeatResponse if raft.state == StateRole::Leader && timestamp > 0 => {
+                let sent_at = Duration::from_micros(timestamp - 1);
                 // A timestamp in the future cannot have come from this clock.
-                if sent <= self.now {
+                if sent_at <= self.now {
                     let from = ReplicaId(from);
                     // Earlier releases do not report the length of their promise.
-                    let own = self.config.election_timeout;
+                    let local_timeout = self.config.election_timeout;
                     let promise =
-                        if promise_ms == 0 { own } else { own.min(Duration::from_millis(promise_ms)) };
-                    let newest = self.lease.answered.get(from).map_or(Duration::ZERO, |newest| newest.sent);
-                    if sent >= newest {
-                        self.lease.answered.insert(from, Answered { sent, until: sent + promise });
+                        if promise_ms == 0 { local_timeout } else { local_timeout.min(Duration::from_millis(promise_ms)) };
+                    let newest = self.lease.acks.get(from).map_or(Duration::ZERO, |newest| newest.sent_at);
+                    if sent_at >= newest {
+                        self.lease.acks.insert(from, HeartbeatAck { sent_at, promised_until: sent_at + promise });
                     }
                 }
             }
@@ -189,30 +189,30 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    fn until(promised: &[(u64, u64)], voters: u64) -> Option<Duration> {
+    fn lease_end(promised: &[(u64, u64)], voters: u64) -> Option<Duration> {
         let mut lease = Lease::default();
         for (voter, until) in promised {
-            lease.answered.insert(ReplicaId(*voter), Answered { until: ms(*until), ..Answered::default() });
+            lease.acks.insert(ReplicaId(*voter), HeartbeatAck { promised_until: ms(*until), ..HeartbeatAck::default() });
         }
-        lease.until((1..=voters).map(ReplicaId), ReplicaId(1))
+        lease.majority_promised_until((1..=voters).map(ReplicaId), ReplicaId(1))
     }
 
     #[test]
-    fn a_lease_ends_with_what_a_majority_has_promised() {
-        assert_eq!(until(&[], 1), Some(Duration::MAX), "a sole voter's lease never expires");
-        assert_eq!(until(&[], 2), None);
-        assert_eq!(until(&[(2, 70)], 2), Some(ms(70)));
-        assert_eq!(until(&[(2, 70)], 3), Some(ms(70)));
-        assert_eq!(until(&[(2, 70), (3, 90)], 3), Some(ms(90)));
-        assert_eq!(until(&[(2, 70)], 4), None);
-        assert_eq!(until(&[(2, 70), (3, 90)], 4), Some(ms(70)));
-        assert_eq!(until(&[(2, 70), (5, 20), (3, 90)], 5), Some(ms(70)));
-        assert_eq!(until(&[(9, 500), (2, 70)], 3), Some(ms(70)), "a non-voter's promise is ignored");
+    fn lease_ends_with_the_majoritys_promise() {
+        assert_eq!(lease_end(&[], 1), Some(Duration::MAX), "a sole voter's lease never expires");
+        assert_eq!(lease_end(&[], 2), None);
+        assert_eq!(lease_end(&[(2, 70)], 2), Some(ms(70)));
+        assert_eq!(lease_end(&[(2, 70)], 3), Some(ms(70)));
+        assert_eq!(lease_end(&[(2, 70), (3, 90)], 3), Some(ms(90)));
+        assert_eq!(lease_end(&[(2, 70)], 4), None);
+        assert_eq!(lease_end(&[(2, 70), (3, 90)], 4), Some(ms(70)));
+        assert_eq!(lease_end(&[(2, 70), (5, 20), (3, 90)], 5), Some(ms(70)));
+        assert_eq!(lease_end(&[(9, 500), (2, 70)], 3), Some(ms(70)), "a non-voter's promise is ignored");
     }
 
     #[test]
-    fn the_stamp_of_a_heartbeat_is_never_none() {
-        assert_eq!(Lease::stamp(Duration::ZERO), 1);
-        assert_eq!(Lease::stamp(ms(5)), 5_001);
+    fn heartbeat_timestamp_is_never_zero() {
+        assert_eq!(Lease::heartbeat_timestamp(Duration::ZERO), 1);
+        assert_eq!(Lease::heartbeat_timestamp(ms(5)), 5_001);
     }
 }

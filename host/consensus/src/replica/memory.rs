@@ -8,10 +8,10 @@ impl Replica {
         self.proposals.shrink_to_fit();
         self.reads.shrink_to_fit();
         self.disk.shrink_to_fit();
-        self.applying.shrink_to_fit();
+        self.apply_progress.shrink_to_fit();
         // A hibernating leader has no lease.
-        self.lease.restart();
-        let raft = &mut self.raw.raft;
+        self.lease.reset();
+        let raft = &mut self.raw_node.raft;
         raft.maybe_free_inflight_buffers();
         raft.msgs.shrink_to_fit();
         raft.read_states.shrink_to_fit();
@@ -19,8 +19,8 @@ impl Replica {
         raft.read_only.read_index_queue.shrink_to_fit();
         raft.raft_log.unstable.entries.shrink_to_fit();
         let persisted = raft.raft_log.persisted;
-        let dispatched = self.applying.dispatched;
-        let log = self.raw.mut_store();
+        let dispatched = self.apply_progress.dispatched;
+        let log = self.raw_node.mut_store();
         log.evict_through(persisted.min(dispatched));
         log.shrink_to_fit();
     }

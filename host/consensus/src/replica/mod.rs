@@ -34,22 +34,22 @@ use crate::{
     ClockReport, Command, Configuration, Effect, GroupInput, Now, ReadMode, Refusal, ReplicaStatus, Request,
     RequestId, Role, RaftWorkerConfig, log_window::LogWindow, peers::Peers,
 };
-pub(crate) use hibernation::{HibernatedGroup, saturated, wakes};
+pub(crate) use hibernation::{HibernatedGroup, saturating_u32, wakes_group};
 pub(crate) use proposals::refuse;
 #[cfg(test)]
 pub(crate) use recovery::TERMS_SKIPPED;
-pub use recovery::answer_for_stopped;
+pub use recovery::stopped_response;
 pub use stall::STALL_ELECTION_TIMEOUTS;
 
 use apply_lag::ApplyLag;
 use applying::ApplyProgress;
 use commit_notices::CommitNotices;
-use disk::Disk;
-use election::Election;
+use disk::DiskState;
+use election::ElectionTimer;
 use group_time::GroupTime;
 use hibernation::Hibernation;
 use lease::Lease;
-use preference::Preference;
+use preference::LeaderPreference;
 use promotion::Promotion;
 use proposals::Proposals;
 use quorate_types::{GroupId, Member, NodeId, ReplicaId};
@@ -72,11 +72,11 @@ pub(crate) struct ReplicaFault(pub(crate) String);
 
 /// The role, term and leader that were last reported to the host.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Announced {
+struct AnnouncedRole {
     /// The role in raft-rs.
     role: Role,
     /// The role that was reported to the host.
-    outward_role: Role,
+    visible_role: Role,
     term: u64,
     leader: Option<Member>,
     /// Whether the replica is the leader, and the first entry of its term is committed and dispatched to
@@ -91,26 +91,26 @@ pub(crate) struct Replica {
     replica: ReplicaId,
     is_witness: bool,
     pub(crate) config: Arc<RaftWorkerConfig>,
-    raw: RawNode<LogWindow>,
+    raw_node: RawNode<LogWindow>,
     /// The configuration as of the last entry dispatched to apply.
     configuration: Configuration,
     /// The nodes of replicas that have sent messages but are not in the configuration (yet).
     addresses: BTreeMap<ReplicaId, NodeId>,
-    election: Election,
-    disk: Disk,
-    applying: ApplyProgress,
-    restoring: Option<PendingRestore>,
+    election: ElectionTimer,
+    disk: DiskState,
+    apply_progress: ApplyProgress,
+    pending_restore: Option<PendingRestore>,
     /// A snapshot message that is deferred until the dispatched entries have been applied.
-    held_snapshot: Option<Box<Message>>,
-    snapshot_transfers: Vec<snapshot_transfers::InFlight>,
-    stall: stall::Stall,
+    deferred_snapshot: Option<Box<Message>>,
+    snapshot_transfers: Vec<snapshot_transfers::InFlightSnapshot>,
+    stall: stall::StallDetector,
     transfer: Option<LeaderTransfer>,
     promotion: Option<Promotion>,
     witnesses: WitnessReplication,
     recovery: Option<Box<Recovery>>,
     contacts: Contacts,
     lease: Lease,
-    preference: Preference,
+    preference: LeaderPreference,
     apply_lag: ApplyLag,
     /// Whether the log's disk has stopped completing writes.
     is_disk_stalled: bool,
@@ -121,10 +121,10 @@ pub(crate) struct Replica {
     now: Duration,
     /// The wall clock time of the current step, in milliseconds since the Unix epoch.
     wall_ms: u64,
-    time: GroupTime,
+    group_time: GroupTime,
     proposals: Proposals,
     reads: Reads,
-    announced: Announced,
+    announced_role: AnnouncedRole,
     /// The commit index at the last invariant check.
     checked_commit: u64,
     commit_notices: CommitNotices,
@@ -135,7 +135,7 @@ pub(crate) struct Replica {
     /// The size of the entries that only the hold keeps, in bytes.
     pub(crate) held_log_bytes: u64,
     /// Whether to campaign as soon as this step's inputs are processed.
-    campaigns_now: bool,
+    should_campaign: bool,
 }
 
 /// Returns the minimum election timeout in ticks.
@@ -162,17 +162,17 @@ impl Replica {
         effects: &mut Vec<Effect>,
     ) -> Result<(), ReplicaFault> {
         match event {
-            GroupInput::Request { id, request } => return self.request(id, request, peers, effects),
+            GroupInput::Request { id, request } => return self.handle_request(id, request, peers, effects),
             GroupInput::Commands { first, commands } => self.propose(first, commands, effects),
             GroupInput::ProposeCheckpoint if self.is_leader() => self.proposals.push_checkpoint(),
             GroupInput::ProposeTimers if self.is_leader() => self.proposals.push_timers(),
-            GroupInput::ProposeEntry(body) if self.is_leader() => self.proposals.push_own(body),
+            GroupInput::ProposeEntry(body) if self.is_leader() => self.proposals.push_host_entry(body),
             GroupInput::ProposeCheckpoint | GroupInput::ProposeTimers | GroupInput::ProposeEntry(_) => {}
-            GroupInput::Persisted { sequence: number } => self.on_persisted(number, effects),
+            GroupInput::Persisted { sequence } => self.on_persisted(sequence, effects),
             GroupInput::Applied { index } => self.on_applied(index, effects),
             GroupInput::Restored { index, time_ms } => self.on_restored(index, time_ms),
             GroupInput::Fetched { first, entries } => self.on_fetched(first, entries)?,
-            GroupInput::SnapshotSent { id, delivered } => self.snapshot_sent(id, delivered),
+            GroupInput::SnapshotSent { id, delivered } => self.on_snapshot_sent(id, delivered),
             GroupInput::SnapshotTaken(point) => self.on_snapshot_taken(point, effects),
             GroupInput::SnapshotStreamable(point) => self.on_snapshot_streamable(point),
             GroupInput::HoldLog { after } => self.hold_log(after, effects),
@@ -181,22 +181,22 @@ impl Replica {
     }
 
     /// Accepts or refuses a request.
-    fn request(
+    fn handle_request(
         &mut self,
         id: RequestId,
         request: Request,
         peers: &Peers,
         effects: &mut Vec<Effect>,
     ) -> Result<(), ReplicaFault> {
-        let taken = match request {
+        let accepted = match request {
             Request::ProposeOrder(order) => {
-                self.leading().and_then(|()| self.proposals.push_order(id, order))
+                self.check_leader().and_then(|()| self.proposals.push_order(id, order))
             }
             Request::ChangeMembers { members, promote_when_caught_up, replacing } => self
-                .leading()
+                .check_leader()
                 .and_then(|()| self.change_members(id, &members, promote_when_caught_up, replacing)),
             Request::ChangePriorities(priorities) => {
-                self.leading().and_then(|()| self.propose_priorities(id, &priorities))
+                self.check_leader().and_then(|()| self.propose_priorities(id, &priorities))
             }
             Request::TransferLeader { to } => self.transfer_leader(id, to, effects),
             Request::Recover { survivors, is_range } => {
@@ -204,23 +204,23 @@ impl Replica {
             }
             Request::Read(_) if self.is_witness => Err(Refusal::Witness),
             Request::Read(ReadMode::Lease) if self.holds_lease() => {
-                let index = self.raw.raft.raft_log.committed;
+                let index = self.raw_node.raft.raft_log.committed;
                 effects.push(Effect::ReadReady { group: self.group, request: id, index });
                 Ok(())
             }
             Request::Read(_) => self.reads.push(id, self.config.waiting_reads_max),
         };
-        self.refuse_unless(id, taken, effects);
+        self.refuse_on_error(id, accepted, effects);
         Ok(())
     }
 
     /// Queues a batch of commands, and refuses those that exceed the limits.
     fn propose(&mut self, first: RequestId, commands: Vec<Command>, effects: &mut Vec<Effect>) {
-        let leading = self.leading();
+        let leader_check = self.check_leader();
         for (request, command) in (first.0..).map(RequestId).zip(commands) {
             let push = |()| self.proposals.push(&self.config, request, command);
-            let taken = leading.clone().and_then(push);
-            self.refuse_unless(request, taken, effects);
+            let accepted = leader_check.clone().and_then(push);
+            self.refuse_on_error(request, accepted, effects);
         }
     }
 
@@ -244,21 +244,21 @@ impl Replica {
         self.is_disk_stalled = is_stalled;
         if is_stalled {
             // Reset the backoff: earlier leadership transfers were attempted for a different reason.
-            self.preference.restart(election_ticks(&self.config));
+            self.preference.reset(election_ticks(&self.config));
         }
     }
 
-    fn refuse_unless(&self, request: RequestId, taken: Result<(), Refusal>, effects: &mut Vec<Effect>) {
-        if let Err(reason) = taken {
+    fn refuse_on_error(&self, request: RequestId, accepted: Result<(), Refusal>, effects: &mut Vec<Effect>) {
+        if let Err(reason) = accepted {
             refuse(self.group, [request], &reason, effects);
         }
     }
 
     fn is_leader(&self) -> bool {
-        self.raw.raft.state == StateRole::Leader
+        self.raw_node.raft.state == StateRole::Leader
     }
 
-    fn leading(&self) -> Result<(), Refusal> {
+    fn check_leader(&self) -> Result<(), Refusal> {
         if self.recovery.is_some() {
             return Err(Refusal::Unavailable { cause: "it is being recovered" });
         }
@@ -266,15 +266,15 @@ impl Replica {
     }
 
     fn leader(&self) -> Option<Member> {
-        self.configuration.member(ReplicaId(self.raw.raft.leader_id)).copied()
+        self.configuration.member(ReplicaId(self.raw_node.raft.leader_id)).copied()
     }
 
     /// Whether the replica must not campaign now, nor receive any input that would make it campaign.
-    fn must_wait(&self) -> bool {
-        let raft = &self.raw.raft;
+    fn is_campaign_blocked(&self) -> bool {
+        let raft = &self.raw_node.raft;
         // raft-rs panics if it campaigns before a snapshot is persisted. The replica must also not lead
         // before its state machine has loaded that snapshot.
-        self.restoring.is_some()
+        self.pending_restore.is_some()
             // A sole voter wins as soon as it campaigns, and raft-rs panics if a new leader's log is not
             // fully persisted.
             || (!self.is_leader()
@@ -283,21 +283,21 @@ impl Replica {
     }
 
     fn campaign(&mut self) {
-        if !self.is_leader() && self.raw.raft.promotable() && !self.must_wait() && !self.is_witness {
+        if !self.is_leader() && self.raw_node.raft.promotable() && !self.is_campaign_blocked() && !self.is_witness {
             // This fails while a committed configuration is unapplied. The election timeout retries it.
-            let _ = self.raw.campaign();
+            let _ = self.raw_node.campaign();
         }
     }
 
-    pub(crate) fn unreachable(&mut self, node: NodeId) {
+    pub(crate) fn on_unreachable(&mut self, node: NodeId) {
         if !self.is_leader() {
             return;
         }
         let members = self.configuration.members.iter().chain(&self.configuration.outgoing);
-        let gone: Vec<ReplicaId> =
+        let unreachable_replicas: Vec<ReplicaId> =
             members.filter(|member| member.node == node).map(|member| member.replica).collect();
-        for replica in gone {
-            self.raw.report_unreachable(replica.0);
+        for replica in unreachable_replicas {
+            self.raw_node.report_unreachable(replica.0);
         }
         self.mark_out_of_sync(node);
     }
@@ -313,8 +313,8 @@ impl Replica {
     }
 
     pub(crate) fn status(&self) -> ReplicaStatus {
-        let raft = &self.raw.raft;
-        let log = self.raw.store();
+        let raft = &self.raw_node.raft;
+        let log = self.raw_node.store();
         ReplicaStatus {
             group: self.group,
             replica: self.replica,
@@ -324,7 +324,7 @@ impl Replica {
             leader: self.visible_leader(),
             configuration: self.configuration.clone(),
             commit: raft.raft_log.committed,
-            applied: self.applying.applied,
+            applied: self.apply_progress.applied,
             last: log.last(),
             truncated: log.truncated(),
             snapshot: log.snapshot_point(),

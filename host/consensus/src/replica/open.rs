@@ -1,9 +1,9 @@
 //! Opens a replica from its persisted state.
 
 use super::{
-    Announced, Replica, ReplicaFault, apply_lag::ApplyLag, applying::ApplyProgress, commit_notices::CommitNotices,
-    disk::Disk, election::Election, election_ticks, group_time::GroupTime, hibernation::Hibernation,
-    lease::Lease, preference::Preference, proposals::Proposals, reads::Reads, snapshots::PendingRestore,
+    AnnouncedRole, Replica, ReplicaFault, apply_lag::ApplyLag, applying::ApplyProgress, commit_notices::CommitNotices,
+    disk::DiskState, election::ElectionTimer, election_ticks, group_time::GroupTime, hibernation::Hibernation,
+    lease::Lease, preference::LeaderPreference, proposals::Proposals, reads::Reads, snapshots::PendingRestore,
     witness::WitnessReplication,
 };
 use crate::{
@@ -67,16 +67,16 @@ impl Replica {
             replica,
             is_witness,
             config: config.clone(),
-            raw,
+            raw_node: raw,
             configuration: configuration.clone(),
             addresses: BTreeMap::new(),
             election: election_timer,
-            disk: Disk::new(written, commit),
-            applying: ApplyProgress::new(applied),
-            restoring: None,
-            held_snapshot: None,
+            disk: DiskState::new(written, commit),
+            apply_progress: ApplyProgress::new(applied),
+            pending_restore: None,
+            deferred_snapshot: None,
             snapshot_transfers: Vec::new(),
-            stall: super::stall::Stall::default(),
+            stall: super::stall::StallDetector::default(),
             transfer: None,
             promotion: None,
             witnesses: WitnessReplication::default(),
@@ -86,31 +86,31 @@ impl Replica {
             lease: if is_new {
                 Lease::default()
             } else {
-                Lease::promised(now.monotonic + config.election_timeout)
+                Lease::with_promise(now.monotonic + config.election_timeout)
             },
-            preference: Preference::default(),
+            preference: LeaderPreference::default(),
             apply_lag: ApplyLag::default(),
             is_disk_stalled: false,
             clocks: Arc::default(),
-            hibernation: Hibernation::opened(hibernates, is_new),
+            hibernation: Hibernation::on_open(hibernates, is_new),
             now: now.monotonic,
             wall_ms: now.wall_ms,
-            time: GroupTime::default(),
+            group_time: GroupTime::default(),
             proposals: Proposals::default(),
             reads: Reads::new(nonce),
-            announced: Announced::default(),
+            announced_role: AnnouncedRole::default(),
             checked_commit: commit,
             commit_notices: CommitNotices::default(),
             snapshot_wanted: None,
             log_held_after: None,
             held_log_bytes: 0,
             // A sole voter needs no other votes, so it need not wait.
-            campaigns_now: is_sole_voter,
+            should_campaign: is_sole_voter,
         };
         opened.check_own_role(&configuration)?;
         if needs_restore {
-            opened.applying.applied = start.applied;
-            opened.restoring = Some(PendingRestore::on_disk(truncated, configuration));
+            opened.apply_progress.applied = start.applied;
+            opened.pending_restore = Some(PendingRestore::on_disk(truncated, configuration));
         }
         Ok(opened)
     }
@@ -154,12 +154,12 @@ fn election_timer(
     replica: ReplicaId,
     configuration: &Configuration,
     new_in_term: Option<u64>,
-) -> Election {
+) -> ElectionTimer {
     let highest_priority = configuration.highest_priority();
-    let mut election_timer = Election::new(config.seed, replica.0, election_ticks(config), highest_priority);
+    let mut election_timer = ElectionTimer::new(config.seed, replica.0, election_ticks(config), highest_priority);
     let preferred = configuration.voters().min_by_key(|voter| (Reverse(configuration.priority(*voter)), *voter));
     if let Some(term) = new_in_term.filter(|_| preferred == Some(replica)) {
-        election_timer.campaign_early(term);
+        election_timer.schedule_early_campaign(term);
     }
     election_timer
 }

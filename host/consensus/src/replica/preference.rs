@@ -8,7 +8,7 @@ use quorate_types::ReplicaId;
 
 /// The delay before a leader transfers leadership to a preferred voter. It grows with each failed attempt.
 #[derive(Default)]
-pub(super) struct Preference {
+pub(super) struct LeaderPreference {
     ticks_left: usize,
     attempts: u32,
 }
@@ -16,14 +16,14 @@ pub(super) struct Preference {
 /// The backoff after a failed transfer doubles at most this many times, starting from one election timeout.
 const DOUBLINGS_MAX: u32 = 6;
 
-impl Preference {
+impl LeaderPreference {
     /// Resets the backoff, such as after a change of term or leader.
-    pub(super) fn restart(&mut self, election_ticks: usize) {
+    pub(super) fn reset(&mut self, election_ticks: usize) {
         *self = Self { ticks_left: election_ticks, attempts: 0 };
     }
 
     /// Advances by one tick, and returns whether to look for a preferred leader now.
-    fn is_due(&mut self) -> bool {
+    fn tick(&mut self) -> bool {
         self.ticks_left = self.ticks_left.saturating_sub(1);
         self.ticks_left == 0
     }
@@ -36,7 +36,7 @@ impl Preference {
 
 impl Replica {
     pub(super) fn own_priority(&self) -> u32 {
-        self.priority_now(self.replica)
+        self.effective_priority(self.replica)
     }
 
     pub(super) fn must_never_lead(&self) -> bool {
@@ -45,7 +45,7 @@ impl Replica {
 
     /// Returns a member's priority, or 0 if its clock is wrong or it is this replica and the disk has
     /// stalled.
-    pub(super) fn priority_now(&self, replica: ReplicaId) -> u32 {
+    pub(super) fn effective_priority(&self, replica: ReplicaId) -> u32 {
         let member = self.configuration.member(replica);
         let is_wrong = member.is_some_and(|member| self.clocks.is_wrong(member.node));
         let is_stalled = self.is_disk_stalled && replica == self.replica;
@@ -54,49 +54,49 @@ impl Replica {
 
     /// Returns a voter that should lead instead of this replica and could do so immediately: it is
     /// responsive, has the whole log, and its state machine is not lagging.
-    pub(super) fn better_leader(&self) -> Option<ReplicaId> {
+    pub(super) fn preferred_leader(&self) -> Option<ReplicaId> {
         if self.is_disk_stalled {
             // Clients are blocked, so accept the best available voter. The transfer catches it up first.
-            return self.successor().filter(|voter| self.answers(*voter));
+            return self.successor().filter(|voter| self.is_responsive(*voter));
         }
-        let are_equal = self.configuration.priorities.is_empty() && self.clocks.offsets_ms.is_empty();
-        if are_equal || self.configuration.is_joint() {
+        let has_equal_priorities = self.configuration.priorities.is_empty() && self.clocks.offsets_ms.is_empty();
+        if has_equal_priorities || self.configuration.is_joint() {
             return None;
         }
-        let last = self.raw.raft.raft_log.last_index();
-        let able = self.configuration.voters().filter(|voter| {
-            self.follows(*voter).is_some_and(|progress| progress.matched == last)
-                && self.answers(*voter)
+        let last = self.raw_node.raft.raft_log.last_index();
+        let eligible = self.configuration.voters().filter(|voter| {
+            self.replicating_progress(*voter).is_some_and(|progress| progress.matched == last)
+                && self.is_responsive(*voter)
                 && !self.apply_lag.is_lagging(*voter)
         });
-        let best = able.max_by_key(|voter| (self.priority_now(*voter), std::cmp::Reverse(*voter)))?;
-        (self.priority_now(best) > self.own_priority()).then_some(best)
+        let best = eligible.max_by_key(|voter| (self.effective_priority(*voter), std::cmp::Reverse(*voter)))?;
+        (self.effective_priority(best) > self.own_priority()).then_some(best)
     }
 
     /// Whether `member` has acknowledged a heartbeat that was sent within the last election timeout.
-    pub(super) fn answers(&self, member: ReplicaId) -> bool {
-        self.lease.answers(member, self.now, self.config.election_timeout)
+    pub(super) fn is_responsive(&self, member: ReplicaId) -> bool {
+        self.lease.has_acked_within(member, self.now, self.config.election_timeout)
     }
 
     /// Starts a transfer if a preferred voter is available: immediately if this replica must not lead, and
     /// otherwise after a delay.
-    pub(super) fn prefer_better(&mut self) {
-        let is_due = self.preference.is_due();
+    pub(super) fn tick_leader_preference(&mut self) {
+        let is_due = self.preference.tick();
         let must_not_lead = self.must_never_lead() || self.is_disk_stalled;
         if !self.is_leader()
             || self.transfer.is_some()
             || !(is_due || (must_not_lead && self.preference.attempts == 0))
-            || !self.raw.raft.commit_to_current_term()
+            || !self.raw_node.raft.commit_to_current_term()
             // A leader with a stalled disk never sees a pending membership change complete.
-            || (self.raw.raft.has_pending_conf() && !self.is_disk_stalled)
+            || (self.raw_node.raft.has_pending_conf() && !self.is_disk_stalled)
         {
             return;
         }
         let ticks = election_ticks(&self.config);
-        match self.better_leader() {
-            Some(better) => {
+        match self.preferred_leader() {
+            Some(preferred) => {
                 self.preference.back_off(ticks);
-                self.begin_transfer(better, None, false);
+                self.begin_transfer(preferred, None, false);
             }
             None if is_due => self.preference.ticks_left = ticks,
             None => {}

@@ -7,42 +7,42 @@ use quorate_types::{GroupId, Member};
 use std::{collections::VecDeque, mem, time::Duration};
 
 /// The overhead charged for each queued command, so that empty commands also count toward the limit.
-const COMMAND_FRAME_BYTES: usize = 64;
+const COMMAND_OVERHEAD_BYTES: usize = 64;
 /// The maximum number of queued control entries (`Order`).
 const WAITING_ORDERS_MAX: usize = 64;
 /// The nominal size of a control entry, for refusals that report bytes.
 const ORDER_BYTES: usize = 64;
 
 /// The maximum number of queued host-generated entries.
-const OWN_ENTRIES_MAX: usize = 16;
+const HOST_ENTRIES_MAX: usize = 16;
 
-struct Waiting {
+struct QueuedCommand {
     request: RequestId,
     command: Command,
 }
 
-impl Waiting {
-    fn cost(&self) -> usize {
-        COMMAND_FRAME_BYTES + self.command.stored_size()
+impl QueuedCommand {
+    fn charged_bytes(&self) -> usize {
+        COMMAND_OVERHEAD_BYTES + self.command.stored_size()
     }
 }
 
 /// An entry that this replica appended as leader.
-struct Appended {
+struct AppendedEntry {
     index: u64,
     term: u64,
     /// When the entry was appended. Not recorded for configurations.
-    at: Option<Duration>,
+    appended_at: Option<Duration>,
     requests: Vec<RequestId>,
     bytes: usize,
     is_checkpoint: bool,
     is_timers: bool,
     /// The body without its timestamp, if this is a host-generated entry.
-    own: Option<EntryBody>,
+    host_entry: Option<EntryBody>,
 }
 
 /// An entry that is ready to be appended, with the requests that it answers.
-pub(crate) struct Packed {
+pub(crate) struct PackedEntry {
     pub(crate) body: EntryBody,
     pub(crate) requests: Vec<RequestId>,
     bytes: usize,
@@ -50,47 +50,47 @@ pub(crate) struct Packed {
 
 #[derive(Default)]
 pub(crate) struct Proposals {
-    waiting: VecDeque<Waiting>,
-    appended: VecDeque<Appended>,
+    queued: VecDeque<QueuedCommand>,
+    appended: VecDeque<AppendedEntry>,
     pub(crate) backlog: ApplyBacklog,
     /// Whether the queued commands have waited since before the last tick.
     is_overdue: bool,
     /// The commit index at the last call of `record_commit`.
-    noted_commit: u64,
+    last_seen_commit: u64,
     /// The time from append to commit of the last committed entry.
     commit_latency: Duration,
     /// The network round trip to the nearest quorum.
     pub(crate) round_trip: Duration,
     /// The total size of the queued and the appended commands, including their overhead.
     bytes: usize,
-    checkpoint_waits: bool,
-    timers_wait: bool,
+    is_checkpoint_queued: bool,
+    are_timers_queued: bool,
     /// Whether a session keep-alive has been queued since the queue was last empty.
-    has_sign_of_life: bool,
+    has_keep_alive: bool,
     orders: VecDeque<(RequestId, Order)>,
     /// The queued host-generated entries, without their timestamps.
-    own: VecDeque<EntryBody>,
+    host_entries: VecDeque<EntryBody>,
     /// The request of a membership change that is in its joint phase, and needs a second entry to complete.
-    pub(crate) changing: Option<RequestId>,
+    pub(crate) joint_change_request: Option<RequestId>,
 }
 
 impl Proposals {
     pub(crate) fn is_empty(&self) -> bool {
-        self.waiting.is_empty()
+        self.queued.is_empty()
             && self.appended.is_empty()
-            && !self.checkpoint_waits
-            && !self.timers_wait
+            && !self.is_checkpoint_queued
+            && !self.are_timers_queued
             && self.orders.is_empty()
-            && self.own.is_empty()
-            && self.changing.is_none()
+            && self.host_entries.is_empty()
+            && self.joint_change_request.is_none()
     }
 
     pub(crate) fn shrink_to_fit(&mut self) {
-        self.waiting.shrink_to_fit();
+        self.queued.shrink_to_fit();
         self.appended.shrink_to_fit();
         self.backlog.shrink_to_fit();
         self.orders.shrink_to_fit();
-        self.own.shrink_to_fit();
+        self.host_entries.shrink_to_fit();
     }
 
     pub(crate) fn bytes(&self) -> usize {
@@ -106,33 +106,33 @@ impl Proposals {
         if command.size() > config.command_bytes_max {
             return Err(Refusal::TooLarge { bytes: command.size(), bytes_max: config.command_bytes_max });
         }
-        let waiting = Waiting { request, command };
-        let bytes = waiting.cost();
+        let waiting = QueuedCommand { request, command };
+        let bytes = waiting.charged_bytes();
         // An empty queue accepts any command, or the largest command would not fit with its overhead.
         // Keep-alives are always accepted: they are small, and a session must not expire because of other
         // clients' load.
-        let has_room = self.bytes == 0 || waiting.command.is_sign_of_life();
-        if !has_room && self.bytes + bytes > config.waiting_bytes_max {
+        let bypasses_limit = self.bytes == 0 || waiting.command.is_sign_of_life();
+        if !bypasses_limit && self.bytes + bytes > config.waiting_bytes_max {
             let (waiting_bytes, waiting_bytes_max) = (self.bytes, config.waiting_bytes_max);
             return Err(Refusal::Overloaded { waiting_bytes, waiting_bytes_max });
         }
         self.bytes += bytes;
-        self.has_sign_of_life =
-            waiting.command.is_sign_of_life() || (self.has_sign_of_life && !self.waiting.is_empty());
-        self.is_overdue &= !self.waiting.is_empty();
-        self.waiting.push_back(waiting);
+        self.has_keep_alive =
+            waiting.command.is_sign_of_life() || (self.has_keep_alive && !self.queued.is_empty());
+        self.is_overdue &= !self.queued.is_empty();
+        self.queued.push_back(waiting);
         Ok(())
     }
 
     /// Queues a checkpoint entry, unless one is in flight.
     pub(crate) fn push_checkpoint(&mut self) {
-        self.checkpoint_waits |= !self.appended.iter().any(|entry| entry.is_checkpoint);
+        self.is_checkpoint_queued |= !self.appended.iter().any(|entry| entry.is_checkpoint);
     }
 
     /// Queues an entry that fires timers, unless one is in flight. The host asks again after it has applied
     /// that entry.
     pub(crate) fn push_timers(&mut self) {
-        self.timers_wait |= !self.appended.iter().any(|entry| entry.is_timers);
+        self.are_timers_queued |= !self.appended.iter().any(|entry| entry.is_timers);
     }
 
     /// Queues a control entry.
@@ -146,22 +146,22 @@ impl Proposals {
     }
 
     /// Queues a host-generated entry, unless an equal entry is queued or in flight, or the queue is full.
-    pub(crate) fn push_own(&mut self, body: EntryBody) {
+    pub(crate) fn push_host_entry(&mut self, body: EntryBody) {
         let body = body.stamped(0);
-        let is_on_its_way = self.appended.iter().any(|entry| entry.own.as_ref() == Some(&body));
-        if !is_on_its_way && !self.own.contains(&body) && self.own.len() < OWN_ENTRIES_MAX {
-            self.own.push_back(body);
+        let is_in_flight = self.appended.iter().any(|entry| entry.host_entry.as_ref() == Some(&body));
+        if !is_in_flight && !self.host_entries.contains(&body) && self.host_entries.len() < HOST_ENTRIES_MAX {
+            self.host_entries.push_back(body);
         }
     }
 
     /// Whether timers are due, or [enough commands](Self::should_pack_commands) are queued for an entry.
-    pub(crate) fn want_entry(&self, config: &RaftWorkerConfig, committed: u64) -> bool {
-        self.timers_wait || (!self.waiting.is_empty() && self.are_worth_an_entry(config, committed))
+    pub(crate) fn wants_entry(&self, config: &RaftWorkerConfig, committed: u64) -> bool {
+        self.are_timers_queued || (!self.queued.is_empty() && self.should_pack_commands(config, committed))
     }
 
     /// Whether the queued commands include a session keep-alive.
-    pub(crate) fn has_sign_of_life(&self) -> bool {
-        self.has_sign_of_life && !self.waiting.is_empty()
+    pub(crate) fn has_keep_alive(&self) -> bool {
+        self.has_keep_alive && !self.queued.is_empty()
     }
 
     /// Builds the next entry. In order of precedence, that is a checkpoint, timers, a host-generated entry, a
@@ -172,15 +172,15 @@ impl Proposals {
         time_ms: u64,
         packs_timers: bool,
         packs_commands: bool,
-    ) -> Option<Packed> {
-        if mem::take(&mut self.checkpoint_waits) {
-            return Some(Packed { body: EntryBody::Checkpoint { time_ms }, requests: Vec::new(), bytes: 0 });
+    ) -> Option<PackedEntry> {
+        if mem::take(&mut self.is_checkpoint_queued) {
+            return Some(PackedEntry { body: EntryBody::Checkpoint { time_ms }, requests: Vec::new(), bytes: 0 });
         }
-        if packs_timers && mem::take(&mut self.timers_wait) {
-            return Some(Packed { body: EntryBody::Timers { time_ms }, requests: Vec::new(), bytes: 0 });
+        if packs_timers && mem::take(&mut self.are_timers_queued) {
+            return Some(PackedEntry { body: EntryBody::Timers { time_ms }, requests: Vec::new(), bytes: 0 });
         }
-        if let Some(body) = self.own.pop_front() {
-            return Some(Packed { body: body.stamped(time_ms), requests: Vec::new(), bytes: 0 });
+        if let Some(body) = self.host_entries.pop_front() {
+            return Some(PackedEntry { body: body.stamped(time_ms), requests: Vec::new(), bytes: 0 });
         }
         if let Some((request, order)) = self.orders.pop_front() {
             // A key's log time must increase when it moves between ranges, however far apart their clocks
@@ -188,7 +188,7 @@ impl Proposals {
             let time_ms =
                 order.slice_part().map_or(time_ms, |part| time_ms.max(part.slice.time_ms.saturating_add(1)));
             let body = EntryBody::Order { time_ms, order };
-            return Some(Packed { body, requests: vec![request], bytes: 0 });
+            return Some(PackedEntry { body, requests: vec![request], bytes: 0 });
         }
         if packs_commands { self.pack_commands(config, time_ms) } else { None }
     }
@@ -212,24 +212,24 @@ impl Proposals {
     /// when they are appended, so a stalled apply must not delay them for long, and must not delay a
     /// keep-alive at all.
     fn apply_threshold(&self) -> usize {
-        if self.is_overdue || self.has_sign_of_life { 0 } else { self.backlog.commands() }
+        if self.is_overdue || self.has_keep_alive { 0 } else { self.backlog.commands() }
     }
 
     /// Whether to pack the queued commands: they fill an entry, or they match both the backlog of apply and one
     /// [pipeline stage](Self::pipeline_depth) of the commands in flight. A single caller never waits, and many callers
     /// share a few large entries.
-    pub(crate) fn are_worth_an_entry(&self, config: &RaftWorkerConfig, committed: u64) -> bool {
+    pub(crate) fn should_pack_commands(&self, config: &RaftWorkerConfig, committed: u64) -> bool {
         let in_flight = self.appended.iter().filter(|entry| entry.index > committed);
         let in_flight: usize = in_flight.map(|entry| entry.requests.len()).sum();
         let appended_bytes: usize = self.appended.iter().map(|entry| entry.bytes).sum();
-        self.waiting.len() >= in_flight.div_ceil(self.pipeline_depth(config)).max(self.apply_threshold())
-            || self.waiting.len() >= config.entry_commands_max
+        self.queued.len() >= in_flight.div_ceil(self.pipeline_depth(config)).max(self.apply_threshold())
+            || self.queued.len() >= config.entry_commands_max
             || self.bytes - appended_bytes >= config.entry_bytes_max
     }
 
-    fn pack_commands(&mut self, config: &RaftWorkerConfig, time_ms: u64) -> Option<Packed> {
+    fn pack_commands(&mut self, config: &RaftWorkerConfig, time_ms: u64) -> Option<PackedEntry> {
         let (mut count, mut command_bytes, mut has_sessions) = (0, 0, false);
-        for Waiting { command, .. } in self.waiting.iter().take(config.entry_commands_max) {
+        for QueuedCommand { command, .. } in self.queued.iter().take(config.entry_commands_max) {
             let bytes = command_bytes + command.stored_size();
             has_sessions |= command.has_session();
             let entry_bytes = if has_sessions {
@@ -246,25 +246,25 @@ impl Proposals {
         if count == 0 {
             return None;
         }
-        let bytes = self.waiting.iter().take(count).map(Waiting::cost).sum();
-        let packed = self.waiting.drain(..count).map(|waiting| (waiting.request, waiting.command));
+        let bytes = self.queued.iter().take(count).map(QueuedCommand::charged_bytes).sum();
+        let packed = self.queued.drain(..count).map(|waiting| (waiting.request, waiting.command));
         let (requests, commands) = packed.unzip();
-        Some(Packed { body: EntryBody::Commands { time_ms, commands }, requests, bytes })
+        Some(PackedEntry { body: EntryBody::Commands { time_ms, commands }, requests, bytes })
     }
 
     /// Returns the contents of an entry that raft-rs refused to the front of their queue.
-    pub(crate) fn put_back(&mut self, packed: Packed) {
+    pub(crate) fn requeue(&mut self, packed: PackedEntry) {
         if packed.body.is_own() {
-            return self.own.push_front(packed.body.stamped(0));
+            return self.host_entries.push_front(packed.body.stamped(0));
         }
         match packed.body {
             EntryBody::Commands { commands, .. } => {
                 for (request, command) in packed.requests.into_iter().zip(commands).rev() {
-                    self.waiting.push_front(Waiting { request, command });
+                    self.queued.push_front(QueuedCommand { request, command });
                 }
             }
-            EntryBody::Checkpoint { .. } => self.checkpoint_waits = true,
-            EntryBody::Timers { .. } => self.timers_wait = true,
+            EntryBody::Checkpoint { .. } => self.is_checkpoint_queued = true,
+            EntryBody::Timers { .. } => self.are_timers_queued = true,
             EntryBody::Order { order, .. } => {
                 for request in packed.requests {
                     self.orders.push_front((request, order.clone()));
@@ -275,35 +275,35 @@ impl Proposals {
     }
 
     /// Records an entry that raft-rs has appended.
-    pub(crate) fn appended(&mut self, index: u64, term: u64, packed: Packed, now: Duration) {
+    pub(crate) fn appended(&mut self, index: u64, term: u64, packed: PackedEntry, now: Duration) {
         let is_checkpoint = matches!(packed.body, EntryBody::Checkpoint { .. });
         let is_timers = matches!(packed.body, EntryBody::Timers { .. });
-        let Packed { body, requests, bytes } = packed;
-        let own = body.is_own().then(|| body.stamped(0));
-        self.appended.push_back(Appended {
+        let PackedEntry { body, requests, bytes } = packed;
+        let host_entry = body.is_own().then(|| body.stamped(0));
+        self.appended.push_back(AppendedEntry {
             index,
             term,
-            at: Some(now),
+            appended_at: Some(now),
             requests,
             bytes,
             is_checkpoint,
             is_timers,
-            own,
+            host_entry,
         });
     }
 
     /// Records an appended configuration entry that answers `request`.
-    pub(crate) fn configuration_appended(&mut self, index: u64, term: u64, request: RequestId) {
+    pub(crate) fn record_configuration_append(&mut self, index: u64, term: u64, request: RequestId) {
         let requests = vec![request];
-        let appended = Appended {
+        let appended = AppendedEntry {
             index,
             term,
-            at: None,
+            appended_at: None,
             requests,
             bytes: 0,
             is_checkpoint: false,
             is_timers: false,
-            own: None,
+            host_entry: None,
         };
         self.appended.push_back(appended);
     }
@@ -320,7 +320,7 @@ impl Proposals {
 
     /// Returns the requests that the entry committed at `index` and `term` answers. Other tracked entries up
     /// to `index` were lost, and their requests are refused.
-    pub(crate) fn committed(
+    pub(crate) fn take_committed_requests(
         &mut self,
         group: GroupId,
         index: u64,
@@ -336,66 +336,66 @@ impl Proposals {
                 self.backlog.push(index, entry.requests.len());
                 return entry.requests;
             }
-            refuse(group, entry.requests, &Refusal::Lost, effects);
+            refuse(group, entry.requests, &Refusal::LeadershipLost, effects);
         }
         Vec::new()
     }
 
     /// Records the commit index, and samples the commit latency if it has advanced.
-    pub(crate) fn note_commit(&mut self, committed: u64, now: Duration) {
-        let new = mem::replace(&mut self.noted_commit, committed) + 1..=committed;
-        if let Some(at) =
-            self.appended.iter().rfind(|entry| new.contains(&entry.index)).and_then(|entry| entry.at)
+    pub(crate) fn record_commit(&mut self, committed: u64, now: Duration) {
+        let new = mem::replace(&mut self.last_seen_commit, committed) + 1..=committed;
+        if let Some(appended_at) =
+            self.appended.iter().rfind(|entry| new.contains(&entry.index)).and_then(|entry| entry.appended_at)
         {
-            self.commit_latency = now.saturating_sub(at);
+            self.commit_latency = now.saturating_sub(appended_at);
         }
     }
 
     /// Refuses the requests of entries that are about to be overwritten from `first` on. `term` returns the
     /// term of the new entry at an index, if there is one.
-    pub(crate) fn replaced(
+    pub(crate) fn refuse_overwritten(
         &mut self,
         group: GroupId,
         first: u64,
         term: impl Fn(u64) -> Option<u64>,
         effects: &mut Vec<Effect>,
     ) {
-        let mut kept = VecDeque::new();
+        let mut retained = VecDeque::new();
         for entry in mem::take(&mut self.appended) {
             if entry.index < first || term(entry.index) == Some(entry.term) {
-                kept.push_back(entry);
+                retained.push_back(entry);
             } else {
                 self.bytes -= entry.bytes;
-                refuse(group, entry.requests, &Refusal::Lost, effects);
+                refuse(group, entry.requests, &Refusal::LeadershipLost, effects);
             }
         }
-        self.appended = kept;
+        self.appended = retained;
     }
 
     /// Refuses the queued proposals after a loss of leadership. Appended entries remain tracked, because they
     /// may still commit.
-    pub(crate) fn stop_leading(&mut self, group: GroupId, leader: Option<Member>, effects: &mut Vec<Effect>) {
-        self.checkpoint_waits = false;
-        self.timers_wait = false;
-        self.own.clear();
-        refuse(group, self.changing.take(), &Refusal::Lost, effects);
-        self.refuse_waiting(group, &Refusal::NotLeader { leader }, effects);
+    pub(crate) fn on_leadership_lost(&mut self, group: GroupId, leader: Option<Member>, effects: &mut Vec<Effect>) {
+        self.is_checkpoint_queued = false;
+        self.are_timers_queued = false;
+        self.host_entries.clear();
+        refuse(group, self.joint_change_request.take(), &Refusal::LeadershipLost, effects);
+        self.refuse_queued(group, &Refusal::NotLeader { leader }, effects);
     }
 
-    fn refuse_waiting(&mut self, group: GroupId, reason: &Refusal, effects: &mut Vec<Effect>) {
+    fn refuse_queued(&mut self, group: GroupId, reason: &Refusal, effects: &mut Vec<Effect>) {
         let orders = mem::take(&mut self.orders);
         refuse(group, orders.into_iter().map(|(request, _)| request), reason, effects);
-        let waiting = mem::take(&mut self.waiting);
-        self.bytes -= waiting.iter().map(Waiting::cost).sum::<usize>();
+        let waiting = mem::take(&mut self.queued);
+        self.bytes -= waiting.iter().map(QueuedCommand::charged_bytes).sum::<usize>();
         refuse(group, waiting.into_iter().map(|waiting| waiting.request), reason, effects);
     }
 
     /// Refuses all queued and appended proposals, because the replica is closing.
     pub(crate) fn close(&mut self, group: GroupId, effects: &mut Vec<Effect>) {
         let appended = mem::take(&mut self.appended).into_iter().flat_map(|entry| entry.requests);
-        let appended = appended.chain(self.changing.take()).collect::<Vec<_>>();
+        let appended = appended.chain(self.joint_change_request.take()).collect::<Vec<_>>();
         refuse(group, appended, &Refusal::Closed { appended: true }, effects);
-        self.refuse_waiting(group, &Refusal::Closed { appended: false }, effects);
+        self.refuse_queued(group, &Refusal::Closed { appended: false }, effects);
         self.bytes = 0;
     }
 }

@@ -12,7 +12,7 @@ const ROUNDS_MAX: usize = 4;
 const FORWARDED_MAX: usize = 256;
 
 /// One ReadIndex request, shared by all the reads that were waiting when it began.
-struct Round {
+struct ReadRound {
     number: u64,
     requests: Vec<RequestId>,
     /// This replica's commit index when the round began.
@@ -24,9 +24,9 @@ struct Round {
 pub(crate) struct Reads {
     /// Distinguishes this incarnation of the replica from others whose responses may still be in flight.
     nonce: u64,
-    next: u64,
+    next_round: u64,
     waiting: Vec<RequestId>,
-    rounds: VecDeque<Round>,
+    rounds: VecDeque<ReadRound>,
     forwarded: Vec<Message>,
     ticks_without_leader: usize,
 }
@@ -74,16 +74,16 @@ impl Reads {
         if self.waiting.is_empty() || self.rounds.len() >= ROUNDS_MAX {
             return None;
         }
-        let (number, requests) = (self.next, mem::take(&mut self.waiting));
-        self.next += 1;
-        self.rounds.push_back(Round { number, requests, committed, ticks: 0 });
+        let (number, requests) = (self.next_round, mem::take(&mut self.waiting));
+        self.next_round += 1;
+        self.rounds.push_back(ReadRound { number, requests, committed, ticks: 0 });
         Some([self.nonce.to_be_bytes(), number.to_be_bytes()].concat())
     }
 
     /// Completes the round that `context` identifies, and all earlier rounds, for which its read index is
     /// also valid.
-    pub(crate) fn answered(&mut self, group: GroupId, mark: &Bytes, index: u64, effects: &mut Vec<Effect>) {
-        let Some((nonce, number)) = mark.split_first_chunk::<8>() else { return };
+    pub(crate) fn on_read_index(&mut self, group: GroupId, context: &Bytes, index: u64, effects: &mut Vec<Effect>) {
+        let Some((nonce, number)) = context.split_first_chunk::<8>() else { return };
         let Ok(number) = number.try_into().map(u64::from_be_bytes) else { return };
         if u64::from_be_bytes(*nonce) != self.nonce || !self.rounds.iter().any(|round| round.number == number)
         {
@@ -92,10 +92,10 @@ impl Reads {
         while let Some(round) = self.rounds.pop_front_if(|round| round.number <= number) {
             // A read must see all entries committed before it began, because they may have been acknowledged
             // to a client.
-            let before = round.committed;
+            let committed_before = round.committed;
             assert!(
-                index >= before,
-                "a read is answered as of entry {index}, and {before} was committed before"
+                index >= committed_before,
+                "a read is answered as of entry {index}, and {committed_before} was committed before"
             );
             let requests = round.requests.into_iter();
             effects.extend(requests.map(|request| Effect::ReadReady { group, request, index }));
@@ -103,9 +103,9 @@ impl Reads {
     }
 
     /// Requeues all rounds in flight, because their responses will not arrive.
-    pub(crate) fn ask_again(&mut self) {
-        let asked = self.rounds.drain(..).flat_map(|round| round.requests);
-        self.waiting = asked.chain(mem::take(&mut self.waiting)).collect();
+    pub(crate) fn retry_all(&mut self) {
+        let in_flight = self.rounds.drain(..).flat_map(|round| round.requests);
+        self.waiting = in_flight.chain(mem::take(&mut self.waiting)).collect();
         self.forwarded.clear();
     }
 
@@ -133,7 +133,7 @@ impl Reads {
     }
 
     pub(crate) fn close(&mut self, group: GroupId, effects: &mut Vec<Effect>) {
-        self.ask_again();
+        self.retry_all();
         refuse(group, mem::take(&mut self.waiting), &Refusal::Closed { appended: false }, effects);
     }
 }

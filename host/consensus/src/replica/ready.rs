@@ -22,22 +22,22 @@ impl Replica {
         peers: &Peers,
         effects: &mut Vec<Effect>,
     ) -> Result<(), ReplicaFault> {
-        let (term, has_leader) = (self.raw.raft.term, self.raw.raft.leader_id != raft::INVALID_ID);
-        if std::mem::take(&mut self.campaigns_now) || self.election.is_first_attempt_due(term, has_leader) {
+        let (term, has_leader) = (self.raw_node.raft.term, self.raw_node.raft.leader_id != raft::INVALID_ID);
+        if std::mem::take(&mut self.should_campaign) || self.election.is_first_attempt_due(term, has_leader) {
             self.campaign();
         }
         loop {
             self.announce_role(peers, effects);
             let mut progressed = self.append_queued(&mut allowance, peers);
             progressed |= self.leave_joint();
-            progressed |= self.promote(effects);
-            progressed |= self.propose_recovered(peers);
+            progressed |= self.try_promote(effects);
+            progressed |= self.propose_recovery(peers);
             progressed |= self.request_read_index();
-            while self.raw.has_ready() {
+            while self.raw_node.has_ready() {
                 self.process_ready(effects)?;
                 progressed = true;
             }
-            progressed |= self.tell_commit();
+            progressed |= self.send_commit_notice();
             progressed |= self.dispatch_committed(peers, effects)?;
             if !progressed {
                 break;
@@ -60,13 +60,13 @@ impl Replica {
             return false;
         }
         let mut progressed = false;
-        let committed = self.raw.raft.raft_log.committed;
-        self.proposals.note_commit(committed, self.now);
-        let packs_commands = self.proposals.are_worth_an_entry(&self.config, committed);
+        let committed = self.raw_node.raft.raft_log.committed;
+        self.proposals.record_commit(committed, self.now);
+        let packs_commands = self.proposals.should_pack_commands(&self.config, committed);
         while self.may_append() {
             let time_ms = self.next_timestamp_ms(peers);
             // A session must not expire because its tenant is throttled.
-            let is_admitted = *allowance != AppendAllowance::Nothing || self.proposals.has_sign_of_life();
+            let is_admitted = *allowance != AppendAllowance::Nothing || self.proposals.has_keep_alive();
             let packed =
                 self.proposals.pack(&self.config, time_ms, is_admitted, is_admitted && packs_commands);
             let Some(packed) = packed else { break };
@@ -74,10 +74,10 @@ impl Replica {
                 *allowance = AppendAllowance::Nothing;
             }
             if !self.append(&packed.body) {
-                self.proposals.put_back(packed);
+                self.proposals.requeue(packed);
                 break;
             }
-            let raft = &self.raw.raft;
+            let raft = &self.raw_node.raft;
             self.proposals.appended(raft.raft_log.last_index(), raft.term, packed, self.now);
             progressed = true;
         }
@@ -89,19 +89,19 @@ impl Replica {
         let mut message = Message { from: self.replica.0, ..Message::default() };
         message.set_msg_type(MessageType::MsgPropose);
         message.set_entries(vec![Entry { data: body.encode(), ..Entry::default() }].into());
-        self.raw.raft.step(message).is_ok()
+        self.raw_node.raft.step(message).is_ok()
     }
 
     fn may_append(&self) -> bool {
-        let raft = &self.raw.raft;
+        let raft = &self.raw_node.raft;
         self.is_leader()
             && raft.lead_transferee.is_none()
             && self.proposals.in_flight(raft.raft_log.committed) < self.config.inflight_entries_max
     }
 
     pub(crate) fn log_progress(&self) -> LogProgress {
-        let log = &self.raw.raft.raft_log;
-        let wants_entry = self.may_append() && self.proposals.want_entry(&self.config, log.committed);
+        let log = &self.raw_node.raft.raft_log;
+        let wants_entry = self.may_append() && self.proposals.wants_entry(&self.config, log.committed);
         LogProgress {
             last_index: log.last_index(),
             last_entry_bytes: self.proposals.last_appended_bytes(),
@@ -112,7 +112,7 @@ impl Replica {
 
     /// Whether this leader's commit index is recent enough for linearizable reads.
     pub(super) fn may_confirm_reads(&self) -> bool {
-        self.raw.raft.commit_to_current_term() && !self.recovers_range()
+        self.raw_node.raft.commit_to_current_term() && !self.is_recovering_range()
     }
 
     fn request_read_index(&mut self) -> bool {
@@ -121,23 +121,23 @@ impl Replica {
                 return false;
             }
             for message in self.reads.take_held() {
-                let _ = self.raw.step(message);
+                let _ = self.raw_node.step(message);
             }
-        } else if self.raw.raft.leader_id == raft::INVALID_ID {
+        } else if self.raw_node.raft.leader_id == raft::INVALID_ID {
             return false;
         }
-        let committed = self.raw.raft.raft_log.committed;
+        let committed = self.raw_node.raft.raft_log.committed;
         let Some(context) = self.reads.begin_round(committed) else { return false };
-        self.raw.read_index(context);
+        self.raw_node.read_index(context);
         true
     }
 
     fn process_ready(&mut self, effects: &mut Vec<Effect>) -> Result<(), ReplicaFault> {
-        let mut ready = self.raw.ready();
+        let mut ready = self.raw_node.ready();
         let number = ready.number();
         for state in ready.take_read_states() {
-            self.applying.record_read(state.index);
-            self.reads.answered(self.group, &state.request_ctx.into(), state.index, effects);
+            self.apply_progress.record_read(state.index);
+            self.reads.on_read_index(self.group, &state.request_ctx.into(), state.index, effects);
         }
         let restored = if ready.snapshot().is_empty() {
             None
@@ -145,12 +145,12 @@ impl Replica {
             let (point, configuration) = read_snapshot(ready.snapshot())
                 .ok_or_else(|| ReplicaFault("received a snapshot without members".to_owned()))?;
             self.check_own_role(&configuration)?;
-            self.proposals.committed(self.group, point.index, 0, effects);
-            self.raw.mut_store().restore(point, configuration.clone());
-            self.applying.restore(point.index);
-            self.recovered(configuration.epoch, effects);
+            self.proposals.take_committed_requests(self.group, point.index, 0, effects);
+            self.raw_node.mut_store().restore(point, configuration.clone());
+            self.apply_progress.restore(point.index);
+            self.on_epoch_committed(configuration.epoch, effects);
             self.configuration = configuration.clone();
-            self.restoring = Some(PendingRestore { point, configuration: configuration.clone(), is_requested: false });
+            self.pending_restore = Some(PendingRestore { point, configuration: configuration.clone(), is_requested: false });
             Some(RestoredLog { truncated: point, configuration })
         };
         let entries: Vec<LogEntry> = ready.take_entries().iter_mut().map(log_entry).collect();
@@ -159,21 +159,21 @@ impl Replica {
                 let offset = usize::try_from(index.checked_sub(first)?).ok()?;
                 entries.get(offset).map(|entry| entry.term)
             };
-            self.proposals.replaced(self.group, first, term, effects);
-            self.raw.mut_store().append(&entries).map_err(|error| ReplicaFault(error.to_string()))?;
+            self.proposals.refuse_overwritten(self.group, first, term, effects);
+            self.raw_node.mut_store().append(&entries).map_err(|error| ReplicaFault(error.to_string()))?;
         }
         if let Some(entry) = ready.committed_entries().last() {
-            self.applying.committed = entry.index;
+            self.apply_progress.committed = entry.index;
         }
         let immediate = ready.take_messages();
         let after_persist = ready.take_persisted_messages();
         let must_persist = ready.must_sync();
-        self.raw.advance_append_async(ready);
+        self.raw_node.advance_append_async(ready);
 
         if must_persist {
             let first = restored.as_ref().map(|log| log.truncated.index);
             let first = first.or_else(|| entries.first().map(|entry| entry.index));
-            let (write, hard_state) = self.disk.write(number, first, hard_state(&self.raw.raft.hard_state()));
+            let (write, hard_state) = self.disk.start_write(number, first, hard_state(&self.raw_node.raft.hard_state()));
             effects.push(Effect::Persist(Persist {
                 group: self.group,
                 sequence: write,
@@ -182,8 +182,8 @@ impl Replica {
                 hard_state,
             }));
         }
-        if let Some(persisted) = self.disk.made(number) {
-            self.raw.on_persist_ready(persisted);
+        if let Some(persisted) = self.disk.record_ready(number) {
+            self.raw_node.on_persist_ready(persisted);
         }
         immediate.into_iter().for_each(|message| self.disk.hold_for_vote(message));
         after_persist.into_iter().for_each(|message| self.disk.hold(message));
@@ -192,8 +192,8 @@ impl Replica {
     }
 
     pub(super) fn on_persisted(&mut self, sequence: u64, effects: &mut Vec<Effect>) {
-        let persisted = self.disk.persisted(sequence);
-        self.raw.on_persist_ready(persisted);
+        let persisted = self.disk.on_persisted(sequence);
+        self.raw_node.on_persist_ready(persisted);
         self.flush_messages(effects);
     }
 
@@ -220,7 +220,7 @@ impl Replica {
             message.get_msg_type(),
             MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse
         ) {
-            message.commit = self.lasting_commit(message.commit);
+            message.commit = self.reportable_commit(message.commit);
         }
         let to = ReplicaId(message.to);
         let is_snapshot = message.get_msg_type() == MessageType::MsgSnapshot;
@@ -228,8 +228,8 @@ impl Replica {
         let applied = self.applied_to_report(message.get_msg_type());
         let node = self.address(to);
         let (timestamp, promise_ms) = match message.get_msg_type() {
-            MessageType::MsgHeartbeat => (Lease::stamp(self.now), 0),
-            MessageType::MsgHeartbeatResponse => (self.lease.stamp_heard(message.term), self.promise_ms()),
+            MessageType::MsgHeartbeat => (Lease::heartbeat_timestamp(self.now), 0),
+            MessageType::MsgHeartbeatResponse => (self.lease.timestamp_to_echo(message.term), self.promise_ms()),
             _ => (0, 0),
         };
         let wire = node.and_then(|node| to_wire(self.group, self.config.node, node, message));
@@ -238,7 +238,7 @@ impl Replica {
         let wire = wire.map(|wire| match timestamp {
             0 => wire,
             _ => {
-                let (sleep, index) = self.hibernation_mark();
+                let (sleep, index) = self.hibernation_fields();
                 RaftMessage { sent_stamp: timestamp, promise_ms, sleep, index, ..wire }
             }
         });
@@ -246,14 +246,14 @@ impl Replica {
             (Some(message), Some(_)) if is_snapshot && self.configuration.is_witness(to) => {
                 // A witness needs no snapshot data, so the message completes the transfer.
                 effects.push(Effect::Send(message));
-                self.raw.report_snapshot(to.0, SnapshotStatus::Finish);
+                self.raw_node.report_snapshot(to.0, SnapshotStatus::Finish);
             }
             (Some(message), Some(node)) if is_snapshot => {
                 self.send_snapshot(to, node, message, effects);
             }
             (Some(message), _) => effects.push(Effect::Send(message)),
             // The snapshot cannot be sent, and raft-rs must be notified of the failure.
-            (None, _) if is_snapshot => self.raw.report_snapshot(to.0, SnapshotStatus::Failure),
+            (None, _) if is_snapshot => self.raw_node.report_snapshot(to.0, SnapshotStatus::Failure),
             (None, _) => {}
         }
     }
@@ -261,28 +261,28 @@ impl Replica {
     /// Dispatches committed entries to apply, up to the byte limit. Returns whether it dispatched any.
     fn dispatch_committed(&mut self, peers: &Peers, effects: &mut Vec<Effect>) -> Result<bool, ReplicaFault> {
         self.check_commit();
-        if self.restoring.is_some() {
+        if self.pending_restore.is_some() {
             return Ok(false);
         }
         if self.is_witness {
             return self.process_witness_commits(effects);
         }
-        if self.applying.dispatched >= self.applying.committed || !self.should_dispatch() {
+        if self.apply_progress.dispatched >= self.apply_progress.committed || !self.should_dispatch() {
             return Ok(false);
         }
         let mut entries = Vec::new();
         let mut changes_members = false;
-        while self.applying.dispatched < self.applying.committed
-            && self.applying.has_capacity(self.config.applying_bytes_max)
+        while self.apply_progress.dispatched < self.apply_progress.committed
+            && self.apply_progress.has_capacity(self.config.applying_bytes_max)
         {
-            let index = self.applying.dispatched + 1;
-            let cached = self.raw.store().cached_entry(index).map(|entry| log_entry(&mut entry.clone()));
-            let Some(entry) = cached.or_else(|| self.applying.fetched.pop_front()) else {
+            let index = self.apply_progress.dispatched + 1;
+            let cached = self.raw_node.store().cached_entry(index).map(|entry| log_entry(&mut entry.clone()));
+            let Some(entry) = cached.or_else(|| self.apply_progress.fetched.pop_front()) else {
                 self.fetch_to_apply(index, effects);
                 break;
             };
             self.check_dispatch(&entry);
-            self.applying.record_dispatch(index, entry.data.len());
+            self.apply_progress.record_dispatch(index, entry.data.len());
             let body = EntryBody::decode(&entry.data)
                 .map_err(|error| ReplicaFault(format!("entry {index} cannot be applied: {error}")))?;
             if EntryBody::is_withheld(&entry.data) {
@@ -291,7 +291,7 @@ impl Replica {
                 )));
             }
             if let EntryBody::Configuration(configuration) = &body {
-                self.enter(configuration, effects)?;
+                self.apply_configuration(configuration, effects)?;
                 changes_members = true;
             }
             entries.push((CommittedEntry { index, term: entry.term, body }, Vec::new()));
@@ -301,14 +301,14 @@ impl Replica {
         }
         // For raft-rs, an entry counts as applied once its configuration is in effect. A slow state machine
         // thus does not prevent this replica from campaigning.
-        self.raw.advance_apply_to(self.applying.dispatched);
-        self.raw.mut_store().set_dispatched(self.applying.dispatched);
+        self.raw_node.advance_apply_to(self.apply_progress.dispatched);
+        self.raw_node.mut_store().set_dispatched(self.apply_progress.dispatched);
         if changes_members {
             // The commit index is normally persisted lazily and relearned from a leader. But a voter that
             // forgot a membership change would wait for the votes of replicas that may have been destroyed.
             // This includes a voter that has recovered its group, although its configuration does not change
             // here.
-            let (sequence, hard_state) = self.disk.write_unasked(hard_state(&self.raw.raft.hard_state()));
+            let (sequence, hard_state) = self.disk.start_hard_state_write(hard_state(&self.raw_node.raft.hard_state()));
             let (restored, entries, hard_state) = (None, Vec::new(), Some(hard_state));
             effects.push(Effect::Persist(Persist {
                 group: self.group,
@@ -320,12 +320,12 @@ impl Replica {
         }
         // Take the requests only now that nothing can fail. Until here, a failure refuses them.
         for (entry, requests) in &mut entries {
-            *requests = self.proposals.committed(self.group, entry.index, entry.term, effects);
+            *requests = self.proposals.take_committed_requests(self.group, entry.index, entry.term, effects);
         }
         if changes_members && self.configuration.member(self.replica).is_none() {
             // This former leader was removed, so it will never learn the outcome of its uncommitted entries.
-            let first = self.raw.raft.raft_log.committed + 1;
-            self.proposals.replaced(self.group, first, |_| None, effects);
+            let first = self.raw_node.raft.raft_log.committed + 1;
+            self.proposals.refuse_overwritten(self.group, first, |_| None, effects);
         }
         effects.push(Effect::Apply { group: self.group, entries });
         self.announce_role(peers, effects);
@@ -335,19 +335,19 @@ impl Replica {
     /// Whether to dispatch committed entries now. There is no batching on the leader (callers are waiting),
     /// in the catalog (nodes act on its entries), or for a membership change.
     fn should_dispatch(&self) -> bool {
-        let (applying, log) = (&self.applying, self.raw.store());
+        let (applying, log) = (&self.apply_progress, self.raw_node.store());
         self.is_leader()
             || self.group.is_catalog()
-            || applying.should_dispatch(self.raw.raft.raft_log.last_index())
+            || applying.should_dispatch(self.raw_node.raft.raft_log.last_index())
             || log.configuration_at(applying.dispatched) != log.configuration_at(applying.committed)
     }
 
     fn fetch_to_apply(&mut self, first: u64, effects: &mut Vec<Effect>) {
-        if self.applying.fetching.is_some() {
+        if self.apply_progress.fetching.is_some() {
             return;
         }
-        self.applying.fetching = Some(first);
-        let last = self.applying.committed.min(self.raw.store().first_cached_index() - 1);
+        self.apply_progress.fetching = Some(first);
+        let last = self.apply_progress.committed.min(self.raw_node.store().first_cached_index() - 1);
         effects.push(Effect::Fetch {
             group: self.group,
             first,
@@ -358,11 +358,11 @@ impl Replica {
 
     fn fetch_for_sends(&mut self, effects: &mut Vec<Effect>) {
         if !self.is_leader() {
-            self.raw.store().clear_waiting_sends();
+            self.raw_node.store().clear_waiting_sends();
             return;
         }
         let bytes_max = self.config.append_bytes_max;
-        let missing = self.raw.store().missing_ranges().into_iter();
+        let missing = self.raw_node.store().missing_ranges().into_iter();
         effects.extend(missing.map(|(first, last)| Effect::Fetch {
             group: self.group,
             first,
@@ -372,13 +372,13 @@ impl Replica {
     }
 
     fn evict_cached_entries(&mut self) {
-        let persisted = self.raw.raft.raft_log.persisted;
+        let persisted = self.raw_node.raft.raft_log.persisted;
         // Entries not yet sent to a follower are retained like those not yet dispatched to apply. Reading
         // them back from disk would delay both.
-        let dispatched = self.applying.dispatched.min(self.sent_to_all_that_follow());
+        let dispatched = self.apply_progress.dispatched.min(self.sent_to_all_replicating());
         let (bytes_max, unapplied_max) = (self.config.log_cache_bytes_max, self.config.applying_bytes_max);
         let unneeded = dispatched.min(persisted).min(self.matched_by_all());
-        let log = self.raw.mut_store();
+        let log = self.raw_node.mut_store();
         log.evict_through(unneeded);
         log.evict(bytes_max, persisted, dispatched, unapplied_max);
     }

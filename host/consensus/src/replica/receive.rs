@@ -34,13 +34,13 @@ impl Replica {
     fn handle_message(&mut self, message: RaftMessage, effects: &mut Vec<Effect>) -> Result<(), ReplicaFault> {
         // Ignore messages for an earlier or later replica of this group on this node, and messages from
         // fenced members.
-        if message.to_replica != self.replica.0 || !self.is_of_epoch(&message, effects)? {
+        if message.to_replica != self.replica.0 || !self.check_epoch(&message, effects)? {
             return Ok(());
         }
         let (from, node) = (ReplicaId(message.from_replica), NodeId(message.from_node));
         if message.r#type() == RaftMessageType::Wake {
             // The message has already woken this leader if it was hibernating.
-            self.note_activity();
+            self.record_activity();
             return Ok(());
         }
         let (timestamp, promise_ms, group_ms) = (message.sent_stamp, message.promise_ms, message.group_ms);
@@ -55,14 +55,14 @@ impl Replica {
                 }
                 self.learn_address(from, node);
                 let (kind, term) = (message.get_msg_type(), message.term);
-                for message in self.hold_vote(message).unwrap_or_default() {
+                for message in self.collect_recovery_votes(message).unwrap_or_default() {
                     self.step(message, effects);
                 }
-                self.note_contact(kind, from.0, term, (timestamp, promise_ms));
-                self.note_leader_log(wire_kind, term, hibernation_fields.1);
+                self.update_lease(kind, from.0, term, (timestamp, promise_ms));
+                self.record_leader_last_index(wire_kind, term, hibernation_fields.1);
                 self.record_time(kind, from.0, term, group_ms);
                 self.record_applied(kind, from, term, applied);
-                self.note_hibernation_mark(wire_kind, from.0, term, hibernation_fields);
+                self.record_hibernation_fields(wire_kind, from.0, term, hibernation_fields);
             }
             Err(error) => {
                 self.warn_ignored(from, node, &error);
@@ -93,10 +93,10 @@ impl Replica {
 
     /// Records that the state machine has applied the log up to `index`, and resumes a deferred snapshot.
     pub(super) fn on_applied(&mut self, index: u64, effects: &mut Vec<Effect>) {
-        self.applying.applied(index);
+        self.apply_progress.applied(index);
         self.proposals.backlog.on_applied(index);
-        if self.applying.applied >= self.applying.dispatched
-            && let Some(snapshot) = self.held_snapshot.take()
+        if self.apply_progress.applied >= self.apply_progress.dispatched
+            && let Some(snapshot) = self.deferred_snapshot.take()
         {
             let point = snapshot_point(&snapshot);
             self.step(*snapshot, effects);
@@ -106,19 +106,19 @@ impl Replica {
 
     fn step(&mut self, message: Message, effects: &mut Vec<Effect>) {
         if message.get_msg_type() == MessageType::MsgReadIndex {
-            self.commit_notices.follower_reads();
+            self.commit_notices.record_follower_read();
         }
         match message.get_msg_type() {
-            MessageType::MsgSnapshot if self.restoring.is_some() => return,
+            MessageType::MsgSnapshot if self.pending_restore.is_some() => return,
             // Apply may still need entries that the snapshot replaces: a memory machine that traps is rebuilt
             // from the log.
-            MessageType::MsgSnapshot if self.applying.applied < self.applying.dispatched => {
+            MessageType::MsgSnapshot if self.apply_progress.applied < self.apply_progress.dispatched => {
                 // A newer snapshot replaces a deferred one.
-                let point = self.held_snapshot.replace(Box::new(message)).as_deref().map(snapshot_point);
+                let point = self.deferred_snapshot.replace(Box::new(message)).as_deref().map(snapshot_point);
                 effects.extend(point.map(|point| Effect::SnapshotUnused { group: self.group, point }));
                 return;
             }
-            MessageType::MsgTimeoutNow if self.must_wait() || self.is_witness || self.must_never_lead() => {
+            MessageType::MsgTimeoutNow if self.is_campaign_blocked() || self.is_witness || self.must_never_lead() => {
                 return;
             }
             // raft-rs silently drops these until the leader has committed an entry in its term.
@@ -131,7 +131,7 @@ impl Replica {
         self.learn_commit(&message);
         // This fails for a message from a non-member, or for a read while there is no leader. Neither is a
         // local fault.
-        let _ = self.raw.step(message);
+        let _ = self.raw_node.step(message);
     }
 
     /// Adopts the commit index from a vote request or response of an earlier term, which raft-rs ignores
@@ -139,7 +139,7 @@ impl Replica {
     /// forever for votes of the former members, which have longer logs and keep rejecting it in their earlier
     /// term.
     fn learn_commit(&mut self, message: &Message) {
-        let raft = &mut self.raw.raft;
+        let raft = &mut self.raw_node.raft;
         let is_vote_message = matches!(
             message.get_msg_type(),
             MessageType::MsgRequestVote
@@ -162,22 +162,22 @@ impl Replica {
     /// Passes entries that were read from disk to apply, and to the sends that were waiting for them.
     pub(super) fn on_fetched(&mut self, first: u64, entries: Vec<LogEntry>) -> Result<(), ReplicaFault> {
         let found = !entries.is_empty();
-        let entries = self.raw.store().matching_prefix(first, entries);
-        if self.applying.fetching == Some(first) {
-            self.applying.fetching = None;
+        let entries = self.raw_node.store().matching_prefix(first, entries);
+        if self.apply_progress.fetching == Some(first) {
+            self.apply_progress.fetching = None;
             if !found {
                 return Err(ReplicaFault(format!(
                     "failed to read committed entry {first} from the log to apply it"
                 )));
             }
-            if first == self.applying.dispatched + 1 {
-                self.applying.fetched = entries.iter().cloned().collect();
+            if first == self.apply_progress.dispatched + 1 {
+                self.apply_progress.fetched = entries.iter().cloned().collect();
             }
         }
-        for send in self.raw.mut_store().fetched(first, entries) {
-            self.raw.on_entries_fetched(send);
+        for send in self.raw_node.mut_store().fetched(first, entries) {
+            self.raw_node.on_entries_fetched(send);
         }
-        self.raw.mut_store().finish_fetch();
+        self.raw_node.mut_store().finish_fetch();
         Ok(())
     }
 }

@@ -6,7 +6,7 @@
 //! that commit, a crash leaves the group unchanged. Afterward, non-members from an earlier epoch are ignored
 //! and sent `Superseded`, which stops them.
 
-use super::{Replica, ReplicaFault, by_replica::ByReplica, election_ticks, proposals::refuse};
+use super::{Replica, ReplicaFault, by_replica::ReplicaMap, election_ticks, proposals::refuse};
 use crate::{
     Configuration, Effect, EntryBody, RaftMessage, RaftMessageType, Refusal, RequestId, configuration,
     peers::Peers,
@@ -29,7 +29,7 @@ const ELECTIONS_MAX: usize = 6;
 /// A recovery in progress.
 pub(super) struct Recovery {
     request: RequestId,
-    next: Configuration,
+    configuration: Configuration,
     ticks_left: usize,
     /// The votes received so far, which are withheld from raft-rs until all survivors have voted.
     votes: Vec<Message>,
@@ -37,7 +37,7 @@ pub(super) struct Recovery {
     is_range: bool,
 }
 
-fn refused<T>(cause: impl Into<String>) -> Result<T, Refusal> {
+fn refuse_recovery<T>(cause: impl Into<String>) -> Result<T, Refusal> {
     Err(Refusal::NotRecovered { cause: cause.into() })
 }
 
@@ -51,7 +51,7 @@ impl Replica {
         peers: &Peers,
         effects: &mut Vec<Effect>,
     ) -> Result<(), ReplicaFault> {
-        let next = match self.recovered_by(survivors, peers) {
+        let next = match self.recovery_configuration(survivors, peers) {
             Ok(next) => next,
             Err(reason) => {
                 refuse(self.group, [request], &reason, effects);
@@ -60,37 +60,37 @@ impl Replica {
         };
         let (group, replica, epoch) = (self.group, self.replica, next.epoch);
         tracing::warn!(%group, %replica, ?survivors, epoch, "recovering");
-        self.force(&next)?;
-        let term = self.raw.raft.term.saturating_add(TERMS_SKIPPED);
-        self.raw.raft.become_follower(term, raft::INVALID_ID);
+        self.force_configuration(&next)?;
+        let term = self.raw_node.raft.term.saturating_add(TERMS_SKIPPED);
+        self.raw_node.raft.become_follower(term, raft::INVALID_ID);
         let ticks_left = ELECTIONS_MAX * election_ticks(&self.config);
         let votes = Vec::new();
         self.recovery =
-            Some(Box::new(Recovery { request, next, ticks_left, votes, is_proposed: false, is_range }));
-        self.campaigns_now = true;
+            Some(Box::new(Recovery { request, configuration: next, ticks_left, votes, is_proposed: false, is_range }));
+        self.should_campaign = true;
         Ok(())
     }
 
-    fn recovered_by(&self, survivors: &[ReplicaId], peers: &Peers) -> Result<Configuration, Refusal> {
+    fn recovery_configuration(&self, survivors: &[ReplicaId], peers: &Peers) -> Result<Configuration, Refusal> {
         // A recovery whose configuration is appended but uncommitted may be replaced, because its survivors
         // may have been lost, too.
         if self.recovery.as_ref().is_some_and(|recovery| !recovery.is_proposed) {
-            return refused("a recovery is already in progress");
+            return refuse_recovery("a recovery is already in progress");
         }
         if self.is_leader() || self.lease.forbids_vote(self.now) {
-            return refused("the group has a leader, or had one very recently");
+            return refuse_recovery("the group has a leader, or had one very recently");
         }
-        if self.must_wait() {
-            return refused("this replica is loading a snapshot");
+        if self.is_campaign_blocked() {
+            return refuse_recovery("this replica is loading a snapshot");
         }
         if self.is_witness {
-            return refused("this replica is a witness, which has no state to recover from");
+            return refuse_recovery("this replica is a witness, which has no state to recover from");
         }
         if !survivors.contains(&self.replica) {
-            return refused("this replica is not among the listed survivors");
+            return refuse_recovery("this replica is not among the listed survivors");
         }
         if survivors.iter().collect::<BTreeSet<_>>().len() != survivors.len() {
-            return refused("a survivor is listed twice");
+            return refuse_recovery("a survivor is listed twice");
         }
         let mut members = Vec::new();
         for survivor in survivors {
@@ -99,17 +99,17 @@ impl Replica {
                     members.push(Member { role: MemberRole::Witness, ..*member });
                 }
                 Some(member) => members.push(Member { role: MemberRole::Voter, ..*member }),
-                None => return refused(format!("replica {survivor} is not a member")),
+                None => return refuse_recovery(format!("replica {survivor} is not a member")),
             }
         }
-        if self.majority_lives(peers) {
-            return refused("a majority of its voters is alive, as far as this node knows");
+        if self.is_majority_alive(peers) {
+            return refuse_recovery("a majority of its voters is alive, as far as this node knows");
         }
         let mut next = Configuration::new(members);
         // An interrupted recovery may have left its configuration in the log. That entry commits first, so it
         // must not have the same epoch.
-        let broken_off = self.raw.store().newest_configuration_entry().map_or(0, |(_, newest)| newest.epoch);
-        next.epoch = self.configuration.epoch.max(broken_off) + 1;
+        let interrupted_epoch = self.raw_node.store().newest_configuration_entry().map_or(0, |(_, newest)| newest.epoch);
+        next.epoch = self.configuration.epoch.max(interrupted_epoch) + 1;
         next.priorities = self.configuration.priorities.clone();
         next.priorities.retain(|replica, _| survivors.contains(replica));
         Ok(next)
@@ -118,53 +118,53 @@ impl Replica {
     /// Whether a majority of the voters seems alive, judging by beats and by the members' messages. A member
     /// that has reported `Stopped` counts as dead even if its node is alive. Witnesses do not count: they
     /// have no state to continue from, and if they help elect a leader, no recovery is needed.
-    fn majority_lives(&self, peers: &Peers) -> bool {
+    fn is_majority_alive(&self, peers: &Peers) -> bool {
         let since = self.now.saturating_sub(self.config.election_timeout * 2);
-        let lives = |member: &Member| match self.contacts.get(member.replica) {
+        let is_alive = |member: &Member| match self.contacts.get(member.replica) {
             _ if member.replica == self.replica => true,
             Some(Contact::Stopped) => false,
-            Some(Contact::Heard(heard)) => *heard > since || peers.is_alive(member.node),
+            Some(Contact::LastMessageAt(received_at)) => *received_at > since || peers.is_alive(member.node),
             None => peers.is_alive(member.node),
         };
         let majority = |voters: Vec<&Member>| {
-            let living = voters.iter().filter(|member| !member.role.is_witness() && lives(member)).count();
-            living > voters.len() / 2 || voters.is_empty()
+            let alive = voters.iter().filter(|member| !member.role.is_witness() && is_alive(member)).count();
+            alive > voters.len() / 2 || voters.is_empty()
         };
         let voters = self.configuration.members.iter().filter(|member| member.role.votes());
         majority(voters.collect()) && majority(self.configuration.outgoing.iter().collect())
     }
 
     /// Puts `next` into effect without consensus, regardless of the current configuration.
-    pub(super) fn force(&mut self, next: &Configuration) -> Result<(), ReplicaFault> {
+    pub(super) fn force_configuration(&mut self, next: &Configuration) -> Result<(), ReplicaFault> {
         let fault = |error| ReplicaFault(format!("failed to force a membership change: {error}"));
         if self.configuration.is_joint() {
-            self.raw.apply_conf_change(&ConfChangeV2::default()).map_err(fault)?;
+            self.raw_node.apply_conf_change(&ConfChangeV2::default()).map_err(fault)?;
             self.configuration.outgoing.clear();
         }
         if !next.is_joint() {
             let joint = Configuration { outgoing: self.configuration.members.clone(), ..next.clone() };
-            self.raw.apply_conf_change(&configuration::change(&self.configuration, &joint)).map_err(fault)?;
-            self.raw.apply_conf_change(&ConfChangeV2::default()).map_err(fault)?;
+            self.raw_node.apply_conf_change(&configuration::change(&self.configuration, &joint)).map_err(fault)?;
+            self.raw_node.apply_conf_change(&ConfChangeV2::default()).map_err(fault)?;
         } else {
             // To reach a joint configuration, first switch to its outgoing voters.
             let base = Configuration { members: next.outgoing.clone(), ..Configuration::default() };
-            self.force(&base)?;
-            self.raw.apply_conf_change(&configuration::change(&base, next)).map_err(fault)?;
+            self.force_configuration(&base)?;
+            self.raw_node.apply_conf_change(&configuration::change(&base, next)).map_err(fault)?;
         }
         self.configuration = next.clone();
-        if !configuration::matches_conf_state(&self.raw.raft.prs().conf().to_conf_state(), next) {
+        if !configuration::matches_conf_state(&self.raw_node.raft.prs().conf().to_conf_state(), next) {
             return Err(ReplicaFault(format!("the forced membership change did not result in {next:?}")));
         }
         // A leader may have committed entries under an intermediate configuration, which the invariant check
         // does not know.
-        self.checked_commit = self.raw.raft.raft_log.committed;
+        self.checked_commit = self.raw_node.raft.raft_log.committed;
         Ok(())
     }
 
     /// Returns the messages to pass to raft-rs now. During a recovery, granted votes are withheld until all
     /// survivors have voted.
-    pub(super) fn hold_vote(&mut self, message: Message) -> Option<Vec<Message>> {
-        let raft = &self.raw.raft;
+    pub(super) fn collect_recovery_votes(&mut self, message: Message) -> Option<Vec<Message>> {
+        let raft = &self.raw_node.raft;
         let counts = message.get_msg_type() == MessageType::MsgRequestVoteResponse
             && !message.reject
             && raft.state == StateRole::Candidate
@@ -172,39 +172,39 @@ impl Replica {
         let Some(recovery) = self.recovery.as_mut().filter(|_| counts) else { return Some(vec![message]) };
         recovery.votes.retain(|vote| vote.term == message.term && vote.from != message.from);
         recovery.votes.push(message);
-        let others = recovery.next.members.len() - 1;
+        let others = recovery.configuration.members.len() - 1;
         (recovery.votes.len() >= others).then(|| mem::take(&mut recovery.votes))
     }
 
     /// Proposes the survivors' configuration once this replica is their leader. Returns whether it appended
     /// that entry.
-    pub(super) fn propose_recovered(&mut self, peers: &Peers) -> bool {
+    pub(super) fn propose_recovery(&mut self, peers: &Peers) -> bool {
         let is_due = self.recovery.as_ref().is_some_and(|recovery| !recovery.is_proposed);
-        let raft = &self.raw.raft;
+        let raft = &self.raw_node.raft;
         if !is_due || !self.is_leader() || !raft.commit_to_current_term() || raft.has_pending_conf() {
             return false;
         }
-        if self.recovers_range() {
-            let shard = EntryBody::Order { time_ms: self.next_timestamp_ms(peers), order: RangeOrder::Shard.into() };
-            if !self.append(&shard) {
+        if self.is_recovering_range() {
+            let shard_entry = EntryBody::Order { time_ms: self.next_timestamp_ms(peers), order: RangeOrder::Shard.into() };
+            if !self.append(&shard_entry) {
                 return false;
             }
         }
         let Some(recovery) = &mut self.recovery else { return false };
         recovery.is_proposed = true;
-        let (next, request) = (recovery.next.clone(), recovery.request);
+        let (next, request) = (recovery.configuration.clone(), recovery.request);
         self.append_configuration(&next, Some(request)).is_ok()
     }
 
     /// Whether this replica is recovering a range. Until the new epoch fences it, it may hold keys that have moved.
-    pub(super) fn recovers_range(&self) -> bool {
+    pub(super) fn is_recovering_range(&self) -> bool {
         self.recovery.as_ref().is_some_and(|recovery| recovery.is_range)
     }
 
     /// Ends a recovery to `epoch` or an earlier epoch, because a configuration of `epoch` has been committed,
     /// by whichever survivor.
-    pub(super) fn recovered(&mut self, epoch: u64, effects: &mut Vec<Effect>) {
-        if self.recovery.as_ref().is_some_and(|recovery| recovery.next.epoch <= epoch) {
+    pub(super) fn on_epoch_committed(&mut self, epoch: u64, effects: &mut Vec<Effect>) {
+        if self.recovery.as_ref().is_some_and(|recovery| recovery.configuration.epoch <= epoch) {
             let cause = "another survivor has recovered it".to_owned();
             self.end_recovery(&Refusal::NotRecovered { cause }, effects);
         }
@@ -220,11 +220,11 @@ impl Replica {
         }
         let Some(recovery) = self.recovery.take() else { return Ok(()) };
         let request = recovery.request;
-        let term = self.raw.raft.term;
-        self.raw.raft.become_follower(term, raft::INVALID_ID);
+        let term = self.raw_node.raft.term;
+        self.raw_node.raft.become_follower(term, raft::INVALID_ID);
         // Read the configuration from the log, because the members may have changed since the recovery began.
-        let committed = self.raw.store().configuration_at(self.applying.dispatched).clone();
-        self.force(&committed)?;
+        let committed = self.raw_node.store().configuration_at(self.apply_progress.dispatched).clone();
+        self.force_configuration(&committed)?;
         let cause =
             "not all survivors elected this replica: one is unreachable or has a more recent log; if a witness \
             has the more recent log, omit it from the survivors"
@@ -246,18 +246,18 @@ impl Replica {
     ///
     /// # Errors
     /// Fails if the group has been recovered without this replica.
-    pub(super) fn is_of_epoch(
+    pub(super) fn check_epoch(
         &mut self,
         message: &RaftMessage,
         effects: &mut Vec<Effect>,
     ) -> Result<bool, ReplicaFault> {
-        let own = self.configuration.epoch;
+        let local_epoch = self.configuration.epoch;
         if message.r#type() == RaftMessageType::Superseded {
             // A joining replica that has received nothing yet has no epoch and no data that could be
             // obsolete. It most likely belongs to the later epoch, and the sender has not learned of it yet
             // or has already seen its removal.
             let holds_nothing = self.configuration.members.is_empty();
-            if message.epoch > own && !holds_nothing {
+            if message.epoch > local_epoch && !holds_nothing {
                 return Err(ReplicaFault(format!(
                     "the group was recovered without this replica in epoch {}: its data is obsolete",
                     message.epoch
@@ -274,24 +274,24 @@ impl Replica {
             return Ok(false);
         }
         if is_member {
-            self.contacts.insert(from, Contact::Heard(self.now));
+            self.contacts.insert(from, Contact::LastMessageAt(self.now));
             return Ok(true);
         }
-        if message.epoch >= own {
+        if message.epoch >= local_epoch {
             return Ok(true);
         }
         if self.recovery.is_some() {
             // The recovery is not committed and may still fail, so the sender must not be stopped yet.
             return Ok(false);
         }
-        let answer = RaftMessage { epoch: own, ..answer(message, RaftMessageType::Superseded) };
-        effects.push(Effect::Send(answer));
+        let response = RaftMessage { epoch: local_epoch, ..response(message, RaftMessageType::Superseded) };
+        effects.push(Effect::Send(response));
         Ok(false)
     }
 }
 
-fn answer(message: &RaftMessage, kind: RaftMessageType) -> RaftMessage {
-    let mut answer = RaftMessage {
+fn response(message: &RaftMessage, kind: RaftMessageType) -> RaftMessage {
+    let mut response = RaftMessage {
         group: message.group,
         from_replica: message.to_replica,
         to_replica: message.from_replica,
@@ -299,30 +299,30 @@ fn answer(message: &RaftMessage, kind: RaftMessageType) -> RaftMessage {
         to_node: message.from_node,
         ..RaftMessage::default()
     };
-    answer.set_type(kind);
-    answer
+    response.set_type(kind);
+    response
 }
 
 /// Returns the response on behalf of a replica that has stopped permanently while its node is still running.
 /// Without it, the other members would consider the replica alive and refuse a recovery. Returns `None`
 /// unless `message` is a vote request or `Wake`.
 #[must_use]
-pub fn answer_for_stopped(message: &RaftMessage) -> Option<RaftMessage> {
+pub fn stopped_response(message: &RaftMessage) -> Option<RaftMessage> {
     matches!(
         message.r#type(),
         RaftMessageType::RequestVote | RaftMessageType::RequestPreVote | RaftMessageType::Wake
     )
-    .then(|| answer(message, RaftMessageType::Stopped))
+    .then(|| response(message, RaftMessageType::Stopped))
 }
 
 /// The last contact with each member.
-pub(super) type Contacts = ByReplica<Contact>;
+pub(super) type Contacts = ReplicaMap<Contact>;
 
 /// The last contact with a member.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Contact {
     /// A message from the member arrived at this time.
-    Heard(Duration),
+    LastMessageAt(Duration),
     /// The member's node has reported that the replica has stopped.
     Stopped,
 }

@@ -9,7 +9,7 @@ use quorate_types::{NodeId, ReplicaId};
 use raft::SnapshotStatus;
 
 /// A transfer whose outcome the host has not reported yet.
-pub(super) struct InFlight {
+pub(super) struct InFlightSnapshot {
     id: SnapshotTransferId,
     /// The follower will need the entries after this index.
     pub(super) index: u64,
@@ -31,32 +31,32 @@ impl Replica {
             return;
         }
         let index = message.snapshot.as_ref().map_or(0, |point| point.index);
-        self.snapshot_transfers.push(InFlight { id, index });
+        self.snapshot_transfers.push(InFlightSnapshot { id, index });
         effects.push(Effect::SendSnapshot { id, node, message });
     }
 
     /// Passes the outcome of a transfer to Raft, unless the transfer was canceled.
-    pub(super) fn snapshot_sent(&mut self, id: SnapshotTransferId, delivered: bool) {
-        let Some(place) = self.snapshot_transfers.iter().position(|transfer| transfer.id == id) else {
+    pub(super) fn on_snapshot_sent(&mut self, id: SnapshotTransferId, delivered: bool) {
+        let Some(position) = self.snapshot_transfers.iter().position(|transfer| transfer.id == id) else {
             return;
         };
-        self.snapshot_transfers.remove(place);
+        self.snapshot_transfers.remove(position);
         if !self.is_obsolete(id) {
             let status = if delivered { SnapshotStatus::Finish } else { SnapshotStatus::Failure };
-            self.raw.report_snapshot(id.to.0, status);
+            self.raw_node.report_snapshot(id.to.0, status);
         }
     }
 
     fn is_obsolete(&self, id: SnapshotTransferId) -> bool {
-        !self.is_leader() || self.raw.raft.term != id.term || self.raw.raft.prs().get(id.to.0).is_none()
+        !self.is_leader() || self.raw_node.raft.term != id.term || self.raw_node.raft.prs().get(id.to.0).is_none()
     }
 
     /// Cancels the transfers of an earlier leadership, which would displace the new leader's, and those to removed members.
     pub(super) fn cancel_obsolete_snapshots(&mut self, effects: &mut Vec<Effect>) {
-        while let Some(place) =
+        while let Some(position) =
             self.snapshot_transfers.iter().position(|transfer| self.is_obsolete(transfer.id))
         {
-            effects.push(Effect::CancelSnapshot(self.snapshot_transfers.remove(place).id));
+            effects.push(Effect::CancelSnapshot(self.snapshot_transfers.remove(position).id));
         }
     }
 

@@ -36,14 +36,14 @@ impl Replica {
             return;
         }
         let accepted = self
-            .raw
+            .raw_node
             .raft
             .raft_log
             .unstable
             .snapshot
             .as_ref()
             .map(|accepted| metadata_point(accepted.get_metadata()));
-        let deferred = self.held_snapshot.as_deref().map(snapshot_point);
+        let deferred = self.deferred_snapshot.as_deref().map(snapshot_point);
         if accepted != Some(point) && deferred != Some(point) {
             effects.push(Effect::SnapshotUnused { group: self.group, point });
         }
@@ -56,8 +56,8 @@ impl Replica {
             self.finish_witness_restore();
             return;
         }
-        let Some(restoring) = &mut self.restoring else { return };
-        let is_persisted = self.raw.raft.raft_log.persisted >= restoring.point.index;
+        let Some(restoring) = &mut self.pending_restore else { return };
+        let is_persisted = self.raw_node.raft.raft_log.persisted >= restoring.point.index;
         if is_persisted && !restoring.is_requested {
             restoring.is_requested = true;
             let (point, configuration) = (restoring.point, restoring.configuration.clone());
@@ -67,17 +67,17 @@ impl Replica {
 
     pub(super) fn on_restored(&mut self, index: u64, time_ms: u64) {
         if !self
-            .restoring
+            .pending_restore
             .as_ref()
             .is_some_and(|restoring| restoring.is_requested && restoring.point.index == index)
         {
             return;
         }
-        let Some(restoring) = self.restoring.take() else { return };
-        self.raw.advance_apply_to(index.max(self.raw.raft.raft_log.applied));
-        self.applying.applied(index);
+        let Some(restoring) = self.pending_restore.take() else { return };
+        self.raw_node.advance_apply_to(index.max(self.raw_node.raft.raft_log.applied));
+        self.apply_progress.applied(index);
         self.held_log_bytes = 0;
-        let log = self.raw.mut_store();
+        let log = self.raw_node.mut_store();
         log.observe_time(time_ms);
         log.offer_snapshot(restoring.point);
     }
@@ -85,8 +85,8 @@ impl Replica {
     /// Offers a new snapshot to followers, and compacts the log up to it, less a margin.
     pub(super) fn on_snapshot_taken(&mut self, point: LogPoint, effects: &mut Vec<Effect>) {
         // A snapshot covers only applied and thus committed entries, so compacting up to it loses nothing.
-        let applied = self.applying.applied;
-        if point.index > applied || !self.raw.mut_store().offer_snapshot(point) {
+        let applied = self.apply_progress.applied;
+        if point.index > applied || !self.raw_node.mut_store().offer_snapshot(point) {
             return;
         }
         self.snapshot_wanted = None;
@@ -95,7 +95,7 @@ impl Replica {
 
     /// Offers followers a snapshot that the host can stream. It is not on disk, so the log is not compacted.
     pub(super) fn on_snapshot_streamable(&mut self, point: LogPoint) {
-        if point.index <= self.applying.applied && self.raw.mut_store().offer_streamable_snapshot(point) {
+        if point.index <= self.apply_progress.applied && self.raw_node.mut_store().offer_streamable_snapshot(point) {
             self.snapshot_wanted = None;
         }
     }
@@ -109,11 +109,11 @@ impl Replica {
     }
 
     fn compact_log(&mut self, effects: &mut Vec<Effect>) {
-        if self.restoring.is_some() {
+        if self.pending_restore.is_some() {
             return;
         }
         let (margin, bytes_max) = (self.config.log_margin_entries, self.config.log_margin_bytes_max);
-        let log = self.raw.mut_store();
+        let log = self.raw_node.mut_store();
         let Some(snapshot) = log.snapshot_point() else { return };
         let by_bytes = log.tail_start(snapshot.index, bytes_max);
         // Retain the entries after each snapshot in flight. Otherwise a follower whose transfer outlasts the
@@ -133,7 +133,7 @@ impl Replica {
     /// Asks the host for a snapshot if raft-rs needed one and found none. An unanswered request is repeated
     /// at most once per election timeout.
     pub(super) fn request_snapshot(&mut self, effects: &mut Vec<Effect>) {
-        let Some(index_min) = self.raw.store().take_snapshot_wanted() else { return };
+        let Some(index_min) = self.raw_node.store().take_snapshot_wanted() else { return };
         if self.snapshot_wanted.is_none_or(|(wanted, _)| wanted < index_min) {
             self.snapshot_wanted = Some((index_min, 0));
             effects.push(Effect::SnapshotWanted { group: self.group, index_min });

@@ -10,14 +10,14 @@ use crate::{Effect, RaftMessageType};
 pub const STALL_ELECTION_TIMEOUTS: u32 = 4;
 
 #[derive(Default)]
-pub(super) struct Stall {
+pub(super) struct StallDetector {
     /// The ticks since the replica last led, advanced its commit index, or learned that it has the whole log.
     ticks: usize,
     commit: u64,
     is_reported: bool,
 }
 
-impl Stall {
+impl StallDetector {
     pub(super) fn tick(&mut self) {
         self.ticks = self.ticks.saturating_add(1);
     }
@@ -26,15 +26,15 @@ impl Stall {
 impl Replica {
     /// Resets the stall timer if a heartbeat shows that this replica has committed the leader's whole log. A
     /// heartbeat carries its sender's last index.
-    pub(super) fn note_leader_log(&mut self, kind: RaftMessageType, term: u64, last_index: u64) {
-        let raft = &self.raw.raft;
+    pub(super) fn record_leader_last_index(&mut self, kind: RaftMessageType, term: u64, last_index: u64) {
+        let raft = &self.raw_node.raft;
         if kind == RaftMessageType::Heartbeat && term == raft.term && last_index <= raft.raft_log.committed {
             self.stall.ticks = 0;
         }
     }
 
     pub(super) fn report_stall(&mut self, effects: &mut Vec<Effect>) {
-        let commit = self.raw.raft.raft_log.committed;
+        let commit = self.raw_node.raft.raft_log.committed;
         // A leader without a quorum steps down by itself.
         if std::mem::replace(&mut self.stall.commit, commit) != commit || self.is_leader() {
             self.stall.ticks = 0;

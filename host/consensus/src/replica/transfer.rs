@@ -27,7 +27,7 @@ impl Replica {
         to: Option<ReplicaId>,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
-        self.leading()?;
+        self.check_leader()?;
         if self.transfer.is_some() {
             return Err(Refusal::Unavailable { cause: "a leadership transfer is in progress" });
         }
@@ -61,8 +61,8 @@ impl Replica {
     pub(super) fn begin_transfer(&mut self, to: ReplicaId, request: Option<RequestId>, is_target_explicit: bool) {
         let ticks_left = super::election_ticks(&self.config);
         self.transfer = Some(LeaderTransfer { request, to, is_target_explicit, ticks_left });
-        self.lease.forfeit(self.raw.raft.term);
-        self.raw.transfer_leader(to.0);
+        self.lease.forfeit(self.raw_node.raft.term);
+        self.raw_node.transfer_leader(to.0);
     }
 
     /// Returns the voter that can take over soonest: among those in steady replication, the one with the
@@ -71,9 +71,9 @@ impl Replica {
         let others = self
             .configuration
             .voters()
-            .filter(|voter| *voter != self.replica && self.priority_now(*voter) > 0);
+            .filter(|voter| *voter != self.replica && self.effective_priority(*voter) > 0);
         let eligible = others.filter_map(|voter| {
-            let progress = self.follows(voter)?;
+            let progress = self.replicating_progress(voter)?;
             let is_ready = !self.apply_lag.is_lagging(voter);
             Some((is_ready, progress.matched, progress.recent_active, Reverse(voter)))
         });
@@ -89,7 +89,7 @@ impl Replica {
             return;
         }
         let cause = if self.is_leader() {
-            self.raw.raft.abort_leader_transfer();
+            self.raw_node.raft.abort_leader_transfer();
             "the target replica did not become leader within an election timeout"
         } else {
             "the leader stepped down, and no new leader has been elected yet"
@@ -102,7 +102,7 @@ impl Replica {
         let Some(LeaderTransfer { request, to, is_target_explicit, .. }) = self.transfer else { return };
         match leader {
             // The transfer is still in progress.
-            Some(leader) if leader.replica == self.replica && self.raw.raft.lead_transferee.is_some() => {}
+            Some(leader) if leader.replica == self.replica && self.raw_node.raft.lead_transferee.is_some() => {}
             None => {}
             Some(leader) if leader.replica == to || (leader.replica != self.replica && !is_target_explicit) => {
                 self.transfer = None;

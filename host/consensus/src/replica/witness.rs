@@ -87,24 +87,24 @@ impl Replica {
     /// Processes a witness's committed entries, of which only configurations have an effect. Returns whether
     /// there were any.
     pub(super) fn process_witness_commits(&mut self, effects: &mut Vec<Effect>) -> Result<bool, ReplicaFault> {
-        if self.applying.dispatched >= self.applying.committed {
+        if self.apply_progress.dispatched >= self.apply_progress.committed {
             return Ok(false);
         }
         let before = self.configuration.clone();
-        while self.applying.dispatched < self.applying.committed {
-            let index = self.applying.dispatched + 1;
-            self.applying.record_dispatch(index, 0);
-            let configuration = self.raw.store().configuration_entry(index).cloned();
+        while self.apply_progress.dispatched < self.apply_progress.committed {
+            let index = self.apply_progress.dispatched + 1;
+            self.apply_progress.record_dispatch(index, 0);
+            let configuration = self.raw_node.store().configuration_entry(index).cloned();
             if let Some(configuration) = configuration {
-                self.enter(&configuration, effects)?;
+                self.apply_configuration(&configuration, effects)?;
             }
         }
-        self.applying.applied(self.applying.dispatched);
-        self.raw.advance_apply_to(self.applying.dispatched);
-        self.raw.mut_store().set_dispatched(self.applying.dispatched);
+        self.apply_progress.applied(self.apply_progress.dispatched);
+        self.raw_node.advance_apply_to(self.apply_progress.dispatched);
+        self.raw_node.mut_store().set_dispatched(self.apply_progress.dispatched);
         if self.configuration != before {
             // Every voter persists the commit index after a membership change: see `dispatch_committed`.
-            let (sequence, hard_state) = self.disk.write_unasked(hard_state(&self.raw.raft.hard_state()));
+            let (sequence, hard_state) = self.disk.start_hard_state_write(hard_state(&self.raw_node.raft.hard_state()));
             let (group, hard_state) = (self.group, Some(hard_state));
             effects.push(Effect::Persist(Persist {
                 group,
@@ -119,8 +119,8 @@ impl Replica {
     }
 
     fn compact_witness_log(&mut self, effects: &mut Vec<Effect>) {
-        let through = self.applying.dispatched;
-        let log = self.raw.mut_store();
+        let through = self.apply_progress.dispatched;
+        let log = self.raw_node.mut_store();
         if through < log.truncated().index + COMMITTED_ENTRIES_MAX {
             return;
         }
@@ -131,8 +131,8 @@ impl Replica {
 
     /// Completes a witness's restore once its reset log is on disk. There is no state to load.
     pub(super) fn finish_witness_restore(&mut self) {
-        let Some(restoring) = &mut self.restoring else { return };
-        if self.raw.raft.raft_log.persisted >= restoring.point.index {
+        let Some(restoring) = &mut self.pending_restore else { return };
+        if self.raw_node.raft.raft_log.persisted >= restoring.point.index {
             restoring.is_requested = true;
             let LogPoint { index, .. } = restoring.point;
             self.on_restored(index, 0);
@@ -147,11 +147,11 @@ impl Replica {
 
     /// Returns the last index that may be sent to witnesses.
     fn witness_limit(&self) -> u64 {
-        let raft = &self.raw.raft;
+        let raft = &self.raw_node.raft;
         let in_sync =
             self.data_voters().filter(|voter| self.witnesses.in_sync.contains(&voter.replica));
         let matched = in_sync.filter_map(|voter| Some(raft.prs().get(voter.replica.0)?.matched));
-        let newest = self.raw.store().configuration_at(self.raw.store().last().index);
+        let newest = self.raw_node.store().configuration_at(self.raw_node.store().last().index);
         let limit = raft.raft_log.persisted.min(self.max_data_voter_index(newest)).min(self.data_quorum_index());
         matched.fold(limit, u64::min)
     }
@@ -160,7 +160,7 @@ impl Replica {
     /// This must hold in the current configuration and, after a newer configuration entry, in that
     /// configuration too. The commit index never exceeds it.
     fn data_quorum_index(&self) -> u64 {
-        let log = self.raw.store();
+        let log = self.raw_node.store();
         let enough = |configuration: &Configuration| {
             let halves = [&configuration.members, &configuration.outgoing];
             let halves = halves.into_iter().filter(|half| half.iter().any(|member| member.role.votes()));
@@ -169,7 +169,7 @@ impl Replica {
         let current = enough(&self.configuration);
         match log.newest_configuration_entry() {
             // The new members of a configuration receive entries only once it is in effect.
-            Some((index, newest)) if index > self.applying.dispatched => current.min(enough(newest).max(index)),
+            Some((index, newest)) if index > self.apply_progress.dispatched => current.min(enough(newest).max(index)),
             _ => current,
         }
     }
@@ -187,7 +187,7 @@ impl Replica {
 
     /// Returns the last index that a member has on disk, as far as the leader knows.
     pub(super) fn durable_index_of(&self, replica: ReplicaId) -> u64 {
-        let raft = &self.raw.raft;
+        let raft = &self.raw_node.raft;
         if replica == self.replica {
             return raft.raft_log.persisted;
         }
@@ -264,10 +264,10 @@ impl Replica {
             return;
         }
         let before = self.witnesses.previous_last_index;
-        self.witnesses.previous_last_index = self.raw.raft.raft_log.last_index();
+        self.witnesses.previous_last_index = self.raw_node.raft.raft_log.last_index();
         let is_in_sync = |voter: &&Member| {
-            let is_responsive = self.lease.answers(voter.replica, self.now, self.config.election_timeout);
-            let replicating = self.follows(voter.replica);
+            let is_responsive = self.lease.has_acked_within(voter.replica, self.now, self.config.election_timeout);
+            let replicating = self.replicating_progress(voter.replica);
             before > 0 && is_responsive && replicating.is_some_and(|progress| progress.matched >= before)
         };
         let caught_up: Vec<ReplicaId> =
@@ -280,7 +280,7 @@ impl Replica {
         if self.witnesses.held_ticks > election_ticks(&self.config) / 2 {
             self.witnesses.held_ticks = 0;
             let first = self.witnesses.held_appends.values().filter_map(|held| held.front()).map(last_index).min();
-            let prs = self.raw.raft.prs();
+            let prs = self.raw_node.raft.prs();
             let is_lagging = |voter: &ReplicaId| {
                 prs.get(voter.0).is_none_or(|progress| first.is_some_and(|first| progress.matched < first))
             };

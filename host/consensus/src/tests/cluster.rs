@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     Command, Effect, EntryBody, GroupInput, Input, Now, Partition, RaftMessage, RaftState, ReadMode,
-    ReplicaStatus, Request, RequestId, Role, Shard, RaftWorkerConfig, random::mix,
+    ReplicaStatus, Request, RequestId, Role, RaftWorker, RaftWorkerConfig, random::mix,
 };
 use bytes::Bytes;
 use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
@@ -222,7 +222,7 @@ impl Cluster {
         let entries_max = self.entries_on_start_max;
         let partition = Partition::new(self.shards.get(&id).copied().unwrap_or(1));
         let node = self.node(id);
-        node.shards = Shard::for_node(config, partition).expect("the configuration is valid");
+        node.shards = RaftWorker::for_node(config, partition).expect("the configuration is valid");
         let mut inputs = Vec::new();
         for (group, hosted) in &mut node.groups {
             *hosted = Hosted::new(hosted.disk.clone());

@@ -266,7 +266,7 @@ fn follower_refuses_commands_with_a_leader_hint() {
 #[test]
 fn commands_without_a_local_replica_are_refused() {
     let mut lone = Lone::closed(config());
-    assert_eq!(refusals(&lone.step(vec![propose(1, 1)])), [(1, Refusal::NotHere)]);
+    assert_eq!(refusals(&lone.step(vec![propose(1, 1)])), [(1, Refusal::NoLocalReplica)]);
 }
 
 #[test]
@@ -289,7 +289,7 @@ fn leadership_loss_refuses_queued_commands_as_not_appended() {
     let before = LogPoint { index: 2, term: 2 };
     let other = append(2, term, before, &[EntryBody::Empty], 2);
     let effects = lone.step_and_persist(vec![Input::Message(other)]);
-    let lost: Vec<_> = (1..=4).map(|request| (request, Refusal::Lost)).collect();
+    let lost: Vec<_> = (1..=4).map(|request| (request, Refusal::LeadershipLost)).collect();
     assert_eq!(refusals(&effects), lost, "{status:?}");
 }
 
@@ -322,7 +322,7 @@ fn commands_covered_by_a_snapshot_have_an_unknown_outcome() {
     let point = LogPoint { index: 90, term };
     let snapshot = super::lone::snapshot(2, term, point, super::cluster::voters(1..=3));
     let effects = lone.receive(snapshot);
-    assert_eq!(refusals(&effects), [(1, Refusal::Lost)]);
+    assert_eq!(refusals(&effects), [(1, Refusal::LeadershipLost)]);
     assert_eq!(lone.status().waiting_bytes, 0);
 }
 

@@ -19,7 +19,7 @@ fn cluster(nodes: u64, seed: u64) -> Cluster {
 
 /// Returns the number of hibernating replicas on `node`.
 fn hibernating_count(cluster: &Cluster, node: u64) -> usize {
-    cluster.nodes[&NodeId(node)].shards.iter().map(|raft_worker| raft_worker.work().hibernating).sum()
+    cluster.nodes[&NodeId(node)].shards.iter().map(|raft_worker| raft_worker.stats().hibernating).sum()
 }
 
 /// Runs until the group is hibernating on all of `nodes`.
@@ -34,11 +34,11 @@ fn idle_group_hibernates_on_all_nodes() {
     wait_for_hibernation(&mut cluster, &[1, 2, 3]);
     // Let delayed responses arrive.
     cluster.run_ms(300);
-    let before: Vec<_> = cluster.nodes.values().map(|node| node.shards[0].work()).collect();
+    let before: Vec<_> = cluster.nodes.values().map(|node| node.shards[0].stats()).collect();
     cluster.records = true;
     cluster.run_ms(60_000);
     for (node, before) in cluster.nodes.values().zip(before) {
-        assert_eq!(node.shards[0].work(), before, "a hibernating group causes no work");
+        assert_eq!(node.shards[0].stats(), before, "a hibernating group causes no work");
     }
     let is_empty = |effect: &Effect| match effect {
         Effect::Send(message) => message.r#type() == RaftMessageType::Beat && message.merged.is_empty(),

@@ -3,7 +3,7 @@
 use super::cluster::voters;
 use crate::{
     Effect, EntryBody, GroupInput, HardState, Input, LogEntry, LogPoint, Now, RaftMessageType, RaftState,
-    Request, Role, Shard, RaftWorkerConfig, ShardWork,
+    Request, Role, RaftWorker, RaftWorkerConfig, RaftWorkerStats,
 };
 use quorate_types::{GroupId, NodeId};
 use std::{mem, time::Duration};
@@ -19,16 +19,16 @@ fn node_index(node: u64) -> usize {
 struct ZeroLatencyCluster {
     group_count: usize,
     now: Duration,
-    raft_workers: Vec<Shard>,
+    raft_workers: Vec<RaftWorker>,
     inputs: Vec<Vec<Input>>,
     beat_count: u64,
     other_message_count: u64,
 }
 
-fn raft_worker(node: u64, seed: u64) -> Shard {
+fn raft_worker(node: u64, seed: u64) -> RaftWorker {
     let mut config = RaftWorkerConfig::new(NodeId(node), seed);
     config.hibernate_after = Some(Duration::from_millis(300));
-    Shard::new(config).expect("the configuration is valid")
+    RaftWorker::new(config).expect("the configuration is valid")
 }
 
 impl ZeroLatencyCluster {
@@ -108,8 +108,8 @@ impl ZeroLatencyCluster {
             .collect();
     }
 
-    fn stats(&self) -> Vec<ShardWork> {
-        self.raft_workers.iter().map(Shard::work).collect()
+    fn stats(&self) -> Vec<RaftWorkerStats> {
+        self.raft_workers.iter().map(RaftWorker::stats).collect()
     }
 }
 
@@ -119,7 +119,7 @@ fn idle_groups_cost_only_one_beat_per_node_pair() {
     let groups = cluster.group_count;
     cluster.wait_for_hibernation();
     let leads = |status: crate::ReplicaStatus| usize::from(status.role == Role::Leader);
-    let leaders: usize = cluster.raft_workers.iter().flat_map(Shard::statuses).map(leads).sum();
+    let leaders: usize = cluster.raft_workers.iter().flat_map(RaftWorker::statuses).map(leads).sum();
     assert_eq!(leaders, groups, "every group has a leader");
 
     let before = cluster.stats();
@@ -144,7 +144,7 @@ fn idle_groups_cost_only_one_beat_per_node_pair() {
     cluster.tick();
     for (stats, before) in cluster.stats().into_iter().zip(before) {
         assert_eq!((stats.awake, stats.hibernating), (1, groups - 1));
-        assert!(stats.replica_settles - before.replica_settles < 10, "{stats:?} after {before:?}");
+        assert!(stats.replica_polls - before.replica_polls < 10, "{stats:?} after {before:?}");
     }
 }
 
@@ -153,7 +153,7 @@ fn restarted_node_wakes_its_groups_gradually() {
     let mut cluster = ZeroLatencyCluster::new(4_000);
     cluster.wait_for_hibernation();
     let terms = |cluster: &ZeroLatencyCluster| -> Vec<u64> {
-        cluster.raft_workers.iter().flat_map(Shard::statuses).map(|status| status.term).collect()
+        cluster.raft_workers.iter().flat_map(RaftWorker::statuses).map(|status| status.term).collect()
     };
     let leads = |status: crate::ReplicaStatus| usize::from(status.role == Role::Leader);
     // Restart a node that leads no group, so that no election is needed.

@@ -4,7 +4,7 @@
 use super::cluster::{GROUP, voters};
 use crate::{
     Command, Effect, EntryBody, GroupInput, Input, LogEntry, LogPoint, Now, Persist, RaftMessage,
-    RaftMessageType, RaftState, ReplicaStatus, RequestId, Shard, RaftWorkerConfig,
+    RaftMessageType, RaftState, ReplicaStatus, RequestId, RaftWorker, RaftWorkerConfig,
 };
 use quorate_proto::peer::v1::{RaftEntry, SnapshotPoint};
 use quorate_types::{Member, NodeId, ReplicaId};
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// A Raft worker on node 1 that runs replica 1 of group 1, driven directly by the test.
 pub(super) struct Lone {
-    pub(super) shard: Shard,
+    pub(super) shard: RaftWorker,
     pub(super) now: Now,
 }
 
@@ -24,7 +24,7 @@ impl Lone {
     /// Creates the Raft worker without opening a replica.
     pub(super) fn closed(config: RaftWorkerConfig) -> Self {
         let mut lone = Self {
-            shard: Shard::new(config).expect("the configuration is valid"),
+            shard: RaftWorker::new(config).expect("the configuration is valid"),
             now: Now { monotonic: Duration::ZERO, wall_ms: 1_000 },
         };
         lone.step(vec![]);

@@ -13,7 +13,7 @@ fn learner(replica: u64) -> Member {
 }
 
 /// Returns a five-node cluster with a group on nodes 1 to 3, and joining replicas on nodes 4 and 5.
-fn with_two_to_join(seed: u64) -> Cluster {
+fn cluster_with_two_joiners(seed: u64) -> Cluster {
     let mut cluster = Cluster::empty(5, seed);
     cluster.create(GROUP, &voters(1..=3));
     for node in [4, 5] {
@@ -32,7 +32,7 @@ fn configurations(cluster: &Cluster) -> Vec<crate::Configuration> {
 }
 
 #[track_caller]
-fn change(cluster: &mut Cluster, members: Vec<Member>) {
+fn apply_membership(cluster: &mut Cluster, members: Vec<Member>) {
     let leader = cluster.leader();
     let request = cluster.change_members(leader, members);
     let answer = cluster.answer(request);
@@ -40,11 +40,11 @@ fn change(cluster: &mut Cluster, members: Vec<Member>) {
 }
 
 #[test]
-fn a_learner_follows_and_does_not_vote() {
-    let mut cluster = with_two_to_join(1);
+fn learner_replicates_but_does_not_vote() {
+    let mut cluster = cluster_with_two_joiners(1);
     let mut members = voters(1..=3);
     members.push(learner(4));
-    change(&mut cluster, members);
+    apply_membership(&mut cluster, members);
     let index = cluster.commit(b"to all");
     cluster.applied(1..=4, index);
     assert!(!configurations(&cluster)[0].is_joint(), "one change needs no joint configuration");
@@ -56,12 +56,12 @@ fn a_learner_follows_and_does_not_vote() {
 }
 
 #[test]
-fn a_learner_becomes_a_voter() {
-    let mut cluster = with_two_to_join(2);
+fn learner_is_promoted_to_voter() {
+    let mut cluster = cluster_with_two_joiners(2);
     for role in [MemberRole::Learner, MemberRole::Voter] {
         let mut members = voters(1..=3);
         members.push(Member { role, ..voter(4) });
-        change(&mut cluster, members);
+        apply_membership(&mut cluster, members);
         let index = cluster.commit(b"to the newcomer, too");
         cluster.applied([4], index);
         cluster.run_ms(100);
@@ -73,29 +73,29 @@ fn a_learner_becomes_a_voter() {
 }
 
 #[test]
-fn several_replicas_are_exchanged_at_once_by_way_of_a_joint_configuration() {
-    let mut cluster = with_two_to_join(3);
-    change(&mut cluster, voters([1, 4, 5]));
+fn replacing_several_replicas_uses_a_joint_configuration() {
+    let mut cluster = cluster_with_two_joiners(3);
+    apply_membership(&mut cluster, voters([1, 4, 5]));
     let configurations = configurations(&cluster);
     assert!(configurations[0].is_joint() && !configurations[1].is_joint(), "the joint configuration is entered and left");
     assert_eq!(configurations[0].outgoing, voters(1..=3));
     let index = cluster.commit(b"to the new");
     cluster.applied([1, 4, 5], index);
-    for gone in [2, 3] {
-        cluster.destroy(NodeId(gone), GROUP);
+    for removed in [2, 3] {
+        cluster.destroy(NodeId(removed), GROUP);
     }
     cluster.commit(b"without the old");
 }
 
 #[test]
-fn all_replicas_are_exchanged() {
-    let mut cluster = with_two_to_join(4);
-    change(&mut cluster, voters([4, 5]));
+fn all_replicas_can_be_replaced_together() {
+    let mut cluster = cluster_with_two_joiners(4);
+    apply_membership(&mut cluster, voters([4, 5]));
     let next = cluster.leader_among(&[1, 2, 3]);
     assert!([4, 5].contains(&next));
     cluster.run_ms(1_000);
-    for gone in [1, 2, 3] {
-        cluster.destroy(NodeId(gone), GROUP);
+    for removed in [1, 2, 3] {
+        cluster.destroy(NodeId(removed), GROUP);
     }
     let index = cluster.commit(b"elsewhere");
     cluster.applied([4, 5], index);
@@ -103,8 +103,8 @@ fn all_replicas_are_exchanged() {
 }
 
 #[test]
-fn the_next_leader_leaves_a_joint_configuration_that_the_last_one_entered() {
-    let mut cluster = with_two_to_join(5);
+fn new_leader_leaves_its_predecessors_joint_configuration() {
+    let mut cluster = cluster_with_two_joiners(5);
     let leader = cluster.leader();
     cluster.change_members(leader, voters([2, 3, 4]));
     cluster.until("joint", |cluster| configurations(cluster).iter().any(crate::Configuration::is_joint));
@@ -115,7 +115,7 @@ fn the_next_leader_leaves_a_joint_configuration_that_the_last_one_entered() {
 }
 
 #[test]
-fn a_change_that_its_leader_does_not_finish_is_refused_as_lost() {
+fn leadership_loss_refuses_an_unfinished_change() {
     let mut lone = Lone::new(3);
     lone.lead();
     let members = voters([2, 3, 4]);
@@ -126,29 +126,29 @@ fn a_change_that_its_leader_does_not_finish_is_refused_as_lost() {
         Request::ChangeMembers { members, promote_when_caught_up: false, replacing: None },
     )]);
     let heartbeat = super::lone::message(crate::RaftMessageType::Heartbeat, 2, 9);
-    assert_eq!(refusals(&lone.receive(heartbeat)), [(1, Refusal::Lost)]);
+    assert_eq!(refusals(&lone.receive(heartbeat)), [(1, Refusal::LeadershipLost)]);
 }
 
 #[test]
-fn a_leader_that_is_removed_answers_all_that_it_was_asked() {
+fn removed_leader_answers_all_pending_requests() {
     for seed in 0..20 {
         let mut cluster = Cluster::new(3, seed);
         let leader = cluster.leader();
         cluster.run_ms(500);
         let change = cluster.change_members(leader, voters((1..=3).filter(|replica| *replica != leader)));
-        let mut asked = vec![change];
+        let mut requests = vec![change];
         for _ in 0..40 {
             cluster.next_event();
-            asked.push(cluster.propose(leader, b"late"));
+            requests.push(cluster.propose(leader, b"late"));
         }
-        for request in asked {
+        for request in requests {
             cluster.answer(request);
         }
     }
 }
 
 #[test]
-fn one_change_at_a_time() {
+fn concurrent_membership_change_is_refused() {
     let mut lone = Lone::new(3);
     lone.lead();
     let propose = |request, members| {
@@ -164,7 +164,7 @@ fn one_change_at_a_time() {
 }
 
 #[test]
-fn a_new_leader_takes_no_change_before_its_first_commit() {
+fn new_leader_refuses_changes_before_its_first_commit() {
     // Otherwise the leader could start a change while its predecessor's change is still uncommitted.
     let mut lone = Lone::new(1);
     let effects = lone.step(vec![Input::request(
@@ -177,7 +177,7 @@ fn a_new_leader_takes_no_change_before_its_first_commit() {
 }
 
 #[test]
-fn members_that_cannot_be_are_refused() {
+fn invalid_membership_requests_are_refused() {
     let mut cluster = Cluster::new(3, 6);
     let leader = cluster.leader();
     for members in [vec![], voters(1..=3), vec![learner(1)]] {
@@ -189,12 +189,12 @@ fn members_that_cannot_be_are_refused() {
 }
 
 #[test]
-fn a_removed_replica_that_does_not_know_disturbs_nobody() {
+fn unaware_removed_replica_does_not_disrupt_the_group() {
     let mut cluster = Cluster::new(4, 7);
     let leader = cluster.leader();
-    let gone = if leader == 4 { 3 } else { 4 };
-    cluster.isolate(&[gone]);
-    change(&mut cluster, voters((1..=4).filter(|replica| *replica != gone)));
+    let removed = if leader == 4 { 3 } else { 4 };
+    cluster.isolate(&[removed]);
+    apply_membership(&mut cluster, voters((1..=4).filter(|replica| *replica != removed)));
     let term = cluster.status(leader).term;
     cluster.heal();
     cluster.run_ms(10_000);
@@ -202,9 +202,9 @@ fn a_removed_replica_that_does_not_know_disturbs_nobody() {
 }
 
 #[test]
-fn a_restarted_replica_is_in_the_configuration_it_was_in() {
-    let mut cluster = with_two_to_join(8);
-    change(&mut cluster, voters([1, 2, 4]));
+fn configuration_survives_a_restart() {
+    let mut cluster = cluster_with_two_joiners(8);
+    apply_membership(&mut cluster, voters([1, 2, 4]));
     let index = cluster.commit(b"after");
     cluster.applied([1, 2, 4], index);
     for node in [1, 2, 4] {
@@ -218,7 +218,7 @@ fn a_restarted_replica_is_in_the_configuration_it_was_in() {
 }
 
 #[test]
-fn a_leader_knows_how_far_its_members_are() {
+fn leader_reports_member_progress() {
     let mut cluster = Cluster::new(3, 9);
     let leader = cluster.leader();
     let slow = 1 + leader % 3;
@@ -229,15 +229,15 @@ fn a_leader_knows_how_far_its_members_are() {
     let progress = cluster.status(leader).progress;
     assert_eq!(progress.len(), 3);
     for member in &progress {
-        let has_it = member.matched >= index;
-        assert_eq!(has_it, member.member.node != NodeId(slow), "{member:?}");
-        assert_eq!(member.committed >= index, has_it, "{member:?}");
+        let has_entry = member.matched >= index;
+        assert_eq!(has_entry, member.member.node != NodeId(slow), "{member:?}");
+        assert_eq!(member.committed >= index, has_entry, "{member:?}");
     }
     assert!(cluster.status(slow).progress.is_empty());
 }
 
 #[test]
-fn a_member_that_answers_is_active_at_every_moment() {
+fn responsive_member_is_always_recently_active() {
     let mut cluster = Cluster::new(3, 10);
     let leader = cluster.leader();
     cluster.run_ms(500);
@@ -256,19 +256,19 @@ fn a_member_that_answers_is_active_at_every_moment() {
 }
 
 #[test]
-fn a_voter_learns_from_a_refusal_of_an_earlier_term_that_a_change_is_committed() {
+fn voter_learns_a_membership_commit_from_a_stale_rejection() {
     // See `Replica::learn_commit` for the livelock that this prevents.
     let mut lone = Lone::new(2);
     let joint =
         crate::Configuration { outgoing: voters([1, 2]), ..crate::Configuration::new(voters([1, 3])) };
-    let left = crate::Configuration::new(voters([1, 3]));
-    let bodies = [EntryBody::Configuration(joint), EntryBody::Configuration(left.clone())];
+    let final_configuration = crate::Configuration::new(voters([1, 3]));
+    let bodies = [EntryBody::Configuration(joint), EntryBody::Configuration(final_configuration.clone())];
     let entries = super::lone::append(2, 5, RaftState::BOOTSTRAP, &bodies, 2);
     lone.step_and_persist(vec![Input::Message(entries)]);
     assert!(lone.status().configuration.is_joint());
     // Move the replica to a later term, as if it had lost an election.
-    let late = super::lone::message(crate::RaftMessageType::RequestVoteResponse, 3, 7);
-    lone.step_and_persist(vec![Input::Message(late)]);
+    let later_vote = super::lone::message(crate::RaftMessageType::RequestVoteResponse, 3, 7);
+    lone.step_and_persist(vec![Input::Message(later_vote)]);
     assert_eq!(lone.status().term, 7);
     lone.campaign();
     let refusal = crate::RaftMessage {
@@ -278,6 +278,6 @@ fn a_voter_learns_from_a_refusal_of_an_earlier_term_that_a_change_is_committed()
         ..super::lone::message(crate::RaftMessageType::RequestPreVoteResponse, 2, 5)
     };
     lone.step_and_persist(vec![Input::Message(refusal)]);
-    assert_eq!(lone.status().configuration, left);
+    assert_eq!(lone.status().configuration, final_configuration);
     assert_eq!(lone.status().role, Role::Follower);
 }

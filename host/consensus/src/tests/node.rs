@@ -2,7 +2,7 @@
 
 use crate::{
     Command, CommittedEntry, Configuration, EntryBody, HardState, LogEntry, LogIndex, LogPoint, Persist,
-    RaftState, RequestId, Shard,
+    RaftState, RequestId, RaftWorker,
 };
 use bytes::Bytes;
 use quorate_types::{GroupId, NodeId, ReplicaId};
@@ -172,7 +172,7 @@ impl Hosted {
 pub(super) struct Node {
     pub(super) id: NodeId,
     /// Empty while the node is down.
-    pub(super) shards: Vec<Shard>,
+    pub(super) shards: Vec<RaftWorker>,
     /// Incremented by every crash, so that events scheduled before the crash are discarded.
     pub(super) life: u64,
     pub(super) groups: BTreeMap<GroupId, Hosted>,

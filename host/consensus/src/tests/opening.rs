@@ -4,7 +4,7 @@ use super::{
     cluster::{Cluster, GROUP, voters},
     lone::{Lone, config},
 };
-use crate::{Effect, EntryBody, Input, LogEntry, LogPoint, RaftState, Request, Shard, RaftWorkerConfig};
+use crate::{Effect, EntryBody, Input, LogEntry, LogPoint, RaftState, Request, RaftWorker, RaftWorkerConfig};
 use quorate_types::{GroupId, NodeId, ReplicaId};
 use std::time::Duration;
 
@@ -88,7 +88,7 @@ fn joining_replica_waits_for_a_leader() {
 
 #[test]
 fn statuses_are_ordered_by_group_id() {
-    let mut raft_worker = Shard::new(config()).expect("a valid configuration");
+    let mut raft_worker = RaftWorker::new(config()).expect("a valid configuration");
     let open = |group| Input::Open(Box::new(RaftState::bootstrap(GroupId(group), ReplicaId(1), voters([1]))));
     raft_worker.step(crate::Now::default(), &mut vec![open(3), open(1), open(2)], &mut Vec::new());
     let groups: Vec<u64> = raft_worker.statuses().map(|status| status.group.0).collect();
@@ -101,7 +101,7 @@ fn invalid_worker_config_is_refused() {
     let invalid_field = |change: fn(&mut RaftWorkerConfig)| {
         let mut config = config();
         change(&mut config);
-        Shard::new(config).err().map(|error| error.field)
+        RaftWorker::new(config).err().map(|error| error.field)
     };
     assert_eq!(invalid_field(|_| {}), None);
     assert_eq!(invalid_field(|config| config.heartbeat_interval = Duration::ZERO), Some("heartbeat_interval"));

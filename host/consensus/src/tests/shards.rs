@@ -21,7 +21,7 @@ fn groups_of(shard: usize) -> impl Iterator<Item = GroupId> {
 }
 
 fn all_hibernate(cluster: &Cluster) -> bool {
-    cluster.nodes.values().flat_map(|node| &node.shards).all(|shard| shard.work().awake == 0)
+    cluster.nodes.values().flat_map(|node| &node.shards).all(|shard| shard.stats().awake == 0)
 }
 
 fn has_moved(cluster: &Cluster, group: GroupId) -> bool {
@@ -84,7 +84,7 @@ fn idle_shards_send_nothing_and_step_about_once_per_election_timeout() {
 #[test]
 fn a_replica_that_wakes_is_not_given_the_ticks_that_its_shard_skipped() {
     let mut cluster = hibernating([4, 1, 1], 2);
-    let ticks = |cluster: &Cluster| cluster.nodes[&LEADER].shards[1].work().replica_ticks;
+    let ticks = |cluster: &Cluster| cluster.nodes[&LEADER].shards[1].stats().replica_ticks;
     cluster.until("the Raft worker has slept for a long time", |cluster| {
         cluster.nodes[&LEADER].shards[1].idle_until() < Some(cluster.now + Duration::from_millis(200))
     });
@@ -103,7 +103,7 @@ fn idle_shards_notice_a_dead_leader_after_one_election_timeout() {
         assert!(all_hibernate(&cluster));
         cluster.run_ms(350);
         assert!(
-            cluster.nodes.values().flat_map(|node| &node.shards).all(|shard| shard.work().hibernating == 0)
+            cluster.nodes.values().flat_map(|node| &node.shards).all(|shard| shard.stats().hibernating == 0)
         );
         cluster.until("new leaders", |cluster| groups().all(|group| has_moved(cluster, group)));
     }

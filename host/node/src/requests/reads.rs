@@ -97,7 +97,7 @@ mod tests {
         let not_leader = || ReadCame::Unanswered(Refusal::NotLeader { leader: None }.into());
         assert_eq!(next(26, not_leader()), ReadStep::AskAgain(ATTEMPTS.pause));
         assert_eq!(next(25, not_leader()), ReadStep::GiveUp(Unread::Unconfirmed));
-        assert_eq!(next(26, ReadCame::Unanswered(Refusal::Lost.into())), ReadStep::AskAgain(ATTEMPTS.pause));
+        assert_eq!(next(26, ReadCame::Unanswered(Refusal::LeadershipLost.into())), ReadStep::AskAgain(ATTEMPTS.pause));
         let is_full = Refusal::TooManyReads { waiting_reads_max: 1 };
         let came = ReadCame::Unanswered(is_full.clone().into());
         assert_eq!(next(26, came), ReadStep::GiveUp(Unread::Refused(is_full)), "retries would only add to the overload");

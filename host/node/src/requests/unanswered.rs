@@ -26,7 +26,7 @@ impl From<Refusal> for Unanswered {
     fn from(refusal: Refusal) -> Self {
         match refusal {
             refusal if planted!(AppendedIsRefused) => Self::Refused(refusal),
-            Refusal::Lost => Self::Unknown { why: "this node lost the leadership before it was applied" },
+            Refusal::LeadershipLost => Self::Unknown { why: "this node lost the leadership before it was applied" },
             Refusal::Closed { appended: true } => {
                 Self::Unknown { why: "the replica was closed before it was applied" }
             }

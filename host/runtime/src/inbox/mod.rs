@@ -6,7 +6,7 @@ mod queue;
 
 use crate::counters::Durations;
 use queue::{ShardQueue, Wakeup};
-use quorate_consensus::{Input, Partition, ReplicaLag, ReplicaStatus, Shard, ShardWork};
+use quorate_consensus::{Input, Partition, ReplicaLag, ReplicaStatus, RaftWorker, RaftWorkerStats};
 use quorate_storage::StorageError;
 use quorate_types::{GroupId, ReplicaId};
 use std::{
@@ -35,7 +35,7 @@ pub(crate) struct Retirement {
 
 /// A function that reads a Raft worker's state. It also receives the total time that the worker's steps have
 /// taken.
-type Inspection = Box<dyn FnOnce(&Shard, Duration) + Send>;
+type Inspection = Box<dyn FnOnce(&RaftWorker, Duration) + Send>;
 
 /// A task that a Raft thread runs after a step.
 pub(crate) enum ShardCall {
@@ -46,7 +46,7 @@ pub(crate) enum ShardCall {
 
 /// Load statistics of all Raft workers.
 pub(crate) struct Survey {
-    pub(crate) work: ShardWork,
+    pub(crate) work: RaftWorkerStats,
     /// The lagging replicas, sorted by group.
     pub(crate) lags: Vec<ReplicaLag>,
     /// The total time that each Raft worker has spent in steps.
@@ -171,7 +171,7 @@ impl ShardInbox {
     /// Collects load statistics from all Raft workers.
     pub(crate) async fn survey(&self) -> Result<Survey, RecvError> {
         let shards =
-            self.inspect(|shard, busy| (shard.work(), busy, shard.lags().collect::<Vec<_>>())).await?;
+            self.inspect(|shard, busy| (shard.stats(), busy, shard.lags().collect::<Vec<_>>())).await?;
         let work = shards.iter().map(|(work, ..)| *work).sum();
         let busy = shards.iter().map(|(_, busy, _)| *busy).collect();
         let mut lags: Vec<_> = shards.into_iter().flat_map(|(.., lags)| lags).collect();
@@ -182,7 +182,7 @@ impl ShardInbox {
     /// Calls `read` on every Raft worker after its next step. Fails if the inbox is stopped.
     async fn inspect<T: Send + 'static>(
         &self,
-        read: impl Fn(&Shard, Duration) -> T + Clone + Send + 'static,
+        read: impl Fn(&RaftWorker, Duration) -> T + Clone + Send + 'static,
     ) -> Result<Vec<T>, RecvError> {
         let mut replies = Vec::new();
         for queue in &self.queues {

@@ -26,7 +26,7 @@ impl Caller {
     pub(crate) fn refuse(self, group: GroupId, why: NotServed) {
         match self {
             Self::Read(tickets) => tickets.into_iter().for_each(|ticket| match why.clone() {
-                NotServed::Closed => ticket.refuse(Refusal::NotHere),
+                NotServed::Closed => ticket.refuse(Refusal::NoLocalReplica),
                 why => ticket.fail(ReadFailure::Error(error(group, why))),
             }),
             Self::Snapshot(reply) => {

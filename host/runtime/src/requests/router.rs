@@ -178,7 +178,7 @@ impl Router {
             | Refusal::NotRecovered { .. }) => {
                 RequestError::GroupNotReady { group, why: refusal.to_string() }
             }
-            Refusal::Lost | Refusal::Closed { .. } | Refusal::NotHere => match self.replica(group) {
+            Refusal::LeadershipLost | Refusal::Closed { .. } | Refusal::NoLocalReplica => match self.replica(group) {
                 Err(error) => error,
                 Ok(_) => RequestError::GroupNotReady { group, why: "its replica is being opened".to_owned() },
             },

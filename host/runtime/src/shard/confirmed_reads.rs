@@ -19,7 +19,7 @@ impl ConfirmedReads {
     pub(super) fn serve(self, registry: &Registry) {
         for ((group, index), tickets) in self.0 {
             let Some(replica) = registry.get(group) else {
-                tickets.into_iter().for_each(|ticket| ticket.refuse(Refusal::NotHere));
+                tickets.into_iter().for_each(|ticket| ticket.refuse(Refusal::NoLocalReplica));
                 continue;
             };
             if let Some(asked) = tickets.iter().filter_map(|ticket| ticket.asked).max() {

@@ -13,7 +13,7 @@ use crate::{
     thread_priority::take_short_turns,
     waiters::Waiters,
 };
-use quorate_consensus::{ClockReport, Effect, Input, Partition, Refusal, Role, Shard};
+use quorate_consensus::{ClockReport, Effect, Input, Partition, Refusal, Role, RaftWorker};
 use quorate_node::{
     RoleChange,
     applying::{ApplyInput, Wake},
@@ -34,7 +34,7 @@ const EFFECTS_KEPT: usize = 256;
 
 /// A Raft worker, and the handles that its thread needs.
 pub(crate) struct ShardThread {
-    pub(crate) shard: Shard,
+    pub(crate) shard: RaftWorker,
     pub(crate) index: usize,
     pub(crate) tick: Duration,
     pub(crate) config: watch::Receiver<Arc<NodeConfig>>,
@@ -199,7 +199,7 @@ impl ShardThread {
     /// Refuses the requests in `work`, whose replica no longer exists.
     fn refuse(&self, work: ApplyInput<Caller>) {
         for request in requests_of(work) {
-            self.waiters.refuse(request, Refusal::Lost);
+            self.waiters.refuse(request, Refusal::LeadershipLost);
         }
     }
 

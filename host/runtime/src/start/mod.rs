@@ -31,7 +31,7 @@ use disk::open_folder;
 use machine::Machine;
 use open_files::OpenFiles;
 use parts::Parts;
-use quorate_consensus::{Partition, Shard};
+use quorate_consensus::{Partition, RaftWorker};
 use quorate_machine::{Engine, EngineError};
 use quorate_node::applying::ApplyInput;
 use quorate_storage::StorageError;
@@ -193,7 +193,7 @@ impl RunningNode {
         resources::log(&config, machine);
         let config = Arc::new(config);
         let partition = Partition::new(config.consensus_threads);
-        let shards = Shard::for_node(shard_config(&config), partition)
+        let shards = RaftWorker::for_node(shard_config(&config), partition)
             .map_err(|error| StartError::Config { why: error.to_string() })?;
 
         let exporter = config.traces_collector.as_ref().map(|address| {
@@ -325,7 +325,7 @@ impl RunningNode {
 }
 
 /// Starts a thread for each Raft worker, and the log writer thread.
-fn start_threads(shared: &Shared, shards: Vec<Shard>) -> io::Result<(Vec<JoinHandle<()>>, JoinHandle<()>)> {
+fn start_threads(shared: &Shared, shards: Vec<RaftWorker>) -> io::Result<(Vec<JoinHandle<()>>, JoinHandle<()>)> {
     let Shared { config, folder, cluster, registry, .. } = shared;
     let store = folder.raft();
     let (log, log_writer) = log_writer::start(

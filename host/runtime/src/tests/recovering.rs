@@ -6,7 +6,7 @@ use crate::{
 };
 use bytes::Bytes;
 use quorate_consensus::{
-    Configuration, Effect, HardState, Input, LogEntry, LogPoint, Now, Shard, RaftWorkerConfig,
+    Configuration, Effect, HardState, Input, LogEntry, LogPoint, Now, RaftWorker, RaftWorkerConfig,
 };
 use quorate_node::opening::{NotOpened, OpenedReplica, ReplicaSpec};
 use quorate_replica::{
@@ -140,7 +140,7 @@ impl Disk {
 }
 
 fn taken_up(mut inputs: Vec<Input>, applied: u64) {
-    let mut shard = Shard::new(RaftWorkerConfig::new(NodeId(1), 1)).expect("the configuration is valid");
+    let mut shard = RaftWorker::new(RaftWorkerConfig::new(NodeId(1), 1)).expect("the configuration is valid");
     let mut effects = Vec::new();
     shard.step(Now::default(), &mut inputs, &mut effects);
     let wrong = |effect: &Effect| matches!(effect, Effect::ReplicaFailed { .. } | Effect::Restore { .. });

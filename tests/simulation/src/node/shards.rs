@@ -1,21 +1,21 @@
 //! The Raft workers of a simulated node.
 
 use quorate_consensus::{
-    ConfigError, Effect, Input, Now, Partition, ReplicaStatus, Shard, RaftWorkerConfig, ShardWork,
+    ConfigError, Effect, Input, Now, Partition, ReplicaStatus, RaftWorker, RaftWorkerConfig, RaftWorkerStats,
 };
 use quorate_types::GroupId;
 use std::mem;
 
 pub(crate) struct Shards {
     partition: Partition,
-    shards: Vec<Shard>,
+    shards: Vec<RaftWorker>,
     /// The index of the worker that steps first. It rotates, because real threads run in any order.
     first: usize,
 }
 
 impl Shards {
     pub(crate) fn new(config: RaftWorkerConfig, partition: Partition) -> Result<Self, ConfigError> {
-        Ok(Self { partition, shards: Shard::for_node(config, partition)?, first: 0 })
+        Ok(Self { partition, shards: RaftWorker::for_node(config, partition)?, first: 0 })
     }
 
     /// Steps the workers whose threads would wake: those with input and, in a tick, those that are not idle.
@@ -35,11 +35,11 @@ impl Shards {
         self.shards[self.partition.raft_worker_of(group)].status(group)
     }
 
-    pub(crate) fn work(&self) -> ShardWork {
-        self.shards.iter().map(Shard::work).sum()
+    pub(crate) fn work(&self) -> RaftWorkerStats {
+        self.shards.iter().map(RaftWorker::stats).sum()
     }
 
     pub(crate) fn held_logs(&self) -> Vec<(GroupId, u64)> {
-        self.shards.iter().flat_map(Shard::held_logs).collect()
+        self.shards.iter().flat_map(RaftWorker::held_logs).collect()
     }
 }

@@ -3,13 +3,13 @@
 //! election.
 
 use crate::{cluster::Simulation, disk::lock, planted::Bug};
-use quorate_consensus::{Effect, GroupInput, Input, Now, RaftMessage, RaftMessageType, RaftState, Shard};
+use quorate_consensus::{Effect, GroupInput, Input, Now, RaftMessage, RaftMessageType, RaftState, RaftWorker};
 use quorate_types::{GroupId, Member, NodeId};
 use std::collections::BTreeSet;
 
 /// The duplicate replicas on a node, and the Raft worker that runs them.
 pub(crate) struct Twins {
-    shard: Shard,
+    shard: RaftWorker,
     groups: BTreeSet<GroupId>,
 }
 
@@ -52,7 +52,7 @@ impl Simulation {
             let config = self.plan.shard(id, self.nodes[&id].life);
             let Some(running) = self.running(id) else { return };
             if running.twins.is_none() {
-                let Ok(shard) = Shard::new(config) else { return };
+                let Ok(shard) = RaftWorker::new(config) else { return };
                 running.twins = Some(Twins { shard, groups: BTreeSet::new() });
             }
             let Some(twins) = running.twins.as_mut().filter(|twins| !twins.groups.contains(&group)) else {

@@ -1,12 +1,12 @@
 //! Handles a Raft worker's share of node-wide concerns: liveness, wall clock skew and disk stalls.
 
-use super::Shard;
+use super::RaftWorker;
 use crate::{
     ClockReport, Effect, Now, Partition, RaftMessage,
     clocks::ClockMonitor,
     coalesced_heartbeats,
     node_state::{RaftWorkerReport, SharedNodeState},
-    replica::{Replica, saturated},
+    replica::{Replica, saturating_u32},
     slot::Slot,
 };
 use quorate_types::{GroupId, NodeId};
@@ -42,7 +42,7 @@ impl NodeView {
     }
 }
 
-impl Shard {
+impl RaftWorker {
     /// Returns the monotonic time until which this worker needs no step unless it has input, at most an
     /// election timeout after its last step. Returns `None` if it needs every tick, because it is the primary
     /// worker or has awake replicas.
@@ -124,7 +124,7 @@ impl Shard {
         if self.is_primary() {
             shared.ticks_since_write = shared.ticks_since_write.saturating_add(ticks as usize);
             let is_stalled =
-                interval.saturating_mul(saturated(shared.stalled_ticks())) >= self.config.disk_stall_timeout;
+                interval.saturating_mul(saturating_u32(shared.stalled_ticks())) >= self.config.disk_stall_timeout;
             if mem::replace(&mut shared.is_disk_stalled, is_stalled) != is_stalled {
                 effects.push(Effect::DiskStalled(is_stalled));
             }

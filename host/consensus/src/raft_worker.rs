@@ -11,8 +11,8 @@ use crate::{
     early_messages::EarlyMessages,
     node_state::SharedNodeState,
     peers::Peers,
-    replica::{Replica, ReplicaFault, answer_for_stopped, election_ticks, refuse, wakes},
-    slot::{Slot, failed_status, panic_message, run},
+    replica::{Replica, ReplicaFault, stopped_response, election_ticks, refuse, wakes_group},
+    slot::{Slot, failed_status, panic_message, run_isolated},
 };
 use node_wide::NodeView;
 use quorate_types::{GroupId, NodeId};
@@ -25,7 +25,7 @@ use std::{
 
 /// Runs the replicas of many groups on one thread. The crate documentation lists what the host must
 /// guarantee.
-pub struct Shard {
+pub struct RaftWorker {
     config: Arc<RaftWorkerConfig>,
     partition: Partition,
     index: usize,
@@ -34,18 +34,18 @@ pub struct Shard {
     awake: AwakeReplicas,
     peers: Peers,
     admission: Admission,
-    early: EarlyMessages,
+    early_messages: EarlyMessages,
     /// The current [`GroupInput::HoldLog`] of each group, for replicas that are reopened.
     log_holds: BTreeMap<GroupId, u64>,
     /// The time to which the timers were last advanced, or `None` before the first step.
-    ticked: Option<Duration>,
+    ticked_at: Option<Duration>,
     node: NodeView,
-    work: ShardWork,
+    stats: RaftWorkerStats,
 }
 
 /// Counters that measure the load of a Raft worker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ShardWork {
+pub struct RaftWorkerStats {
     /// The number of running replicas that are not hibernating.
     pub awake: usize,
     /// The number of hibernating replicas.
@@ -53,21 +53,21 @@ pub struct ShardWork {
     /// The total number of tick batches delivered to replicas.
     pub replica_ticks: u64,
     /// The total number of times that a replica was polled for work.
-    pub replica_settles: u64,
+    pub replica_polls: u64,
 }
 
-impl std::iter::Sum for ShardWork {
-    fn sum<I: Iterator<Item = Self>>(shards: I) -> Self {
-        shards.fold(Self::default(), |sum, work| Self {
-            awake: sum.awake + work.awake,
-            hibernating: sum.hibernating + work.hibernating,
-            replica_ticks: sum.replica_ticks + work.replica_ticks,
-            replica_settles: sum.replica_settles + work.replica_settles,
+impl std::iter::Sum for RaftWorkerStats {
+    fn sum<I: Iterator<Item = Self>>(raft_workers: I) -> Self {
+        raft_workers.fold(Self::default(), |sum, stats| Self {
+            awake: sum.awake + stats.awake,
+            hibernating: sum.hibernating + stats.hibernating,
+            replica_ticks: sum.replica_ticks + stats.replica_ticks,
+            replica_polls: sum.replica_polls + stats.replica_polls,
         })
     }
 }
 
-impl Shard {
+impl RaftWorker {
     /// Creates an empty Raft worker for a node that has only one.
     ///
     /// # Errors
@@ -87,7 +87,7 @@ impl Shard {
         config.wakes_per_tick_max = config.wakes_per_tick_max.div_ceil(partition.raft_workers());
         config.replicas_per_tick = config.replicas_per_tick.div_ceil(partition.raft_workers());
         let (config, shared) = (Arc::new(config), SharedNodeState::new(partition));
-        let shard = |index| Self {
+        let raft_worker = |index| Self {
             config: config.clone(),
             partition,
             index,
@@ -95,19 +95,19 @@ impl Shard {
             awake: AwakeReplicas::default(),
             peers: Peers::new(&config),
             admission: Admission::default(),
-            early: EarlyMessages::default(),
+            early_messages: EarlyMessages::default(),
             log_holds: BTreeMap::new(),
-            ticked: None,
+            ticked_at: None,
             node: NodeView::new(shared.clone()),
-            work: ShardWork::default(),
+            stats: RaftWorkerStats::default(),
         };
-        Ok((0..partition.raft_workers()).map(shard).collect())
+        Ok((0..partition.raft_workers()).map(raft_worker).collect())
     }
 
     /// Returns this worker's load counters.
     #[must_use]
-    pub fn work(&self) -> ShardWork {
-        ShardWork { awake: self.awake.len(), hibernating: self.peers.hibernating_count(), ..self.work }
+    pub fn stats(&self) -> RaftWorkerStats {
+        RaftWorkerStats { awake: self.awake.len(), hibernating: self.peers.hibernating_count(), ..self.stats }
     }
 
     /// Processes all `inputs` in order, and appends the resulting effects to `effects`, in order for each
@@ -117,13 +117,13 @@ impl Shard {
     pub fn step(&mut self, now: Now, inputs: &mut Vec<Input>, effects: &mut Vec<Effect>) {
         let mut touched = Vec::with_capacity(inputs.len());
         let first = effects.len();
-        let ticks = self.ticks(now);
+        let ticks = self.take_elapsed_ticks(now);
         if ticks > 0 {
             self.read_contacts();
-            self.early.expire(now.monotonic);
+            self.early_messages.expire(now.monotonic);
         }
         for input in inputs.drain(..) {
-            self.take_in(now, input, &mut touched, effects);
+            self.handle_input(now, input, &mut touched, effects);
         }
         self.compare_clocks(now, effects);
         for _ in 0..ticks {
@@ -132,11 +132,11 @@ impl Shard {
         touched.sort_unstable();
         touched.dedup();
         for group in touched {
-            let admitted = if self.admission.is_throttled(group) { AppendAllowance::Nothing } else { AppendAllowance::Unlimited };
-            self.settle(now, group, admitted, effects);
+            let allowance = if self.admission.is_throttled(group) { AppendAllowance::Nothing } else { AppendAllowance::Unlimited };
+            self.advance_replica(now, group, allowance, effects);
         }
         while let Some(group) = self.admission.next_group(now.monotonic) {
-            self.settle(now, group, AppendAllowance::OneEntry, effects);
+            self.advance_replica(now, group, AppendAllowance::OneEntry, effects);
         }
         // This must follow the replicas' work: a stalled disk must also wake those that have just hibernated.
         self.sync_node_state(now.monotonic, ticks, effects);
@@ -162,16 +162,16 @@ impl Shard {
     }
 
     /// Runs a replica until it can make no more progress, and updates admission control.
-    fn settle(&mut self, now: Now, group: GroupId, admitted: AppendAllowance, effects: &mut Vec<Effect>) {
-        self.work.replica_settles += 1;
+    fn advance_replica(&mut self, now: Now, group: GroupId, allowance: AppendAllowance, effects: &mut Vec<Effect>) {
+        self.stats.replica_polls += 1;
         if let Some(slot) = self.slots.get_mut(&group) {
             let (peers, admission, delay_max) =
                 (&self.peers, &mut self.admission, self.config.neighbor_delay_max);
-            run(group, slot, effects, |replica, effects| {
-                let last = (admitted == AppendAllowance::OneEntry).then(|| replica.log_progress().last_index);
+            run_isolated(group, slot, effects, |replica, effects| {
+                let last = (allowance == AppendAllowance::OneEntry).then(|| replica.log_progress().last_index);
                 replica.set_now(now);
-                replica.advance(admitted, peers, effects)?;
-                if admitted == AppendAllowance::Unlimited {
+                replica.advance(allowance, peers, effects)?;
+                if allowance == AppendAllowance::Unlimited {
                     return Ok(());
                 }
                 let progress = replica.log_progress();
@@ -185,7 +185,7 @@ impl Shard {
                 Ok(())
             });
         }
-        self.note_hibernation(group, effects);
+        self.sync_hibernation(group, effects);
     }
 
     /// Advances the timers by one tick.
@@ -195,38 +195,38 @@ impl Shard {
             self.wake(group, effects);
         }
         self.admission.expire_before(now.monotonic.saturating_sub(self.config.heartbeat_interval));
-        let mut unwritten_ticks = 0;
+        let mut disk_wait_ticks = 0;
         for (group, ticks) in self.awake.tick(&self.config) {
             let Some(slot) = self.slots.get_mut(&group) else { continue };
             touched.push(group);
-            self.work.replica_ticks += 1;
-            run(group, slot, effects, |replica, effects| {
+            self.stats.replica_ticks += 1;
+            run_isolated(group, slot, effects, |replica, effects| {
                 replica.set_now(now);
                 replica.tick(ticks, &self.peers, effects)?;
-                unwritten_ticks = unwritten_ticks.max(replica.unwritten_ticks());
+                disk_wait_ticks = disk_wait_ticks.max(replica.disk_wait_ticks());
                 Ok(())
             });
         }
-        self.node.disk_wait_ticks = unwritten_ticks;
+        self.node.disk_wait_ticks = disk_wait_ticks;
     }
 
     fn wake(&mut self, group: GroupId, effects: &mut Vec<Effect>) {
         let Some(slot) = self.slots.get_mut(&group) else { return };
         let peers = &self.peers;
-        run(group, slot, effects, |replica, _| {
+        run_isolated(group, slot, effects, |replica, _| {
             replica.wake(peers);
             Ok(())
         });
-        self.note_hibernation(group, effects);
+        self.sync_hibernation(group, effects);
     }
 
     /// Updates the sets of awake and hibernating replicas from the replica's current state.
-    fn note_hibernation(&mut self, group: GroupId, effects: &mut Vec<Effect>) {
+    fn sync_hibernation(&mut self, group: GroupId, effects: &mut Vec<Effect>) {
         let running = match self.slots.get(&group) {
             Some(Slot::Running(replica)) => Some(replica),
             _ => None,
         };
-        match running.and_then(|replica| replica.hibernated()) {
+        match running.and_then(|replica| replica.hibernation_info()) {
             Some(hibernated) => {
                 if self.awake.remove(group) || !self.peers.is_hibernating(group) {
                     if let Some(Slot::Running(replica)) = self.slots.get_mut(&group) {
@@ -248,27 +248,27 @@ impl Shard {
     }
 
     /// Consumes the time elapsed up to `now`, and returns the number of ticks to run in this step.
-    fn ticks(&mut self, now: Now) -> u32 {
+    fn take_elapsed_ticks(&mut self, now: Now) -> u32 {
         let interval = self.config.heartbeat_interval;
-        let ticked = *self.ticked.get_or_insert(now.monotonic.saturating_sub(self.config.tick_phase));
-        let passed = now.monotonic.saturating_sub(ticked).as_nanos() / interval.as_nanos().max(1);
-        let passed = u32::try_from(passed).unwrap_or(u32::MAX);
+        let ticked_at = *self.ticked_at.get_or_insert(now.monotonic.saturating_sub(self.config.tick_phase));
+        let elapsed = now.monotonic.saturating_sub(ticked_at).as_nanos() / interval.as_nanos().max(1);
+        let elapsed = u32::try_from(elapsed).unwrap_or(u32::MAX);
         // Cap the ticks, so that a delay of this worker cannot by itself make a follower campaign or a leader
         // step down.
-        let at_once_max = u32::try_from(election_ticks(&self.config) / 2).unwrap_or(u32::MAX);
-        self.ticked = Some(if passed > at_once_max { now.monotonic } else { ticked + interval * passed });
+        let ticks_max = u32::try_from(election_ticks(&self.config) / 2).unwrap_or(u32::MAX);
+        self.ticked_at = Some(if elapsed > ticks_max { now.monotonic } else { ticked_at + interval * elapsed });
         // The ticks that an idle worker skipped must not be delivered to a replica that wakes now.
-        let ticks = passed.min(if self.idle_until().is_some() { 1 } else { at_once_max });
+        let ticks = elapsed.min(if self.idle_until().is_some() { 1 } else { ticks_max });
         if ticks > 1 {
-            self.awake.limit_pending_ticks(usize::try_from(at_once_max - ticks).unwrap_or(usize::MAX));
+            self.awake.limit_pending_ticks(usize::try_from(ticks_max - ticks).unwrap_or(usize::MAX));
         }
         ticks
     }
 
-    fn take_in(&mut self, now: Now, input: Input, touched: &mut Vec<GroupId>, effects: &mut Vec<Effect>) {
+    fn handle_input(&mut self, now: Now, input: Input, touched: &mut Vec<GroupId>, effects: &mut Vec<Effect>) {
         match input {
             Input::Tick => {}
-            Input::Unreachable { node } => self.unreachable(node, touched, effects),
+            Input::Unreachable { node } => self.on_unreachable(node, touched, effects),
             Input::Throttle(groups) => touched.extend(self.admission.set_throttled(groups, self.partition)),
             Input::Open(start) => {
                 touched.push(start.group);
@@ -316,30 +316,30 @@ impl Shard {
         let group = GroupId(message.group);
         self.wake_if(group, |replica| replica.is_woken_by(&message), effects);
         match self.slots.get_mut(&group) {
-            Some(slot @ Slot::Running(_)) => run(group, slot, effects, |replica, effects| {
+            Some(slot @ Slot::Running(_)) => run_isolated(group, slot, effects, |replica, effects| {
                 replica.set_now(now);
                 replica.receive(message, effects)
             }),
             Some(Slot::Failed(status)) if status.replica.0 == message.to_replica => {
-                effects.extend(answer_for_stopped(&message).map(Effect::Send));
+                effects.extend(stopped_response(&message).map(Effect::Send));
             }
             Some(Slot::Failed(_)) => {}
-            None => self.early.hold(message, now.monotonic + self.config.election_timeout / 2),
+            None => self.early_messages.hold(message, now.monotonic + self.config.election_timeout / 2),
         }
     }
 
     fn handle(&mut self, now: Now, group: GroupId, event: GroupInput, effects: &mut Vec<Effect>) {
-        self.wake_if(group, |_| wakes(&event), effects);
+        self.wake_if(group, |_| wakes_group(&event), effects);
         let peers = &self.peers;
         let reason = match self.slots.get_mut(&group) {
             Some(slot @ Slot::Running(_)) => {
-                return run(group, slot, effects, |replica, effects| {
+                return run_isolated(group, slot, effects, |replica, effects| {
                     replica.set_now(now);
                     replica.handle(event, peers, effects)
                 });
             }
             Some(Slot::Failed(_)) => Refusal::Unavailable { cause: "its replica on this node has failed" },
-            None => Refusal::NotHere,
+            None => Refusal::NoLocalReplica,
         };
         // Only requests are refused. Other events for a closed or failed replica are ignored.
         refuse(group, event.request_ids(), &reason, effects);
@@ -377,7 +377,7 @@ impl Shard {
             }
         };
         self.slots.insert(group, slot);
-        while let Some(message) = self.early.pop(group) {
+        while let Some(message) = self.early_messages.pop(group) {
             self.deliver(now, message, effects);
         }
     }
@@ -388,13 +388,13 @@ impl Shard {
         }
     }
 
-    fn unreachable(&mut self, node: NodeId, touched: &mut Vec<GroupId>, effects: &mut Vec<Effect>) {
+    fn on_unreachable(&mut self, node: NodeId, touched: &mut Vec<GroupId>, effects: &mut Vec<Effect>) {
         // A hibernating replica has no messages in flight that could be lost.
         for group in self.awake.groups() {
             let Some(slot) = self.slots.get_mut(&group) else { continue };
             touched.push(group);
-            run(group, slot, effects, |replica, _| {
-                replica.unreachable(node);
+            run_isolated(group, slot, effects, |replica, _| {
+                replica.on_unreachable(node);
                 Ok(())
             });
         }
