@@ -413,7 +413,7 @@ impl RaftWorker {
             Some(Slot::Running(replica)) => Some(replica.lags()),
             _ => None,
         });
-        awake.filter(|lag| lag.unapplied > 0 || lag.follower_max > 0 || !lag.has_leader)
+        awake.filter(|lag| lag.unapplied > 0 || lag.follower_lag_max > 0 || !lag.has_leader)
     }
 
     /// The groups whose compaction is delayed by a [hold](GroupInput::HoldLog), each with the bytes that only the hold

@@ -43,7 +43,7 @@ pub struct ReplicaLag {
     /// The number of entries known to be committed that the state machine has not applied.
     pub unapplied: u64,
     /// The lag of the slowest member, in entries. Always 0 unless the replica is the leader.
-    pub follower_max: u64,
+    pub follower_lag_max: u64,
 }
 
 /// The status of a local replica.

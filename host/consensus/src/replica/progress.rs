@@ -48,7 +48,7 @@ impl Replica {
             group: self.group,
             has_leader: raft.leader_id != raft::INVALID_ID,
             unapplied: raft.raft_log.committed.saturating_sub(self.apply_progress.applied),
-            follower_max: if self.is_leader() { follower_max } else { 0 },
+            follower_lag_max: if self.is_leader() { follower_max } else { 0 },
         }
     }
 

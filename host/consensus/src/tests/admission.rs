@@ -2,7 +2,7 @@
 
 use super::{
     cluster::voters,
-    lone::{Lone, apply_reports, config, persists},
+    lone::{LoneReplica, apply_reports, config, persists},
 };
 use crate::{
     Command, Effect, ThrottledGroups, GroupInput, Input, Partition, RaftState, RequestId,
@@ -17,7 +17,7 @@ const SLOW: Duration = Duration::from_millis(5);
 
 /// A Raft worker that leads single-replica groups, with a disk that the test controls.
 struct TestLeader {
-    lone: Lone,
+    lone: LoneReplica,
     /// The pending writes, as group ID and sequence number.
     pending_writes: Vec<(u64, u64)>,
     /// The next step reports these entries as applied.
@@ -29,7 +29,7 @@ impl TestLeader {
     /// Opens `groups`, and throttles those in `throttled` as one tenant.
     fn new(groups: RangeInclusive<u64>, throttled: RangeInclusive<u64>) -> Self {
         let mut leader =
-            Self { lone: Lone::closed(config()), pending_writes: Vec::new(), apply_reports: Vec::new(), last_request_id: 0 };
+            Self { lone: LoneReplica::unopened(config()), pending_writes: Vec::new(), apply_reports: Vec::new(), last_request_id: 0 };
         let open =
             |group| Input::Open(Box::new(RaftState::bootstrap(GroupId(group), ReplicaId(1), voters([1]))));
         leader.step(groups.map(open).collect());
@@ -101,10 +101,10 @@ fn slow_commit_at_window_one_adds_shrinking_pauses() {
     let mut leader = TestLeader::new(1..=2, 1..=2);
     leader.submit([1]);
     leader.complete_writes(FAST);
-    assert_eq!((leader.submit(1..=2), leader.lone.shard.next_admission()), (vec![1], None));
+    assert_eq!((leader.submit(1..=2), leader.lone.raft_worker.next_admission()), (vec![1], None));
     assert_eq!(leader.complete_writes(SLOW), [0; 0]);
     let mut pauses = Vec::new();
-    while let Some(due) = leader.lone.shard.next_admission() {
+    while let Some(due) = leader.lone.raft_worker.next_admission() {
         pauses.push(due - leader.lone.now.monotonic);
         leader.lone.now.monotonic = due;
         let [group] = leader.step(Vec::new())[..] else { panic!("exactly one group appends") };
@@ -154,7 +154,7 @@ fn large_entries_set_no_baseline_and_pause_by_size() {
         let mut leader = TestLeader::new(1..=2, 1..=2);
         leader.propose(1..=2, &Command::new(vec![7; bytes]));
         leader.complete_writes(SLOW);
-        leader.lone.shard.next_admission().map(|due| due - leader.lone.now.monotonic)
+        leader.lone.raft_worker.next_admission().map(|due| due - leader.lone.now.monotonic)
     };
     assert_eq!(pause(100), None, "the first small entry sets the baseline");
     assert_eq!(pause(128 << 10), Some(pause(32 << 10).expect("the commit is slow") * 4));

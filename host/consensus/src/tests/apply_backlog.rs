@@ -2,14 +2,14 @@
 
 use super::{
     cluster::GROUP,
-    lone::{Lone, applied},
+    lone::{LoneReplica, applied},
 };
 use crate::{Command, EntryBody, GroupInput, Input, RequestId};
 use quorate_types::SessionId;
 use std::ops::Range;
 
 /// Delivers an input, commits immediately, and returns the number of commands in each new entry.
-fn step(leader: &mut Lone, input: Input) -> Vec<usize> {
+fn step(leader: &mut LoneReplica, input: Input) -> Vec<usize> {
     let mut effects = leader.step_and_persist(vec![input]);
     effects.extend(leader.acknowledge());
     let sizes = applied(&effects).into_iter().filter_map(|(_, body)| match body {
@@ -19,27 +19,27 @@ fn step(leader: &mut Lone, input: Input) -> Vec<usize> {
     sizes.collect()
 }
 
-fn propose(leader: &mut Lone, requests: Range<u64>) -> Vec<usize> {
+fn propose(leader: &mut LoneReplica, requests: Range<u64>) -> Vec<usize> {
     let input = |request| Input::command(GROUP, RequestId(request), Command::new(vec![0]));
     requests.flat_map(|request| step(leader, input(request))).collect()
 }
 
-fn finish_applying(leader: &mut Lone) -> Vec<usize> {
+fn finish_applying(leader: &mut LoneReplica) -> Vec<usize> {
     let index = leader.status().commit;
     step(leader, Input::group(GROUP, GroupInput::Applied { index }))
 }
 
 /// Returns a leader with 16 unapplied and 4 queued commands.
-fn backlogged() -> Lone {
-    let mut leader = Lone::new(3);
-    leader.lead();
+fn backlogged_leader() -> LoneReplica {
+    let mut leader = LoneReplica::new(3);
+    leader.become_leader();
     assert_eq!(propose(&mut leader, 0..20), [1, 1, 2, 4, 8]);
     leader
 }
 
 #[test]
 fn queued_commands_are_appended_when_apply_catches_up() {
-    let mut leader = backlogged();
+    let mut leader = backlogged_leader();
     assert_eq!(finish_applying(&mut leader), [4]);
     assert!(finish_applying(&mut leader).is_empty());
     // A single caller can get its reply, and send again, before apply reports its progress.
@@ -48,7 +48,7 @@ fn queued_commands_are_appended_when_apply_catches_up() {
 
 #[test]
 fn a_stalled_apply_holds_commands_only_until_the_next_tick() {
-    let mut leader = backlogged();
+    let mut leader = backlogged_leader();
     leader.now.monotonic += super::lone::config().heartbeat_interval;
     assert_eq!(step(&mut leader, Input::Tick), [4]);
     assert!(propose(&mut leader, 20..24).is_empty());
@@ -57,5 +57,5 @@ fn a_stalled_apply_holds_commands_only_until_the_next_tick() {
 #[test]
 fn a_keep_alive_does_not_wait_for_apply() {
     let keep_alive = Command::KeepSession { session: SessionId { term: 1, number: 1 }, answered_below: 0 };
-    assert_eq!(step(&mut backlogged(), Input::command(GROUP, RequestId(20), keep_alive)), [5]);
+    assert_eq!(step(&mut backlogged_leader(), Input::command(GROUP, RequestId(20), keep_alive)), [5]);
 }

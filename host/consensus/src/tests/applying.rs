@@ -2,15 +2,15 @@
 
 use super::{
     cluster::GROUP,
-    lone::{Lone, append, applied, commands, message, sent},
+    lone::{LoneReplica, append, applied, commands, message, sent},
 };
 use crate::{Effect, Input, LogPoint, RaftMessage, RaftMessageType, ReadMode, Request, RequestId};
 
 const TERM: u64 = 5;
 
 /// Returns a follower whose whole log is committed, and the position of its last entry.
-fn follower() -> (Lone, LogPoint) {
-    let mut lone = Lone::new(3);
+fn follower() -> (LoneReplica, LogPoint) {
+    let mut lone = LoneReplica::new(3);
     let before = lone.status().last;
     let first = append(2, TERM, before, &[commands(1_000, &[b"first"])], before.index + 1);
     lone.step_and_persist(vec![Input::Message(first)]);
@@ -20,53 +20,53 @@ fn follower() -> (Lone, LogPoint) {
 }
 
 /// Delivers the leader's next entry, with a commit index that covers all earlier entries.
-fn next(lone: &mut Lone) -> Vec<Effect> {
+fn receive_next_entry(lone: &mut LoneReplica) -> Vec<Effect> {
     let before = lone.status().last;
     let entry = append(2, TERM, before, &[commands(1_000, &[b"next"])], before.index);
     lone.step_and_persist(vec![Input::Message(entry)])
 }
 
-fn indexes(effects: &[Effect]) -> Vec<u64> {
+fn applied_indexes(effects: &[Effect]) -> Vec<u64> {
     applied(effects).into_iter().map(|(index, _)| index).collect()
 }
 
 #[test]
-fn many_entries_in_a_row_are_handed_over_together() {
+fn follower_dispatches_consecutive_entries_in_batches() {
     let (mut lone, last) = follower();
-    let handed: Vec<_> = (0..17).map(|_| indexes(&next(&mut lone))).filter(|some| !some.is_empty()).collect();
-    let behind = |first| (last.index + first..last.index + first + 8).collect::<Vec<_>>();
-    assert_eq!(handed, [behind(1), behind(9)]);
+    let dispatched: Vec<_> = (0..17).map(|_| applied_indexes(&receive_next_entry(&mut lone))).filter(|batch| !batch.is_empty()).collect();
+    let batch_from = |first| (last.index + first..last.index + first + 8).collect::<Vec<_>>();
+    assert_eq!(dispatched, [batch_from(1), batch_from(9)]);
 }
 
 #[test]
-fn the_last_entries_are_handed_over_once_they_are_committed() {
+fn follower_dispatches_once_the_whole_log_is_committed() {
     let (mut lone, last) = follower();
-    assert!((0..3).all(|_| next(&mut lone).iter().all(|effect| !matches!(effect, Effect::Apply { .. }))));
+    assert!((0..3).all(|_| receive_next_entry(&mut lone).iter().all(|effect| !matches!(effect, Effect::Apply { .. }))));
     let notice = append(2, TERM, lone.status().last, &[], last.index + 3);
     let effects = lone.receive(notice);
-    assert_eq!(indexes(&effects), [last.index + 1, last.index + 2, last.index + 3]);
+    assert_eq!(applied_indexes(&effects), [last.index + 1, last.index + 2, last.index + 3]);
 }
 
 #[test]
-fn none_waits_longer_than_a_tick() {
+fn committed_entry_waits_at_most_one_tick() {
     let (mut lone, last) = follower();
-    next(&mut lone);
-    assert!(indexes(&next(&mut lone)).is_empty());
-    assert_eq!(indexes(&lone.tick()), [last.index + 1]);
+    receive_next_entry(&mut lone);
+    assert!(applied_indexes(&receive_next_entry(&mut lone)).is_empty());
+    assert_eq!(applied_indexes(&lone.tick()), [last.index + 1]);
 }
 
 #[test]
-fn what_is_read_is_handed_over_at_once() {
+fn read_triggers_an_immediate_dispatch() {
     let (mut lone, last) = follower();
-    next(&mut lone);
-    assert!(indexes(&next(&mut lone)).is_empty());
+    receive_next_entry(&mut lone);
+    assert!(applied_indexes(&receive_next_entry(&mut lone)).is_empty());
     let read = Request::Read(ReadMode::Linearizable);
-    let asked = lone.step(vec![Input::request(GROUP, RequestId(7), read)]);
-    let context = sent(&asked)
+    let read_effects = lone.step(vec![Input::request(GROUP, RequestId(7), read)]);
+    let context = sent(&read_effects)
         .find(|message| message.r#type() == RaftMessageType::ReadIndex)
         .map(|message| message.context.clone())
         .expect("the follower requests a read index");
     let answer = message(RaftMessageType::ReadIndexResponse, 2, TERM);
     let effects = lone.receive(RaftMessage { context, index: last.index + 1, ..answer });
-    assert_eq!(indexes(&effects), [last.index + 1]);
+    assert_eq!(applied_indexes(&effects), [last.index + 1]);
 }

@@ -10,20 +10,20 @@ use crate::{GroupInput, Input, RaftState, ReadMode, Request};
 use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 
-const OTHER: GroupId = GroupId(2);
+const OTHER_GROUP: GroupId = GroupId(2);
 const NODES: u64 = 5;
 
 struct Chaos {
     cluster: Cluster,
     next_replica: u64,
-    written: u64,
+    command_count: u64,
     /// Whether the run includes membership changes, and destroys the removed replicas.
     changes_members: bool,
 }
 
 impl Chaos {
     fn new(seed: u64, changes_members: bool) -> Self {
-        let mut cluster = Cluster::with(NODES, seed, |config| {
+        let mut cluster = Cluster::with_config(NODES, seed, |config| {
             config.entry_commands_max = 3;
             config.entry_bytes_max = 512;
             config.append_bytes_max = 256;
@@ -35,8 +35,8 @@ impl Chaos {
             config.wakes_per_tick_max = 1;
             config.replicas_per_tick = if seed.is_multiple_of(3) { 1 } else { 2 };
         });
-        cluster.create(OTHER, &voters(1..=3));
-        cluster.sends_live = seed % 2 == 1;
+        cluster.create(OTHER_GROUP, &voters(1..=3));
+        cluster.streams_snapshots = seed % 2 == 1;
         cluster.entries_on_start_max = 4;
         cluster.faults = Faults {
             drop_per_mille: 20,
@@ -47,37 +47,37 @@ impl Chaos {
             apply_delay_us_max: 20_000,
         };
         for id in 1..=NODES {
-            let offset = i64::try_from(cluster.draw(4_000)).expect("small") - 2_000;
+            let offset = i64::try_from(cluster.random_below(4_000)).expect("small") - 2_000;
             cluster.wall_offset_ms.insert(NodeId(id), offset);
             // This drift is far worse than that of real clocks, but within the lease margin.
-            let rate = 970 + u32::try_from(cluster.draw(60)).expect("small");
-            cluster.clock_per_mille.insert(NodeId(id), rate);
+            let rate = 970 + u32::try_from(cluster.random_below(60)).expect("small");
+            cluster.clock_rate_per_mille.insert(NodeId(id), rate);
         }
-        Self { cluster, next_replica: 100, written: 0, changes_members }
+        Self { cluster, next_replica: 100, command_count: 0, changes_members }
     }
 
-    fn some_node(&mut self) -> NodeId {
-        NodeId(1 + self.cluster.draw(NODES))
+    fn random_node(&mut self) -> NodeId {
+        NodeId(1 + self.cluster.random_below(NODES))
     }
 
-    fn act(&mut self) {
-        let node = self.some_node();
+    fn random_action(&mut self) {
+        let node = self.random_node();
         let up = self.cluster.is_up(node);
-        match self.cluster.draw(100) {
+        match self.cluster.random_below(100) {
             0..45 if up => {
-                let group = if self.cluster.chance(700) { GROUP } else { OTHER };
+                let group = if self.cluster.chance(700) { GROUP } else { OTHER_GROUP };
                 let target = self.cluster.leader_of(group).unwrap_or(node);
-                for _ in 0..=self.cluster.draw(4) {
-                    self.written += 1;
+                for _ in 0..=self.cluster.random_below(4) {
+                    self.command_count += 1;
                     let command =
-                        self.written.to_be_bytes().repeat(1 + usize::from(self.cluster.chance(300)) * 8);
+                        self.command_count.to_be_bytes().repeat(1 + usize::from(self.cluster.chance(300)) * 8);
                     self.cluster.propose_to(target, group, &command);
                 }
             }
             45..60 if up && self.cluster.nodes[&node].groups.contains_key(&GROUP) => {
                 let mode = if self.cluster.chance(500) { ReadMode::Lease } else { ReadMode::Linearizable };
-                let leader = self.cluster.leader_of(GROUP).filter(|_| self.cluster.draw(2) == 0);
-                self.cluster.read_by(leader.unwrap_or(node).0, mode);
+                let leader = self.cluster.leader_of(GROUP).filter(|_| self.cluster.random_below(2) == 0);
+                self.cluster.read_with_mode(leader.unwrap_or(node).0, mode);
             }
             60..63 if up => self.cluster.crash(node),
             63..72 => {
@@ -89,11 +89,11 @@ impl Chaos {
             72..75 => self.cluster.isolate(&[node.0]),
             75..80 => self.cluster.heal(),
             80..83 if up => {
-                let to = self.cluster.chance(500).then(|| ReplicaId(1 + self.cluster.draw(NODES)));
+                let to = self.cluster.chance(500).then(|| ReplicaId(1 + self.cluster.random_below(NODES)));
                 let leader = self.cluster.leader_of(GROUP).unwrap_or(node);
                 self.cluster.transfer(leader, to);
             }
-            83..85 if up => self.prefer(),
+            83..85 if up => self.change_random_priority(),
             85..86 if up => {
                 self.cluster.input(node, Input::group(GROUP, GroupInput::ProposeCheckpoint));
                 self.cluster.input(node, Input::group(GROUP, GroupInput::ProposeTimers));
@@ -101,7 +101,7 @@ impl Chaos {
             86..93 if up => self.cluster.snapshot(node, GROUP),
             93..97 if up && self.changes_members => self.change_members(),
             97..100 if up => {
-                let other = self.some_node();
+                let other = self.random_node();
                 self.cluster.input(node, Input::Unreachable { node: other });
             }
             _ => {}
@@ -112,13 +112,13 @@ impl Chaos {
     }
 
     /// Changes the leader priority of a random member.
-    fn prefer(&mut self) {
+    fn change_random_priority(&mut self) {
         let Some(leader) = self.cluster.leader_of(GROUP) else { return };
         let members = self.configuration().members;
-        let chosen = usize::try_from(self.cluster.draw(members.len() as u64)).expect("small");
+        let chosen = usize::try_from(self.cluster.random_below(members.len() as u64)).expect("small");
         let Some(member) = members.get(chosen) else { return };
-        let priority = [0, 50, 100, 150][usize::try_from(self.cluster.draw(4)).expect("small")];
-        let request = self.cluster.request(leader, GROUP);
+        let priority = [0, 50, 100, 150][usize::try_from(self.cluster.random_below(4)).expect("small")];
+        let request = self.cluster.new_request(leader, GROUP);
         let priorities = [(member.replica, priority)].into();
         self.cluster.input(leader, Input::request(GROUP, request, Request::ChangePriorities(priorities)));
     }
@@ -156,7 +156,7 @@ impl Chaos {
                 || {
                     self.next_replica += 1;
                     let replica = ReplicaId(self.next_replica);
-                    self.cluster.host(node, RaftState::joining(GROUP, replica));
+                    self.cluster.open_replica(node, RaftState::joining(GROUP, replica));
                     replica
                 },
                 |(replica, _)| replica,
@@ -165,27 +165,27 @@ impl Chaos {
         }
         if self.cluster.nodes[&leader].groups.contains_key(&GROUP) {
             let promote = self.cluster.chance(300);
-            self.cluster.change_members_by(leader.0, members, promote);
+            self.cluster.change_members_with_promotion(leader.0, members, promote);
         }
     }
 
-    fn is_known_to_most(&self, current: &crate::Configuration) -> bool {
+    fn is_committed_on_majority(&self, current: &crate::Configuration) -> bool {
         let voters: Vec<_> =
             current.members.iter().filter(|member| member.role == MemberRole::Voter).collect();
-        let knows = |member: &&&Member| {
+        let has_committed = |member: &&&Member| {
             let hosted = self.cluster.nodes[&member.node].groups.get(&GROUP);
             hosted.is_some_and(|hosted| {
-                let start = hosted.disk.start(GROUP, 0);
+                let start = hosted.disk.raft_state(GROUP, 0);
                 let committed = start.hard_state.commit.max(start.applied);
                 start.log.configuration(committed).unwrap_or(&start.configuration) == current
             })
         };
-        voters.iter().filter(knows).count() > voters.len() / 2
+        voters.iter().filter(has_committed).count() > voters.len() / 2
     }
 
     fn destroy_removed(&mut self) {
         let current = self.configuration();
-        if current.is_joint() || !self.is_known_to_most(&current) {
+        if current.is_joint() || !self.is_committed_on_majority(&current) {
             return;
         }
         for node in (1..=NODES).map(NodeId) {
@@ -200,7 +200,7 @@ impl Chaos {
     }
 
     /// Stops all faults, and checks that the groups become available and their members converge.
-    fn recover(&mut self) {
+    fn heal_and_verify(&mut self) {
         self.cluster.faults = Faults::NONE;
         self.cluster.heal();
         for node in (1..=NODES).map(NodeId) {
@@ -209,17 +209,17 @@ impl Chaos {
             }
         }
         self.cluster.run_ms(30_000);
-        for group in [GROUP, OTHER] {
-            self.cluster.until("a leader", |cluster| cluster.leader_of(group).is_some());
+        for group in [GROUP, OTHER_GROUP] {
+            self.cluster.run_until("a leader", |cluster| cluster.leader_of(group).is_some());
             let leader = self.cluster.leader_of(group).expect("a leader");
             let request = self.cluster.propose_to(leader, group, b"the last");
-            let answer = self.cluster.answer(request);
+            let answer = self.cluster.wait_for_answer(request);
             assert!(matches!(answer, Answer::Applied { .. }), "{group}: {answer:?}");
         }
         self.cluster.run_ms(5_000);
         self.check_members(GROUP);
-        self.check_members(OTHER);
-        self.cluster.checks.check_stamps();
+        self.check_members(OTHER_GROUP);
+        self.cluster.checks.check_timestamps();
     }
 
     fn check_members(&self, group: GroupId) {
@@ -266,18 +266,18 @@ fn commands(body: &crate::EntryBody) -> Vec<bytes::Bytes> {
 fn run(seed: u64, changes_members: bool) -> Chaos {
     let mut chaos = Chaos::new(seed, changes_members);
     for _ in 0..400 {
-        chaos.act();
-        let pause = 1 + chaos.cluster.draw(60);
+        chaos.random_action();
+        let pause = 1 + chaos.cluster.random_below(60);
         chaos.cluster.run_ms(pause);
     }
-    chaos.recover();
+    chaos.heal_and_verify();
     chaos
 }
 
 /// Returns the seeds to run. `QUORATE_SEEDS=from..to` overrides the default range.
 fn seeds() -> std::ops::Range<u64> {
-    let asked = std::env::var("QUORATE_SEEDS").ok();
-    let range = asked.as_deref().and_then(|text| text.split_once(".."));
+    let variable = std::env::var("QUORATE_SEEDS").ok();
+    let range = variable.as_deref().and_then(|text| text.split_once(".."));
     range.map_or(0..6, |(from, to)| from.parse().expect("a number")..to.parse().expect("a number"))
 }
 
@@ -304,7 +304,7 @@ fn changes_of_members_amid_crashes_break_nothing() {
 }
 
 #[test]
-fn the_same_seed_runs_the_same_way() {
+fn same_seed_produces_the_same_run() {
     let trace = |seed| {
         let chaos = run(seed, true);
         (chaos.cluster.checks.committed, chaos.cluster.checks.answers, chaos.cluster.now)
@@ -314,7 +314,7 @@ fn the_same_seed_runs_the_same_way() {
 }
 
 #[test]
-fn chaos_gets_somewhere() {
+fn chaos_run_commits_reads_and_reconfigures() {
     // A simulation that never commits anything would find no bugs.
     let chaos = run(3, true);
     let answers = chaos.cluster.checks.answers.values();

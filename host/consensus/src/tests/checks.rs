@@ -14,18 +14,18 @@ pub(super) enum Answer {
 
 /// The observed history of a cluster, against which each new effect is checked.
 #[derive(Default)]
-pub(super) struct Checks {
+pub(super) struct InvariantChecker {
     leaders: BTreeMap<(GroupId, u64), ReplicaId>,
     /// The term and body of every entry that any replica was given to apply, by group and index.
     pub(super) committed: BTreeMap<GroupId, BTreeMap<u64, (u64, EntryBody)>>,
     /// The pending requests, each with its group's highest known commit index when the request was made.
-    waiting: BTreeMap<RequestId, u64>,
+    pending: BTreeMap<RequestId, u64>,
     pub(super) answers: BTreeMap<RequestId, Answer>,
     pub(super) commands: BTreeMap<RequestId, bytes::Bytes>,
 }
 
-impl Checks {
-    pub(super) fn role_changed(&mut self, group: GroupId, replica: ReplicaId, role: Role, term: u64) {
+impl InvariantChecker {
+    pub(super) fn on_role_changed(&mut self, group: GroupId, replica: ReplicaId, role: Role, term: u64) {
         if role == Role::Leader {
             let leader = *self.leaders.entry((group, term)).or_insert(replica);
             assert_eq!(leader, replica, "two leaders of group {group} in term {term}");
@@ -33,7 +33,7 @@ impl Checks {
     }
 
     /// Checks and records an entry that is dispatched to a replica whose previous entry was `applied`.
-    pub(super) fn applying(
+    pub(super) fn on_apply(
         &mut self,
         group: GroupId,
         applied: u64,
@@ -57,7 +57,7 @@ impl Checks {
             assert_eq!(commands, expected, "request IDs match their commands");
         }
         for request in requests {
-            self.answered(*request, Answer::Applied { index: entry.index });
+            self.on_answer(*request, Answer::Applied { index: entry.index });
         }
     }
 
@@ -65,19 +65,19 @@ impl Checks {
         self.committed.get(&group).and_then(|log| log.keys().next_back().copied()).unwrap_or(0)
     }
 
-    pub(super) fn term(&self, group: GroupId, index: u64) -> LogPoint {
+    pub(super) fn log_point(&self, group: GroupId, index: u64) -> LogPoint {
         let term = self.committed.get(&group).and_then(|log| log.get(&index)).map_or(1, |(term, _)| *term);
         LogPoint { index, term }
     }
 
-    pub(super) fn asked(&mut self, group: GroupId, request: RequestId) {
+    pub(super) fn on_request(&mut self, group: GroupId, request: RequestId) {
         let floor = self.committed_up_to(group);
-        assert_eq!(self.waiting.insert(request, floor), None, "{request:?} is submitted only once");
+        assert_eq!(self.pending.insert(request, floor), None, "{request:?} is submitted only once");
     }
 
-    pub(super) fn answered(&mut self, request: RequestId, answer: Answer) {
+    pub(super) fn on_answer(&mut self, request: RequestId, answer: Answer) {
         let floor =
-            self.waiting.remove(&request).unwrap_or_else(|| panic!("{request:?} is not pending, but got an answer: {answer:?}"));
+            self.pending.remove(&request).unwrap_or_else(|| panic!("{request:?} is not pending, but got an answer: {answer:?}"));
         if let Answer::Read { index } = answer {
             assert!(index >= floor, "{request:?} got read index {index}, but index {floor} was already committed");
         }
@@ -85,16 +85,16 @@ impl Checks {
     }
 
     /// Stops tracking the requests of a node that has crashed.
-    pub(super) fn forget(&mut self, requests: &BTreeSet<RequestId>) {
-        self.waiting.retain(|request, _| !requests.contains(request));
+    pub(super) fn drop_requests(&mut self, requests: &BTreeSet<RequestId>) {
+        self.pending.retain(|request, _| !requests.contains(request));
     }
 
-    pub(super) fn is_waiting(&self, request: RequestId) -> bool {
-        self.waiting.contains_key(&request)
+    pub(super) fn is_pending(&self, request: RequestId) -> bool {
+        self.pending.contains_key(&request)
     }
 
     /// Asserts that the timestamps in each group's log never decrease.
-    pub(super) fn check_stamps(&self) {
+    pub(super) fn check_timestamps(&self) {
         for (group, log) in &self.committed {
             let mut latest = 0;
             for (index, (_, body)) in log {

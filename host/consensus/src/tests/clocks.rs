@@ -20,14 +20,14 @@ fn wrong_clock_is_reported_and_moves_leadership() {
     // Run once with an awake group, and once with a hibernating group.
     for idle_ms in [1_000, 15_000] {
         let mut cluster = Cluster::new(3, 1);
-        cluster.records = true;
-        let leader = cluster.leader();
+        cluster.records_effects = true;
+        let leader = cluster.wait_for_leader();
         cluster.run_ms(idle_ms);
         assert_eq!(cluster.status(leader).is_hibernating, idle_ms > 10_000);
         cluster.wall_offset_ms.insert(NodeId(leader), HOUR_MS);
-        cluster.leader_among(&[leader]);
+        cluster.wait_for_leader_excluding(&[leader]);
         cluster.run_ms(30_000);
-        assert_ne!(cluster.leader(), leader);
+        assert_ne!(cluster.wait_for_leader(), leader);
         for node in 1..=3 {
             let report = last_clock_report(&cluster, node);
             assert!(report.is_wrong(NodeId(leader)) && report.offsets_ms.len() == 1, "{node}: {report:?}");
@@ -37,33 +37,33 @@ fn wrong_clock_is_reported_and_moves_leadership() {
         assert_eq!(last_clock_report(&cluster, leader), ClockReport::default());
         let request =
             cluster.transfer(NodeId(cluster.leader_of(GROUP).expect("a leader").0), Some(ReplicaId(leader)));
-        cluster.answer(request);
-        assert_eq!(cluster.leader(), leader);
+        cluster.wait_for_answer(request);
+        assert_eq!(cluster.wait_for_leader(), leader);
     }
 }
 
 #[test]
 fn voter_with_wrong_clock_leads_if_no_other_can() {
     let mut cluster = Cluster::new(3, 2);
-    cluster.leader();
+    cluster.wait_for_leader();
     cluster.crash(NodeId(3));
     cluster.wall_offset_ms.insert(NodeId(1), -HOUR_MS);
     cluster.commit(b"what node 3 lacks");
     cluster.run_ms(2_000);
     cluster.crash(NodeId(2));
     cluster.start(NodeId(3));
-    assert_eq!(cluster.leader(), 1);
+    assert_eq!(cluster.wait_for_leader(), 1);
     cluster.commit(b"go on");
 }
 
 #[test]
 fn skew_without_a_majority_is_reported_but_keeps_the_leader() {
     let mut cluster = Cluster::new(2, 3);
-    cluster.records = true;
-    let leader = cluster.leader();
+    cluster.records_effects = true;
+    let leader = cluster.wait_for_leader();
     cluster.wall_offset_ms.insert(NodeId(leader), HOUR_MS);
     cluster.run_ms(30_000);
-    assert_eq!(cluster.leader(), leader);
+    assert_eq!(cluster.wait_for_leader(), leader);
     for node in 1..=2 {
         let report = last_clock_report(&cluster, node);
         assert!(report.is_undecided && report.offsets_ms.contains_key(&NodeId(leader)), "{node}: {report:?}");
@@ -73,25 +73,25 @@ fn skew_without_a_majority_is_reported_but_keeps_the_leader() {
 #[test]
 fn stalled_hibernating_leader_transfers_once_a_clock_is_fixed() {
     let mut cluster = Cluster::new(3, 4);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     let (ineligible, wrong) = (1 + leader % 3, 1 + (leader + 1) % 3);
     cluster.wall_offset_ms.insert(NodeId(wrong), HOUR_MS);
     cluster.run_ms(5_000);
     let priorities = [(ReplicaId(ineligible), 0)].into();
-    let id = cluster.request(NodeId(leader), GROUP);
+    let id = cluster.new_request(NodeId(leader), GROUP);
     cluster.input(
         NodeId(leader),
         crate::Input::request(GROUP, id, crate::Request::ChangePriorities(priorities)),
     );
-    cluster.answer(id);
+    cluster.wait_for_answer(id);
     cluster.run_ms(1_000);
     // A write of another group reveals that the disk has stalled.
     cluster.stuck_disks.insert(NodeId(leader));
     cluster.create(quorate_types::GroupId(99), &super::cluster::voters([leader]));
     cluster.run_ms(30_000);
-    assert_eq!(cluster.leader(), leader, "no other voter is eligible to lead");
+    assert_eq!(cluster.wait_for_leader(), leader, "no other voter is eligible to lead");
     assert!(cluster.status(leader).is_hibernating, "{:?}", cluster.status(leader));
     cluster.wall_offset_ms.clear();
     cluster.run_ms(15_000);
-    assert_eq!(cluster.leader(), wrong);
+    assert_eq!(cluster.wait_for_leader(), wrong);
 }

@@ -2,8 +2,8 @@
 //! faults. One seed determines the whole run.
 
 use super::{
-    checks::{Answer, Checks},
-    node::{Disk, Hosted, Machine, Node, Work, Write},
+    checks::{Answer, InvariantChecker},
+    node::{Disk, HostedReplica, Machine, Node, ApplyTask, LogWrite},
 };
 use crate::{
     Command, Effect, EntryBody, GroupInput, Input, Now, Partition, RaftMessage, RaftState, ReadMode,
@@ -41,51 +41,51 @@ impl Faults {
 enum Event {
     Tick { node: NodeId },
     Deliver { from: NodeId, message: Box<RaftMessage> },
-    SnapshotArrives { from: NodeId, life: u64, snapshot: Box<Machine>, message: Box<RaftMessage> },
-    WriteDone { node: NodeId, life: u64, group: GroupId },
-    WorkDone { node: NodeId, life: u64, group: GroupId },
-    Fetch { node: NodeId, life: u64, group: GroupId, first: u64, last: u64, bytes_max: usize },
-    Input { node: NodeId, life: u64, input: Box<Input> },
+    SnapshotArrives { from: NodeId, incarnation: u64, snapshot: Box<Machine>, message: Box<RaftMessage> },
+    WriteDone { node: NodeId, incarnation: u64, group: GroupId },
+    WorkDone { node: NodeId, incarnation: u64, group: GroupId },
+    Fetch { node: NodeId, incarnation: u64, group: GroupId, first: u64, last: u64, bytes_max: usize },
+    Input { node: NodeId, incarnation: u64, input: Box<Input> },
 }
 
 pub(super) struct Cluster {
     pub(super) now: Duration,
     pub(super) wall_offset_ms: BTreeMap<NodeId, i64>,
     /// The speed of each node's monotonic clock, in thousandths. The default is 1,000.
-    pub(super) clock_per_mille: BTreeMap<NodeId, u32>,
+    pub(super) clock_rate_per_mille: BTreeMap<NodeId, u32>,
     pub(super) nodes: BTreeMap<NodeId, Node>,
     pub(super) faults: Faults,
     /// Added to the random delay of every message.
     pub(super) one_way_delay: Duration,
     /// The directed links, as sender and receiver, on which messages are dropped.
-    pub(super) cut: BTreeSet<(NodeId, NodeId)>,
-    pub(super) checks: Checks,
+    pub(super) blocked_links: BTreeSet<(NodeId, NodeId)>,
+    pub(super) checks: InvariantChecker,
     pub(super) config: RaftWorkerConfig,
     /// The effects that nodes emitted while `records_effects` was set, oldest first.
     pub(super) effects: Vec<(NodeId, Effect)>,
-    pub(super) records: bool,
+    pub(super) records_effects: bool,
     /// Whether snapshots are streamed from the currently applied state instead of read from disk.
-    pub(super) sends_live: bool,
+    pub(super) streams_snapshots: bool,
     /// The maximum number of entries that a restarted replica has in memory.
     pub(super) entries_on_start_max: usize,
     /// The nodes whose disks complete no writes.
     pub(super) stuck_disks: BTreeSet<NodeId>,
     pub(super) stuck_machines: BTreeSet<NodeId>,
     /// The number of Raft workers of each node from its next start on. The default is one.
-    pub(super) shards: BTreeMap<NodeId, usize>,
+    pub(super) raft_workers: BTreeMap<NodeId, usize>,
     /// The Raft workers that are not stepped, by node and index, with their queued inputs.
-    pub(super) stuck_shards: BTreeMap<(NodeId, usize), Vec<Input>>,
+    pub(super) stuck_raft_workers: BTreeMap<(NodeId, usize), Vec<Input>>,
     /// The total number of steps of all non-primary Raft workers.
     pub(super) secondary_steps: usize,
     /// The nodes that emulate an earlier release, which neither sends nor receives log time and wall clocks.
-    pub(super) timeless: BTreeSet<NodeId>,
+    pub(super) nodes_without_log_time: BTreeSet<NodeId>,
     /// Whether a replica failure is recorded in `failures` instead of failing the test.
-    pub(super) may_fail: bool,
+    pub(super) allows_failures: bool,
     pub(super) failures: BTreeMap<NodeId, String>,
     events: BTreeMap<(Duration, u64), Event>,
     sequence: u64,
-    random: u64,
-    requests: u64,
+    random_state: u64,
+    last_request_id: u64,
 }
 
 /// The default group, which is the only one in most tests.
@@ -101,39 +101,39 @@ pub(super) fn voters(replicas: impl IntoIterator<Item = u64>) -> Vec<Member> {
 
 impl Cluster {
     /// Creates a cluster with nodes 1 to `nodes` and no groups.
-    pub(super) fn empty(nodes: u64, seed: u64) -> Self {
+    pub(super) fn without_groups(nodes: u64, seed: u64) -> Self {
         let mut config = RaftWorkerConfig::new(NodeId(0), seed);
         config.log_margin_entries = 5;
         let mut cluster = Self {
             now: Duration::ZERO,
             wall_offset_ms: BTreeMap::new(),
-            clock_per_mille: BTreeMap::new(),
+            clock_rate_per_mille: BTreeMap::new(),
             nodes: BTreeMap::new(),
             faults: Faults::NONE,
             one_way_delay: Duration::ZERO,
-            cut: BTreeSet::new(),
-            checks: Checks::default(),
+            blocked_links: BTreeSet::new(),
+            checks: InvariantChecker::default(),
             config,
             effects: Vec::new(),
-            records: false,
-            sends_live: false,
+            records_effects: false,
+            streams_snapshots: false,
             entries_on_start_max: usize::MAX,
             stuck_disks: BTreeSet::new(),
-            shards: BTreeMap::new(),
-            stuck_shards: BTreeMap::new(),
+            raft_workers: BTreeMap::new(),
+            stuck_raft_workers: BTreeMap::new(),
             secondary_steps: 0,
             stuck_machines: BTreeSet::new(),
-            timeless: BTreeSet::new(),
-            may_fail: false,
+            nodes_without_log_time: BTreeSet::new(),
+            allows_failures: false,
             failures: BTreeMap::new(),
             events: BTreeMap::new(),
             sequence: 0,
-            random: seed,
-            requests: 0,
+            random_state: seed,
+            last_request_id: 0,
         };
         for id in (1..=nodes).map(NodeId) {
             let node =
-                Node { id, shards: Vec::new(), life: 0, groups: BTreeMap::new(), requests: BTreeSet::new() };
+                Node { id, raft_workers: Vec::new(), incarnation: 0, groups: BTreeMap::new(), pending_requests: BTreeSet::new() };
             cluster.nodes.insert(id, node);
             cluster.start(id);
         }
@@ -142,14 +142,14 @@ impl Cluster {
 
     /// Creates a cluster with one group on nodes 1 to `nodes`. Replica IDs equal node IDs.
     pub(super) fn new(nodes: u64, seed: u64) -> Self {
-        let mut cluster = Self::empty(nodes, seed);
+        let mut cluster = Self::without_groups(nodes, seed);
         cluster.create(GROUP, &voters(1..=nodes));
         cluster
     }
 
     /// Like `new`, but first applies `change` to the Raft worker configuration.
-    pub(super) fn with(nodes: u64, seed: u64, change: impl FnOnce(&mut RaftWorkerConfig)) -> Self {
-        let mut cluster = Self::empty(nodes, seed);
+    pub(super) fn with_config(nodes: u64, seed: u64, change: impl FnOnce(&mut RaftWorkerConfig)) -> Self {
+        let mut cluster = Self::without_groups(nodes, seed);
         change(&mut cluster.config);
         for id in (1..=nodes).map(NodeId) {
             cluster.crash(id);
@@ -161,12 +161,12 @@ impl Cluster {
 
     pub(super) fn create(&mut self, group: GroupId, members: &[Member]) {
         for member in members {
-            self.host(member.node, RaftState::bootstrap(group, member.replica, members.to_vec()));
+            self.open_replica(member.node, RaftState::bootstrap(group, member.replica, members.to_vec()));
         }
     }
 
-    pub(super) fn host(&mut self, node: NodeId, start: RaftState) {
-        let hosted = Hosted::new(Disk::new(&start));
+    pub(super) fn open_replica(&mut self, node: NodeId, start: RaftState) {
+        let hosted = HostedReplica::new(Disk::new(&start));
         let host = self.node(node);
         host.groups.insert(start.group, hosted);
         self.input(node, Input::Open(Box::new(start)));
@@ -178,20 +178,20 @@ impl Cluster {
         self.node(node).groups.remove(&group);
     }
 
-    pub(super) fn draw(&mut self, below: u64) -> u64 {
-        self.random = mix(&[self.random, 1]);
-        self.random % below.max(1)
+    pub(super) fn random_below(&mut self, below: u64) -> u64 {
+        self.random_state = mix(&[self.random_state, 1]);
+        self.random_state % below.max(1)
     }
 
     pub(super) fn chance(&mut self, per_mille: u64) -> bool {
-        self.draw(1_000) < per_mille
+        self.random_below(1_000) < per_mille
     }
 
     pub(super) fn node(&mut self, id: NodeId) -> &mut Node {
         self.nodes.get_mut(&id).expect("a node of the cluster")
     }
 
-    pub(super) fn hosted(&self, node: u64, group: GroupId) -> &Hosted {
+    pub(super) fn hosted(&self, node: u64, group: GroupId) -> &HostedReplica {
         &self.nodes[&NodeId(node)].groups[&group]
     }
 
@@ -204,7 +204,7 @@ impl Cluster {
     }
 
     pub(super) fn status_of(&self, node: NodeId, group: GroupId) -> Option<ReplicaStatus> {
-        self.nodes[&node].shards.iter().find_map(|shard| shard.status(group))
+        self.nodes[&node].raft_workers.iter().find_map(|raft_worker| raft_worker.status(group))
     }
 
     fn schedule(&mut self, delay: Duration, event: Event) {
@@ -212,51 +212,51 @@ impl Cluster {
         self.events.insert((self.now + delay, self.sequence), event);
     }
 
-    fn delay(&mut self, us_max: u64) -> Duration {
-        Duration::from_micros(1 + self.draw(us_max))
+    fn random_delay(&mut self, us_max: u64) -> Duration {
+        Duration::from_micros(1 + self.random_below(us_max))
     }
 
     pub(super) fn start(&mut self, id: NodeId) {
-        let seed = mix(&[self.config.seed, id.0, self.nodes[&id].life]);
+        let seed = mix(&[self.config.seed, id.0, self.nodes[&id].incarnation]);
         let config = RaftWorkerConfig { node: id, seed, ..self.config.clone() };
         let entries_max = self.entries_on_start_max;
-        let partition = Partition::new(self.shards.get(&id).copied().unwrap_or(1));
+        let partition = Partition::new(self.raft_workers.get(&id).copied().unwrap_or(1));
         let node = self.node(id);
-        node.shards = RaftWorker::for_node(config, partition).expect("the configuration is valid");
+        node.raft_workers = RaftWorker::for_node(config, partition).expect("the configuration is valid");
         let mut inputs = Vec::new();
         for (group, hosted) in &mut node.groups {
-            *hosted = Hosted::new(hosted.disk.clone());
-            inputs.push(Input::Open(Box::new(hosted.disk.start(*group, entries_max))));
+            *hosted = HostedReplica::new(hosted.disk.clone());
+            inputs.push(Input::Open(Box::new(hosted.disk.raft_state(*group, entries_max))));
             if let Some(newest) = hosted.disk.snapshots.values().next_back() {
                 inputs.push(Input::group(*group, GroupInput::SnapshotTaken(newest.applied)));
             }
         }
         self.step(id, inputs);
-        let delay = self.delay(100_000);
+        let delay = self.random_delay(100_000);
         self.schedule(delay, Event::Tick { node: id });
     }
 
     /// Crashes a node, which loses all state that is not on disk. Some of its pending writes may survive.
     pub(super) fn crash(&mut self, id: NodeId) {
-        let survives = self.draw(3);
+        let surviving_writes = self.random_below(3);
         let node = self.node(id);
-        node.shards.clear();
-        node.life += 1;
+        node.raft_workers.clear();
+        node.incarnation += 1;
         for hosted in node.groups.values_mut() {
-            for write in hosted.writes.drain(..).take(usize::try_from(survives).expect("small")) {
-                if let Write::Persist(persist) = write {
+            for write in hosted.write_queue.drain(..).take(usize::try_from(surviving_writes).expect("small")) {
+                if let LogWrite::Persist(persist) = write {
                     hosted.disk.write(&persist);
                 } else {
                     break;
                 }
             }
         }
-        let requests = std::mem::take(&mut node.requests);
-        self.checks.forget(&requests);
+        let requests = std::mem::take(&mut node.pending_requests);
+        self.checks.drop_requests(&requests);
     }
 
     pub(super) fn is_up(&self, id: NodeId) -> bool {
-        !self.nodes[&id].shards.is_empty()
+        !self.nodes[&id].raft_workers.is_empty()
     }
 
     /// Partitions the given nodes from all others, in both directions.
@@ -265,25 +265,25 @@ impl Cluster {
         for one in &all {
             for other in &all {
                 if isolated.contains(&one.0) != isolated.contains(&other.0) {
-                    self.cut.insert((*one, *other));
+                    self.blocked_links.insert((*one, *other));
                 }
             }
         }
     }
 
     pub(super) fn heal(&mut self) {
-        self.cut.clear();
+        self.blocked_links.clear();
     }
 
     pub(super) fn input(&mut self, node: NodeId, input: Input) {
         self.step(node, vec![input]);
     }
 
-    pub(super) fn request(&mut self, node: NodeId, group: GroupId) -> RequestId {
-        self.requests += 1;
-        let request = RequestId(self.requests);
-        self.checks.asked(group, request);
-        self.node(node).requests.insert(request);
+    pub(super) fn new_request(&mut self, node: NodeId, group: GroupId) -> RequestId {
+        self.last_request_id += 1;
+        let request = RequestId(self.last_request_id);
+        self.checks.on_request(group, request);
+        self.node(node).pending_requests.insert(request);
         request
     }
 
@@ -292,7 +292,7 @@ impl Cluster {
     }
 
     pub(super) fn propose_to(&mut self, node: NodeId, group: GroupId, command: &[u8]) -> RequestId {
-        let request = self.request(node, group);
+        let request = self.new_request(node, group);
         let command = Bytes::copy_from_slice(command);
         self.checks.commands.insert(request, command.clone());
         self.input(node, Input::command(group, request, Command::new(command)));
@@ -300,32 +300,32 @@ impl Cluster {
     }
 
     pub(super) fn read(&mut self, node: u64) -> RequestId {
-        self.read_by(node, ReadMode::Linearizable)
+        self.read_with_mode(node, ReadMode::Linearizable)
     }
 
-    pub(super) fn read_by(&mut self, node: u64, mode: ReadMode) -> RequestId {
-        let request = self.request(NodeId(node), GROUP);
+    pub(super) fn read_with_mode(&mut self, node: u64, mode: ReadMode) -> RequestId {
+        let request = self.new_request(NodeId(node), GROUP);
         self.input(NodeId(node), Input::request(GROUP, request, Request::Read(mode)));
         request
     }
 
     pub(super) fn transfer(&mut self, node: NodeId, to: Option<ReplicaId>) -> RequestId {
-        let request = self.request(node, GROUP);
+        let request = self.new_request(node, GROUP);
         self.input(node, Input::request(GROUP, request, Request::TransferLeader { to }));
         request
     }
 
     pub(super) fn change_members(&mut self, node: u64, members: Vec<Member>) -> RequestId {
-        self.change_members_by(node, members, false)
+        self.change_members_with_promotion(node, members, false)
     }
 
-    pub(super) fn change_members_by(
+    pub(super) fn change_members_with_promotion(
         &mut self,
         node: u64,
         members: Vec<Member>,
         promote_when_caught_up: bool,
     ) -> RequestId {
-        let request = self.request(NodeId(node), GROUP);
+        let request = self.new_request(NodeId(node), GROUP);
         self.input(
             NodeId(node),
             Input::request(
@@ -353,34 +353,34 @@ impl Cluster {
     pub(super) fn step(&mut self, id: NodeId, inputs: Vec<Input>) {
         let offset = self.wall_offset_ms.get(&id).copied().unwrap_or(0);
         let wall_ms = u64::try_from(self.now.as_millis()).expect("milliseconds") + 1_000_000;
-        let rate = self.clock_per_mille.get(&id).copied().unwrap_or(1_000);
+        let rate = self.clock_rate_per_mille.get(&id).copied().unwrap_or(1_000);
         let now = Now { monotonic: self.now * rate / 1_000, wall_ms: wall_ms.saturating_add_signed(offset) };
-        let shards = &mut self.nodes.get_mut(&id).expect("a node of the cluster").shards;
-        let parts = Partition::new(shards.len()).split(inputs);
+        let raft_workers = &mut self.nodes.get_mut(&id).expect("a node of the cluster").raft_workers;
+        let parts = Partition::new(raft_workers.len()).split(inputs);
         let mut effects = Vec::new();
-        for (index, (shard, mut inputs)) in shards.iter_mut().zip(parts).enumerate() {
-            let is_idle = shard.idle_until().is_some_and(|until| now.monotonic < until);
-            if let Some(waiting) = self.stuck_shards.get_mut(&(id, index)) {
+        for (index, (raft_worker, mut inputs)) in raft_workers.iter_mut().zip(parts).enumerate() {
+            let is_idle = raft_worker.idle_until().is_some_and(|until| now.monotonic < until);
+            if let Some(waiting) = self.stuck_raft_workers.get_mut(&(id, index)) {
                 waiting.append(&mut inputs);
             } else if !is_idle || inputs.iter().any(|input| *input != Input::Tick) {
                 self.secondary_steps += usize::from(index != Partition::PRIMARY);
-                shard.step(now, &mut inputs, &mut effects);
+                raft_worker.step(now, &mut inputs, &mut effects);
             }
         }
         for effect in effects {
-            self.carry_out(id, effect);
+            self.execute(id, effect);
         }
     }
 
-    fn carry_out(&mut self, id: NodeId, effect: Effect) {
-        if self.records {
+    fn execute(&mut self, id: NodeId, effect: Effect) {
+        if self.records_effects {
             self.effects.push((id, effect.clone()));
         }
-        let life = self.nodes[&id].life;
+        let incarnation = self.nodes[&id].incarnation;
         match effect {
-            Effect::Persist(persist) => self.write(id, persist.group, Write::Persist(persist)),
+            Effect::Persist(persist) => self.schedule_write(id, persist.group, LogWrite::Persist(persist)),
             Effect::CompactLog { group, truncated, configuration } => {
-                self.write(id, group, Write::Cut { truncated, configuration });
+                self.schedule_write(id, group, LogWrite::Compact { truncated, configuration });
             }
             Effect::Send(message) => self.send(id, &message),
             Effect::SendSnapshot { id: transfer, node, message } => {
@@ -388,7 +388,7 @@ impl Cluster {
                 assert_eq!((message.to_replica, message.to_node), (to.0, node.0));
                 let index = message.snapshot.as_ref().expect("a snapshot").index;
                 let hosted = &self.nodes[&id].groups[&group];
-                let (snapshot, message) = if self.sends_live {
+                let (snapshot, message) = if self.streams_snapshots {
                     let machine = hosted.machine.clone();
                     let message = crate::with_snapshot_point(message, machine.applied, &machine.configuration);
                     (Some(machine), message)
@@ -396,49 +396,49 @@ impl Cluster {
                     (hosted.disk.snapshots.get(&index).cloned(), message)
                 };
                 let lost = self.faults.lost_snapshots_per_mille;
-                let delay = self.delay(self.faults.message_delay_us_max * 10);
+                let delay = self.random_delay(self.faults.message_delay_us_max * 10);
                 if let (Some(snapshot), false) = (snapshot, self.chance(lost)) {
                     let (snapshot, message) = (Box::new(snapshot), Box::new(message));
-                    self.schedule(delay, Event::SnapshotArrives { from: id, life, snapshot, message });
+                    self.schedule(delay, Event::SnapshotArrives { from: id, incarnation, snapshot, message });
                 } else {
                     let input = Box::new(Input::group(
                         group,
                         GroupInput::SnapshotSent { id: transfer, delivered: false },
                     ));
-                    self.schedule(delay, Event::Input { node: id, life, input });
+                    self.schedule(delay, Event::Input { node: id, incarnation, input });
                 }
             }
             Effect::Apply { group, entries } => {
                 for (entry, requests) in entries {
                     let hosted = self.node(id).groups.get_mut(&group).expect("a group of this node");
-                    let told = std::mem::replace(&mut hosted.told, entry.index);
-                    self.checks.applying(group, told, &entry, &requests);
-                    self.work(id, group, Work::Apply(entry));
+                    let previous_index = std::mem::replace(&mut hosted.delivered_index, entry.index);
+                    self.checks.on_apply(group, previous_index, &entry, &requests);
+                    self.schedule_work(id, group, ApplyTask::Apply(entry));
                 }
             }
-            Effect::Restore { group, point, .. } => self.work(id, group, Work::Restore { point }),
+            Effect::Restore { group, point, .. } => self.schedule_work(id, group, ApplyTask::Restore { point }),
             // The simulated disk stores snapshots by index, and the same snapshot may arrive again, so none
             // is deleted.
             Effect::SnapshotUnused { .. } => {}
             Effect::Fetch { group, first, last, bytes_max } => {
                 assert!(first <= last, "the range to fetch is not empty");
-                let delay = self.delay(self.faults.disk_delay_us_max);
-                self.schedule(delay, Event::Fetch { node: id, life, group, first, last, bytes_max });
+                let delay = self.random_delay(self.faults.disk_delay_us_max);
+                self.schedule(delay, Event::Fetch { node: id, incarnation, group, first, last, bytes_max });
             }
-            Effect::Refused { request, reason, .. } => self.answered(id, request, Answer::Refused(reason)),
-            Effect::ReadReady { request, index, .. } => self.answered(id, request, Answer::Read { index }),
+            Effect::Refused { request, reason, .. } => self.record_answer(id, request, Answer::Refused(reason)),
+            Effect::ReadReady { request, index, .. } => self.record_answer(id, request, Answer::Read { index }),
             Effect::LeaderTransferred { request, leader, .. } => {
-                self.answered(id, request, Answer::Transferred { to: leader.replica });
+                self.record_answer(id, request, Answer::Transferred { to: leader.replica });
             }
             Effect::RoleChanged { group, role, term, .. } => {
                 let replica = self.nodes[&id].groups.get(&group).map(|hosted| hosted.disk.replica);
                 if let Some(replica) = replica {
-                    self.checks.role_changed(group, replica, role, term);
+                    self.checks.on_role_changed(group, replica, role, term);
                 }
             }
             Effect::LeaderEstablished { group, term } => {
                 let log = &self.checks.committed[&group];
-                assert!(log.values().any(|(of, _)| *of == term), "an entry of term {term} is committed");
+                assert!(log.values().any(|(entry_term, _)| *entry_term == term), "an entry of term {term} is committed");
             }
             Effect::SetLogTime { .. }
             | Effect::CancelSnapshot(_)
@@ -447,51 +447,51 @@ impl Cluster {
             | Effect::DiskStalled(_)
             | Effect::HibernationImminent { .. }
             | Effect::Hibernated { .. } => {}
-            Effect::SnapshotWanted { group, .. } if self.sends_live => {
+            Effect::SnapshotWanted { group, .. } if self.streams_snapshots => {
                 let applied = self.nodes[&id].groups[&group].machine.applied;
                 self.input(id, Input::group(group, GroupInput::SnapshotStreamable(applied)));
             }
             Effect::SnapshotWanted { group, .. } => self.snapshot(id, group),
-            Effect::ReplicaFailed { cause, .. } if self.may_fail => {
+            Effect::ReplicaFailed { cause, .. } if self.allows_failures => {
                 self.failures.insert(id, cause);
             }
             Effect::ReplicaFailed { group, cause } => panic!("node {id}: group {group} failed: {cause}"),
         }
     }
 
-    fn answered(&mut self, id: NodeId, request: RequestId, answer: Answer) {
-        self.node(id).requests.remove(&request);
-        self.checks.answered(request, answer);
+    fn record_answer(&mut self, id: NodeId, request: RequestId, answer: Answer) {
+        self.node(id).pending_requests.remove(&request);
+        self.checks.on_answer(request, answer);
     }
 
     fn send(&mut self, from: NodeId, message: &RaftMessage) {
         let (drops, duplicates) = (self.faults.drop_per_mille, self.faults.duplicate_per_mille);
         let copies = if self.chance(drops) { 0 } else { 1 + u64::from(self.chance(duplicates)) };
         let mut message = message.clone();
-        if self.timeless.contains(&from) || self.timeless.contains(&NodeId(message.to_node)) {
+        if self.nodes_without_log_time.contains(&from) || self.nodes_without_log_time.contains(&NodeId(message.to_node)) {
             (message.group_ms, message.wall_ms) = (0, 0);
             message.merged.iter_mut().for_each(|heartbeat| heartbeat.group_ms = 0);
         }
         for _ in 0..copies {
-            let delay = self.one_way_delay + self.delay(self.faults.message_delay_us_max);
+            let delay = self.one_way_delay + self.random_delay(self.faults.message_delay_us_max);
             self.schedule(delay, Event::Deliver { from, message: Box::new(message.clone()) });
         }
     }
 
-    fn write(&mut self, id: NodeId, group: GroupId, write: Write) {
-        let delay = self.delay(self.faults.disk_delay_us_max);
+    fn schedule_write(&mut self, id: NodeId, group: GroupId, write: LogWrite) {
+        let delay = self.random_delay(self.faults.disk_delay_us_max);
         let node = self.node(id);
-        let life = node.life;
-        node.groups.get_mut(&group).expect("a group of this node").writes.push_back(write);
-        self.schedule(delay, Event::WriteDone { node: id, life, group });
+        let incarnation = node.incarnation;
+        node.groups.get_mut(&group).expect("a group of this node").write_queue.push_back(write);
+        self.schedule(delay, Event::WriteDone { node: id, incarnation, group });
     }
 
-    fn work(&mut self, id: NodeId, group: GroupId, work: Work) {
-        let delay = self.delay(self.faults.apply_delay_us_max);
+    fn schedule_work(&mut self, id: NodeId, group: GroupId, work: ApplyTask) {
+        let delay = self.random_delay(self.faults.apply_delay_us_max);
         let node = self.node(id);
-        let life = node.life;
-        node.groups.get_mut(&group).expect("a group of this node").work.push_back(work);
-        self.schedule(delay, Event::WorkDone { node: id, life, group });
+        let incarnation = node.incarnation;
+        node.groups.get_mut(&group).expect("a group of this node").apply_queue.push_back(work);
+        self.schedule(delay, Event::WorkDone { node: id, incarnation, group });
     }
 
     /// Processes the next event. Returns `false` if there are no more events.
@@ -507,25 +507,25 @@ impl Cluster {
             }
             Event::Deliver { from, message } => {
                 let to = NodeId(message.to_node);
-                if !self.cut.contains(&(from, to)) && self.nodes.contains_key(&to) {
+                if !self.blocked_links.contains(&(from, to)) && self.nodes.contains_key(&to) {
                     self.step(to, vec![Input::Message(*message)]);
                 }
             }
-            Event::SnapshotArrives { from, life, snapshot, message } => {
-                self.snapshot_arrives(from, life, *snapshot, *message);
+            Event::SnapshotArrives { from, incarnation, snapshot, message } => {
+                self.on_snapshot_arrival(from, incarnation, *snapshot, *message);
             }
-            Event::WriteDone { node, life, group } => self.write_done(node, life, group),
-            Event::WorkDone { node, life, group } => self.work_done(node, life, group),
-            Event::Fetch { node, life, group, first, last, bytes_max } => {
-                if self.nodes[&node].life == life
+            Event::WriteDone { node, incarnation, group } => self.on_write_done(node, incarnation, group),
+            Event::WorkDone { node, incarnation, group } => self.on_work_done(node, incarnation, group),
+            Event::Fetch { node, incarnation, group, first, last, bytes_max } => {
+                if self.nodes[&node].incarnation == incarnation
                     && let Some(hosted) = self.nodes[&node].groups.get(&group)
                 {
-                    let entries = hosted.disk.read(first, last, bytes_max);
+                    let entries = hosted.disk.read_entries(first, last, bytes_max);
                     self.input(node, Input::group(group, GroupInput::Fetched { first, entries }));
                 }
             }
-            Event::Input { node, life, input } => {
-                if self.nodes[&node].life == life {
+            Event::Input { node, incarnation, input } => {
+                if self.nodes[&node].incarnation == incarnation {
                     self.input(node, *input);
                 }
             }
@@ -533,9 +533,9 @@ impl Cluster {
         true
     }
 
-    fn snapshot_arrives(&mut self, from: NodeId, life: u64, snapshot: Machine, message: RaftMessage) {
+    fn on_snapshot_arrival(&mut self, from: NodeId, incarnation: u64, snapshot: Machine, message: RaftMessage) {
         let (group, to) = (GroupId(message.group), NodeId(message.to_node));
-        let reachable = !self.cut.contains(&(from, to)) && self.is_up(to);
+        let reachable = !self.blocked_links.contains(&(from, to)) && self.is_up(to);
         let target = self.node(to).groups.get_mut(&group);
         let target = target.filter(|hosted| hosted.disk.replica.0 == message.to_replica);
         let delivered = reachable && target.is_some();
@@ -544,54 +544,54 @@ impl Cluster {
             hosted.disk.snapshots.insert(snapshot.applied.index, snapshot);
             self.input(to, Input::Message(message));
         }
-        if self.nodes[&from].life == life {
+        if self.nodes[&from].incarnation == incarnation {
             self.input(from, Input::group(group, GroupInput::SnapshotSent { id, delivered }));
         }
     }
 
-    fn write_done(&mut self, id: NodeId, life: u64, group: GroupId) {
-        if self.nodes[&id].life != life {
+    fn on_write_done(&mut self, id: NodeId, incarnation: u64, group: GroupId) {
+        if self.nodes[&id].incarnation != incarnation {
             return;
         }
         if self.stuck_disks.contains(&id) {
-            self.schedule(Duration::from_millis(10), Event::WriteDone { node: id, life, group });
+            self.schedule(Duration::from_millis(10), Event::WriteDone { node: id, incarnation, group });
             return;
         }
         let Some(hosted) = self.node(id).groups.get_mut(&group) else { return };
-        match hosted.writes.pop_front() {
-            Some(Write::Persist(persist)) => {
+        match hosted.write_queue.pop_front() {
+            Some(LogWrite::Persist(persist)) => {
                 hosted.disk.write(&persist);
                 self.input(id, Input::group(group, GroupInput::Persisted { sequence: persist.sequence }));
             }
-            Some(Write::Cut { truncated, configuration }) => hosted.disk.cut(truncated, &configuration),
+            Some(LogWrite::Compact { truncated, configuration }) => hosted.disk.compact(truncated, &configuration),
             None => {}
         }
     }
 
-    fn work_done(&mut self, id: NodeId, life: u64, group: GroupId) {
-        if self.nodes[&id].life != life {
+    fn on_work_done(&mut self, id: NodeId, incarnation: u64, group: GroupId) {
+        if self.nodes[&id].incarnation != incarnation {
             return;
         }
         if self.stuck_machines.contains(&id) {
-            self.schedule(Duration::from_millis(10), Event::WorkDone { node: id, life, group });
+            self.schedule(Duration::from_millis(10), Event::WorkDone { node: id, incarnation, group });
             return;
         }
-        let keeps = self.chance(300);
+        let persists_state = self.chance(300);
         let Some(hosted) = self.node(id).groups.get_mut(&group) else { return };
-        let input = match hosted.work.pop_front() {
-            Some(Work::Apply(entry)) => {
+        let input = match hosted.apply_queue.pop_front() {
+            Some(ApplyTask::Apply(entry)) => {
                 hosted.machine.apply(&entry);
-                if keeps {
+                if persists_state {
                     hosted.disk.machine = hosted.machine.clone();
                 }
                 Input::group(group, GroupInput::Applied { index: entry.index })
             }
-            Some(Work::Restore { point }) => {
+            Some(ApplyTask::Restore { point }) => {
                 let snapshot = hosted.disk.snapshots.get(&point.index).expect("a snapshot that has arrived");
                 assert_eq!(snapshot.applied, point);
                 hosted.machine = snapshot.clone();
                 hosted.disk.machine = snapshot.clone();
-                hosted.told = point.index;
+                hosted.delivered_index = point.index;
                 Input::group(group, GroupInput::Restored { index: point.index, time_ms: snapshot.time_ms })
             }
             None => return,
@@ -613,18 +613,18 @@ impl Cluster {
 
     /// Runs until `condition` holds, and panics if it does not within a simulated minute.
     #[track_caller]
-    pub(super) fn until(&mut self, what: &str, condition: impl Fn(&Self) -> bool) {
+    pub(super) fn run_until(&mut self, description: &str, condition: impl Fn(&Self) -> bool) {
         let end = self.now + Duration::from_secs(60);
         while !condition(self) {
-            assert!(self.now < end && self.next_event(), "timed out waiting for: {what}\n{}", self.describe());
+            assert!(self.now < end && self.next_event(), "timed out waiting for: {description}\n{}", self.describe());
         }
     }
 
     /// Describes the state of all replicas, for a failure message.
     fn describe(&self) -> String {
-        let up = self.nodes.values().flat_map(|node| node.shards.iter().map(|shard| (node.id, shard)));
+        let up = self.nodes.values().flat_map(|node| node.raft_workers.iter().map(|raft_worker| (node.id, raft_worker)));
         let lines =
-            up.flat_map(|(id, shard)| shard.statuses().map(move |status| format!("node {id}: {status:?}")));
+            up.flat_map(|(id, raft_worker)| raft_worker.statuses().map(move |status| format!("node {id}: {status:?}")));
         let disks = self.nodes.values().flat_map(|node| {
             let hosted = node.groups.iter();
             hosted.map(|(group, hosted)| {
@@ -647,28 +647,28 @@ impl Cluster {
 
     /// Runs until a leader has committed an entry in its term, and returns its node ID.
     #[track_caller]
-    pub(super) fn leader(&mut self) -> u64 {
-        self.leader_among(&[])
+    pub(super) fn wait_for_leader(&mut self) -> u64 {
+        self.wait_for_leader_excluding(&[])
     }
 
     /// Like `wait_for_leader`, but ignores the nodes in `excluded`.
     #[track_caller]
-    pub(super) fn leader_among(&mut self, without: &[u64]) -> u64 {
+    pub(super) fn wait_for_leader_excluding(&mut self, excluded: &[u64]) -> u64 {
         let established = |cluster: &Self| {
-            let ids = cluster.nodes.keys().filter(|id| !without.contains(&id.0));
-            let led = ids.filter_map(|id| cluster.status_of(*id, GROUP).map(|status| (status, id.0)));
-            let leading = led.filter(|(status, _)| {
-                status.role == Role::Leader && cluster.checks.term(GROUP, status.commit).term == status.term
+            let ids = cluster.nodes.keys().filter(|id| !excluded.contains(&id.0));
+            let statuses = ids.filter_map(|id| cluster.status_of(*id, GROUP).map(|status| (status, id.0)));
+            let leading = statuses.filter(|(status, _)| {
+                status.role == Role::Leader && cluster.checks.log_point(GROUP, status.commit).term == status.term
             });
             leading.map(|(_, id)| id).next()
         };
-        self.until("a leader", |cluster| established(cluster).is_some());
+        self.run_until("a leader", |cluster| established(cluster).is_some());
         established(self).expect("a leader")
     }
 
     #[track_caller]
-    pub(super) fn answer(&mut self, request: RequestId) -> Answer {
-        self.until("an answer", |cluster| !cluster.checks.is_waiting(request));
+    pub(super) fn wait_for_answer(&mut self, request: RequestId) -> Answer {
+        self.run_until("an answer", |cluster| !cluster.checks.is_pending(request));
         self.checks.answers[&request].clone()
     }
 
@@ -676,9 +676,9 @@ impl Cluster {
     #[track_caller]
     pub(super) fn commit(&mut self, command: &[u8]) -> u64 {
         loop {
-            let leader = self.leader();
+            let leader = self.wait_for_leader();
             let request = self.propose(leader, command);
-            if let Answer::Applied { index } = self.answer(request) {
+            if let Answer::Applied { index } = self.wait_for_answer(request) {
                 return index;
             }
         }
@@ -686,9 +686,9 @@ impl Cluster {
 
     /// Runs until the given nodes have applied the log up to `index`.
     #[track_caller]
-    pub(super) fn applied(&mut self, nodes: impl IntoIterator<Item = u64>, index: u64) {
+    pub(super) fn wait_for_applied(&mut self, nodes: impl IntoIterator<Item = u64>, index: u64) {
         for node in nodes {
-            self.until("applied", |cluster| cluster.machine(node).applied.index >= index);
+            self.run_until("applied", |cluster| cluster.machine(node).applied.index >= index);
         }
     }
 

@@ -3,7 +3,7 @@
 use super::{
     checks::Answer,
     cluster::{Cluster, GROUP},
-    lone::{Lone, append, applied, commands, config, kinds, message, persists, refusals},
+    lone::{LoneReplica, append, applied, commands, config, sent_types, message, persists, refusals},
 };
 use crate::{
     Command, Effect, EntryBody, GroupInput, Input, LogEntry, LogPoint, RaftMessage, RaftMessageType,
@@ -34,10 +34,10 @@ fn propose_in_session(request: u64, bytes: usize) -> Input {
 }
 
 /// Returns the leader of a single-replica group, with a disk that the test controls.
-fn leader(change: impl FnOnce(&mut RaftWorkerConfig)) -> Lone {
+fn leader(change: impl FnOnce(&mut RaftWorkerConfig)) -> LoneReplica {
     let mut config = config();
     change(&mut config);
-    let mut lone = Lone::closed(config);
+    let mut lone = LoneReplica::unopened(config);
     let members = super::cluster::voters([1]);
     let start = RaftState::bootstrap(GROUP, ReplicaId(1), members);
     lone.step_and_persist(vec![Input::Open(Box::new(start))]);
@@ -253,11 +253,11 @@ fn session_commands_respect_entry_limits() {
 #[test]
 fn follower_refuses_commands_with_a_leader_hint() {
     let mut cluster = Cluster::new(3, 1);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     cluster.run_ms(500);
     let follower = 1 + leader % 3;
     let request = cluster.propose(follower, b"here");
-    let Answer::Refused(Refusal::NotLeader { leader: Some(member) }) = cluster.answer(request) else {
+    let Answer::Refused(Refusal::NotLeader { leader: Some(member) }) = cluster.wait_for_answer(request) else {
         panic!("the command was not refused");
     };
     assert_eq!(member.node, NodeId(leader));
@@ -265,14 +265,14 @@ fn follower_refuses_commands_with_a_leader_hint() {
 
 #[test]
 fn commands_without_a_local_replica_are_refused() {
-    let mut lone = Lone::closed(config());
+    let mut lone = LoneReplica::unopened(config());
     assert_eq!(refusals(&lone.step(vec![propose(1, 1)])), [(1, Refusal::NoLocalReplica)]);
 }
 
 #[test]
 fn leadership_loss_refuses_queued_commands_as_not_appended() {
-    let mut lone = Lone::new(3);
-    lone.lead();
+    let mut lone = LoneReplica::new(3);
+    lone.become_leader();
     let mut effects = Vec::new();
     for request in 1..=6 {
         effects.extend(lone.step(vec![propose(request, 1)]));
@@ -295,8 +295,8 @@ fn leadership_loss_refuses_queued_commands_as_not_appended() {
 
 #[test]
 fn former_leader_answers_commands_that_still_commit() {
-    let mut lone = Lone::new(3);
-    lone.lead();
+    let mut lone = LoneReplica::new(3);
+    lone.become_leader();
     lone.step_and_persist(vec![propose(1, 1)]);
     let last = lone.status().last;
     let term = last.term + 1;
@@ -313,8 +313,8 @@ fn former_leader_answers_commands_that_still_commit() {
 
 #[test]
 fn commands_covered_by_a_snapshot_have_an_unknown_outcome() {
-    let mut lone = Lone::new(3);
-    lone.lead();
+    let mut lone = LoneReplica::new(3);
+    lone.become_leader();
     lone.step_and_persist(vec![propose(1, 1)]);
     // Apply has finished its entries, so the snapshot is not deferred.
     lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 2 })]);
@@ -335,7 +335,7 @@ fn close_refuses_all_requests_and_reports_which_were_appended() {
     let refused = refusals(&effects);
     let expected = [(1, Refusal::Closed { appended: true }), (2, Refusal::Closed { appended: false })];
     assert_eq!(refused, expected);
-    assert_eq!(lone.shard.status(GROUP), None);
+    assert_eq!(lone.raft_worker.status(GROUP), None);
     // Late completions for a closed replica are ignored.
     effects = lone.step(vec![
         Input::group(GROUP, GroupInput::Persisted { sequence: 3 }),
@@ -353,7 +353,7 @@ fn timestamps_do_not_decrease_after_a_restart() {
     };
     let entry = LogEntry { index: 2, term: 1, data: commands(80_000, &[b"logged"]).encode() };
     for (start, expected) in [(start(70_000, vec![]), 70_000), (start(70_000, vec![entry]), 80_000)] {
-        let mut lone = Lone::closed(config());
+        let mut lone = LoneReplica::unopened(config());
         lone.step_and_persist(vec![Input::Open(Box::new(start))]);
         let effects = lone.step_and_persist(vec![propose(1, 1)]);
         assert_eq!(applied(&effects).last().expect("an entry").1.time_ms(), Some(expected));
@@ -393,23 +393,23 @@ fn host_entries_are_not_duplicated_while_pending() {
 #[test]
 fn follower_ignores_host_entry_proposals() {
     for (input, _) in host_proposals() {
-        let mut lone = Lone::new(3);
+        let mut lone = LoneReplica::new(3);
         assert!(lone.step(vec![input]).is_empty());
-        lone.lead();
+        lone.become_leader();
         assert_eq!(lone.status().last.index, 2, "the proposal is not appended after a later election either");
     }
 }
 
 #[test]
 fn commands_wait_during_a_leadership_transfer() {
-    let mut lone = Lone::new(3);
-    lone.lead();
+    let mut lone = LoneReplica::new(3);
+    lone.become_leader();
     let effects = lone.step(vec![Input::request(
         GROUP,
         RequestId(90),
         Request::TransferLeader { to: Some(ReplicaId(2)) },
     )]);
-    assert_eq!(kinds(&effects), [RaftMessageType::TimeoutNow]);
+    assert_eq!(sent_types(&effects), [RaftMessageType::TimeoutNow]);
     let effects = lone.step_and_persist(vec![propose(1, 1)]);
     assert!(effects.is_empty(), "{effects:?}");
     // The target does not take over, so this leader resumes after an election timeout.
@@ -426,17 +426,17 @@ fn commands_wait_during_a_leadership_transfer() {
     assert_eq!(commands_per_entry(&effects), [1]);
 }
 
-fn current_term(lone: &Lone) -> u64 {
+fn current_term(lone: &LoneReplica) -> u64 {
     lone.status().term
 }
 
 #[test]
 fn groups_of_one_raft_worker_keep_separate_logs() {
-    let mut cluster = Cluster::empty(3, 5);
+    let mut cluster = Cluster::without_groups(3, 5);
     for group in 1..=20 {
         cluster.create(GroupId(group), &super::cluster::voters(1..=3));
     }
-    cluster.until("leaders", |cluster| (1..=20).all(|group| cluster.leader_of(GroupId(group)).is_some()));
+    cluster.run_until("leaders", |cluster| (1..=20).all(|group| cluster.leader_of(GroupId(group)).is_some()));
     for group in 1..=20_u64 {
         let leader = cluster.leader_of(GroupId(group)).expect("a leader");
         for round in 0..3 {
@@ -453,8 +453,8 @@ fn groups_of_one_raft_worker_keep_separate_logs() {
 
 #[test]
 fn entries_grow_under_load() {
-    let mut cluster = Cluster::with(3, 8, |config| config.inflight_entries_max = 2);
-    let leader = cluster.leader();
+    let mut cluster = Cluster::with_config(3, 8, |config| config.inflight_entries_max = 2);
+    let leader = cluster.wait_for_leader();
     for _ in 0..1_000 {
         cluster.propose(leader, b"load");
         cluster.run(std::time::Duration::from_micros(20));

@@ -3,7 +3,7 @@
 use super::{
     checks::Answer,
     cluster::{Cluster, GROUP, voters},
-    lone::{Lone, append, applied, commands, config, kinds, message, persists, refusals, sent},
+    lone::{LoneReplica, append, applied, commands, config, sent_types, message, persists, refusals, sent},
 };
 use crate::{
     Effect, EntryBody, GroupInput, HardState, Input, LogPoint, Persist, RaftMessage, RaftMessageType,
@@ -27,23 +27,23 @@ fn vote_request(from: u64, term: u64) -> RaftMessage {
 
 #[test]
 fn vote_is_sent_only_once_durable() {
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     let effects = lone.receive(vote_request(2, 5));
-    assert!(kinds(&effects).is_empty());
+    assert!(sent_types(&effects).is_empty());
     let writes: Vec<&Persist> = persists(&effects).collect();
     let hard_state = HardState { term: 5, vote: Some(ReplicaId(2)), commit: 1 };
     assert_eq!(writes[0].hard_state, Some(hard_state));
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence: writes[0].sequence })]);
-    assert_eq!(kinds(&effects), [RaftMessageType::RequestVoteResponse]);
+    assert_eq!(sent_types(&effects), [RaftMessageType::RequestVoteResponse]);
 }
 
 #[test]
 fn entries_are_acknowledged_only_once_durable() {
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     let first = lone.receive(append(2, 2, BOOTSTRAP, &[EntryBody::Empty], 1));
     let before = LogPoint { index: 2, term: 2 };
     let second = lone.receive(append(2, 2, before, &[commands(1, &[b"more"])], 1));
-    assert!(kinds(&first).is_empty() && kinds(&second).is_empty());
+    assert!(sent_types(&first).is_empty() && sent_types(&second).is_empty());
     let sequence = |effects: &[Effect]| persists(effects).last().expect("a write").sequence;
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence: sequence(&first) })]);
     assert_eq!(sent(&effects).map(|message| message.index).collect::<Vec<_>>(), [2]);
@@ -53,7 +53,7 @@ fn entries_are_acknowledged_only_once_durable() {
 
 #[test]
 fn completed_write_acknowledges_all_earlier_writes() {
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     lone.receive(append(2, 2, BOOTSTRAP, &[EntryBody::Empty], 1));
     let second = lone.receive(append(2, 2, LogPoint { index: 2, term: 2 }, &[EntryBody::Empty], 1));
     let sequence = persists(&second).last().expect("a write").sequence;
@@ -63,7 +63,7 @@ fn completed_write_acknowledges_all_earlier_writes() {
 
 #[test]
 fn durable_entry_is_acknowledged_while_the_next_is_overwritten() {
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     lone.receive(append(2, 2, BOOTSTRAP, &[EntryBody::Empty, commands(1, &[b"old"])], 1));
     let before = LogPoint { index: 2, term: 2 };
     let probed = lone.receive(append(3, 3, before, &[], 1));
@@ -77,8 +77,8 @@ fn durable_entry_is_acknowledged_while_the_next_is_overwritten() {
 
 #[test]
 fn leader_replicates_entries_while_writing_them() {
-    let mut lone = Lone::new(3);
-    lone.lead();
+    let mut lone = LoneReplica::new(3);
+    lone.become_leader();
     let effects = lone.propose(1, b"now");
     assert_eq!(persists(&effects).count(), 1);
     let appends: Vec<u64> = sent(&effects)
@@ -90,8 +90,8 @@ fn leader_replicates_entries_while_writing_them() {
 
 #[test]
 fn leader_commits_without_its_disk_but_waits_to_apply() {
-    let mut lone = Lone::new(3);
-    lone.lead();
+    let mut lone = LoneReplica::new(3);
+    lone.become_leader();
     let effects = lone.propose(1, b"fast followers");
     let sequence = persists(&effects).last().expect("a write").sequence;
     let term = lone.status().term;
@@ -111,12 +111,12 @@ fn sole_voter_sends_nothing_before_its_term_is_durable() {
     let learner = Member { replica: ReplicaId(2), node: NodeId(2), role: MemberRole::Learner };
     let mut members = voters([1]);
     members.push(learner);
-    let mut lone = Lone::closed(config());
+    let mut lone = LoneReplica::unopened(config());
     let effects = lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), members));
-    assert!(kinds(&effects).is_empty(), "{effects:?}");
+    assert!(sent_types(&effects).is_empty(), "{effects:?}");
     let sequence = persists(&effects).last().expect("a write").sequence;
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
-    assert!(kinds(&effects).contains(&RaftMessageType::Append));
+    assert!(sent_types(&effects).contains(&RaftMessageType::Append));
 }
 
 /// Returns the role, term and leader of each reported role change.
@@ -134,7 +134,7 @@ fn roles(effects: &[Effect]) -> Vec<(Role, u64, Option<ReplicaId>)> {
 fn leadership_is_hidden_until_the_term_is_durable() {
     // If the replica crashed now, future members could elect another leader in the term that it has
     // forgotten.
-    let mut lone = Lone::closed(config());
+    let mut lone = LoneReplica::unopened(config());
     let mut effects = lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), voters([1])));
     assert_eq!(roles(&effects), [(Role::Candidate, 2, None)]);
     let read = |request, mode| Input::request(GROUP, RequestId(request), Request::Read(mode));
@@ -176,7 +176,7 @@ fn leadership_is_hidden_until_the_term_is_durable() {
 fn candidate_turned_sole_voter_waits_for_a_durable_term() {
     // The replica campaigns in a group of two, learns from a response that it is the sole voter, and then
     // elects itself.
-    let mut lone = Lone::new(2);
+    let mut lone = LoneReplica::new(2);
     let alone = EntryBody::Configuration(crate::Configuration::new(voters([1])));
     lone.step_and_persist(vec![Input::Message(append(2, 2, BOOTSTRAP, &[alone], 1))]);
     lone.campaign();
@@ -202,7 +202,7 @@ fn candidate_turned_sole_voter_waits_for_a_durable_term() {
 
 #[test]
 fn commit_index_alone_causes_no_write() {
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     lone.step_and_persist(vec![Input::Message(append(2, 2, BOOTSTRAP, &[EntryBody::Empty], 1))]);
     let heartbeat = RaftMessage { commit: 2, ..message(RaftMessageType::Heartbeat, 2, 2) };
     let effects = lone.receive(heartbeat);
@@ -216,7 +216,7 @@ fn commit_index_alone_causes_no_write() {
 
 #[test]
 fn committed_membership_change_causes_a_write() {
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     let body = EntryBody::Configuration(crate::Configuration::new(voters(1..=4)));
     lone.step_and_persist(vec![Input::Message(append(2, 2, BOOTSTRAP, &[body], 1))]);
     let heartbeat = RaftMessage { commit: 2, ..message(RaftMessageType::Heartbeat, 2, 2) };
@@ -229,7 +229,7 @@ fn committed_membership_change_causes_a_write() {
 /// crash.
 #[test]
 fn follower_reports_a_membership_commit_only_once_durable() {
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     let body = EntryBody::Configuration(crate::Configuration::new(voters(1..=4)));
     lone.step_and_persist(vec![Input::Message(append(2, 2, BOOTSTRAP, &[body], 1))]);
     let heartbeat = || RaftMessage { commit: 2, ..message(RaftMessageType::Heartbeat, 2, 2) };
@@ -244,7 +244,7 @@ fn follower_reports_a_membership_commit_only_once_durable() {
 
 #[test]
 fn new_leader_overwrites_conflicting_entries() {
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     let old = [EntryBody::Empty, commands(1, &[b"old"]), commands(1, &[b"older"])];
     lone.step_and_persist(vec![Input::Message(append(2, 2, BOOTSTRAP, &old, 1))]);
     let new = [commands(2, &[b"new"])];
@@ -257,40 +257,40 @@ fn new_leader_overwrites_conflicting_entries() {
 #[test]
 fn group_commits_despite_a_followers_stuck_disk() {
     let mut cluster = Cluster::new(3, 2);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     cluster.stuck_disks.insert(NodeId(1 + leader % 3));
     for _ in 0..10 {
         cluster.commit(b"go on");
     }
     cluster.stuck_disks.clear();
     let index = cluster.checks.committed_up_to(GROUP);
-    cluster.applied(1..=3, index);
+    cluster.wait_for_applied(1..=3, index);
 }
 
 #[test]
 fn leader_with_stalled_disk_transfers_and_can_lead_again() {
     let mut cluster = Cluster::new(3, 2);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     cluster.stuck_disks.insert(NodeId(leader));
     let (request, start) = (cluster.propose(leader, b"committed by the others"), cluster.now);
-    let next = cluster.leader_among(&[leader]);
+    let next = cluster.wait_for_leader_excluding(&[leader]);
     let stall_timeout = cluster.config.disk_stall_timeout;
     let waited = cluster.now - start;
     assert!((stall_timeout..stall_timeout + cluster.config.election_timeout).contains(&waited), "{waited:?}");
     let index = cluster.commit(b"served again");
 
     cluster.stuck_disks.clear();
-    cluster.applied(1..=3, index);
-    assert!(matches!(cluster.answer(request), Answer::Applied { .. }), "the command was never refused");
+    cluster.wait_for_applied(1..=3, index);
+    assert!(matches!(cluster.wait_for_answer(request), Answer::Applied { .. }), "the command was never refused");
     cluster.run(cluster.config.election_timeout);
     let request = cluster.transfer(NodeId(next), Some(ReplicaId(leader)));
-    assert_eq!(cluster.answer(request), Answer::Transferred { to: ReplicaId(leader) });
+    assert_eq!(cluster.wait_for_answer(request), Answer::Transferred { to: ReplicaId(leader) });
 }
 
 #[test]
 fn disk_completing_other_groups_writes_is_not_stalled() {
     let stalls = |writes_for_others: bool| {
-        let mut lone = Lone::new(3);
+        let mut lone = LoneReplica::new(3);
         lone.receive(append(2, 2, BOOTSTRAP, &[EntryBody::Empty], 1));
         let stall_timeout = config().disk_stall_timeout.as_millis() / config().heartbeat_interval.as_millis();
         (0..stall_timeout * 2).any(|_| {
@@ -310,19 +310,19 @@ fn disk_stall_also_transfers_hibernating_leaders() {
     let idle_group = GroupId(2);
     let mut cluster = Cluster::new(3, 4);
     cluster.create(idle_group, &voters(1..=3));
-    cluster.until("one node leads both groups", |cluster| {
+    cluster.run_until("one node leads both groups", |cluster| {
         let leader = cluster.leader_of(idle_group);
         leader.is_some() && cluster.leader_of(GROUP) == leader
     });
     cluster.run_ms(15_000);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     let is_hibernating = |cluster: &Cluster| {
         cluster.status_of(NodeId(leader), idle_group).is_some_and(|status| status.is_hibernating)
     };
     assert!(is_hibernating(&cluster));
     cluster.stuck_disks.insert(NodeId(leader));
     cluster.propose(leader, b"nothing is asked of the other group");
-    cluster.until("another node leads the hibernating group", |cluster| {
+    cluster.run_until("another node leads the hibernating group", |cluster| {
         cluster.leader_of(idle_group).is_some_and(|next| next != NodeId(leader))
     });
 }
@@ -331,7 +331,7 @@ fn disk_stall_also_transfers_hibernating_leaders() {
 fn sole_voter_with_unpersisted_log_does_not_campaign() {
     // The replica was just a follower. The change that made it the sole voter is committed, but later entries
     // are not on disk. raft-rs would make it the leader immediately, and panic.
-    let mut lone = Lone::new(2);
+    let mut lone = LoneReplica::new(2);
     let alone = EntryBody::Configuration(crate::Configuration::new(voters([1])));
     lone.step_and_persist(vec![Input::Message(append(2, 2, BOOTSTRAP, &[alone], 2))]);
     assert_eq!(lone.status().configuration.members.len(), 1);
@@ -350,12 +350,12 @@ fn sole_voter_with_unpersisted_log_does_not_campaign() {
 
 #[test]
 fn reads_are_not_blocked_by_pending_writes() {
-    let mut lone = Lone::new(3);
-    lone.lead();
+    let mut lone = LoneReplica::new(3);
+    lone.become_leader();
     for request in 1..=200 {
         lone.propose(request, &[1; 100]);
     }
     let effects =
         lone.step(vec![Input::request(GROUP, RequestId(999), Request::Read(ReadMode::Linearizable))]);
-    assert!(kinds(&effects).contains(&RaftMessageType::Heartbeat), "heartbeats do not wait for the disk");
+    assert!(sent_types(&effects).contains(&RaftMessageType::Heartbeat), "heartbeats do not wait for the disk");
 }

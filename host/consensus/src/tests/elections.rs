@@ -2,7 +2,7 @@
 
 use super::{
     cluster::{Cluster, GROUP, voters},
-    lone::{Lone, config, kinds, message, persists, sent},
+    lone::{LoneReplica, config, sent_types, message, persists, sent},
 };
 use crate::{Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, Role};
 use quorate_types::{NodeId, ReplicaId};
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 #[test]
 fn sole_voter_leads_immediately() {
-    let mut lone = Lone::closed(config());
+    let mut lone = LoneReplica::unopened(config());
     let effects = lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), voters([1])));
     let sequence = persists(&effects).last().expect("the replica votes in the step that opens it").sequence;
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
@@ -27,10 +27,10 @@ fn sole_voter_leads_immediately_after_a_restart() {
     cluster.crash(NodeId(1));
     cluster.start(NodeId(1));
     let start_time = cluster.now;
-    assert_eq!(cluster.leader(), 1);
+    assert_eq!(cluster.wait_for_leader(), 1);
     assert!(cluster.now < start_time + Duration::from_millis(100), "the election does not wait for a timeout");
     let index = cluster.commit(b"after");
-    cluster.applied([1], index);
+    cluster.wait_for_applied([1], index);
     assert_eq!(cluster.machine(1).commands.len(), 11);
 }
 
@@ -38,7 +38,7 @@ fn sole_voter_leads_immediately_after_a_restart() {
 fn new_group_elects_a_leader_within_a_few_heartbeats() {
     for seed in 0..10 {
         let mut cluster = Cluster::new(3, seed);
-        cluster.leader();
+        cluster.wait_for_leader();
         assert!(cluster.now < Duration::from_millis(250), "seed {seed}: {:?}", cluster.now);
         assert_eq!(cluster.leader_of(GROUP), Some(NodeId(1)), "the voter with the lowest replica ID leads");
     }
@@ -46,54 +46,54 @@ fn new_group_elects_a_leader_within_a_few_heartbeats() {
 
 #[test]
 fn new_group_elects_quickly_despite_late_members() {
-    let mut cluster = Cluster::empty(3, 3);
+    let mut cluster = Cluster::without_groups(3, 3);
     let members = voters(1..=3);
     cluster.create(GROUP, &[]);
     for member in &members {
-        cluster.host(member.node, RaftState::bootstrap(GROUP, member.replica, members.clone()));
+        cluster.open_replica(member.node, RaftState::bootstrap(GROUP, member.replica, members.clone()));
         cluster.run_ms(120);
     }
-    cluster.leader();
+    cluster.wait_for_leader();
     assert!(cluster.now < Duration::from_millis(700), "{:?}", cluster.now);
 }
 
 #[test]
 fn restarted_voter_waits_for_its_election_timeout() {
     // A restarted replica must not disrupt the current leader.
-    let mut lone = Lone::closed(config());
+    let mut lone = LoneReplica::unopened(config());
     let mut start = RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3));
     start.hard_state.term = 7;
     lone.open(start);
-    assert!(kinds(&lone.ticks(9)).is_empty());
+    assert!(sent_types(&lone.ticks(9)).is_empty());
 }
 
 #[test]
 fn followers_elect_a_new_leader_after_a_crash() {
     let mut cluster = Cluster::new(3, 4);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     cluster.commit(b"before");
     cluster.crash(NodeId(leader));
-    let next = cluster.leader_among(&[leader]);
+    let next = cluster.wait_for_leader_excluding(&[leader]);
     assert_ne!(leader, next);
     cluster.commit(b"after");
     cluster.start(NodeId(leader));
     let index = cluster.checks.committed_up_to(GROUP);
-    cluster.applied(1..=3, index);
+    cluster.wait_for_applied(1..=3, index);
 }
 
 #[test]
 fn leader_without_a_majority_steps_down() {
     let mut cluster = Cluster::new(3, 5);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     cluster.isolate(&[leader]);
-    cluster.until("steps down", |cluster| cluster.status(leader).role != Role::Leader);
+    cluster.run_until("steps down", |cluster| cluster.status(leader).role != Role::Leader);
     assert!(cluster.now < Duration::from_secs(4));
 }
 
 #[test]
 fn rejoining_replica_does_not_depose_the_leader() {
     let mut cluster = Cluster::new(3, 6);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     let isolated = 1 + leader % 3;
     cluster.isolate(&[isolated]);
     cluster.run_ms(10_000);
@@ -106,8 +106,8 @@ fn rejoining_replica_does_not_depose_the_leader() {
 
 #[test]
 fn leader_is_established_after_earlier_entries_are_dispatched() {
-    let mut lone = Lone::new(3);
-    let effects = lone.lead();
+    let mut lone = LoneReplica::new(3);
+    let effects = lone.become_leader();
     let position_of = |wanted: fn(&Effect) -> bool| effects.iter().position(wanted).expect("the effect");
     let role = position_of(|effect| matches!(effect, Effect::RoleChanged { role: Role::Leader, .. }));
     let apply = position_of(|effect| matches!(effect, Effect::Apply { .. }));
@@ -119,7 +119,7 @@ fn leader_is_established_after_earlier_entries_are_dispatched() {
 
 #[test]
 fn role_change_names_the_leader() {
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     let effects = lone.receive(message(RaftMessageType::Heartbeat, 3, 8));
     let reported = effects.iter().find_map(|effect| match effect {
         Effect::RoleChanged { role, term, leader, .. } => {
@@ -137,24 +137,24 @@ fn role_change_names_the_leader() {
 
 #[test]
 fn delayed_raft_worker_does_not_suspect_its_leader() {
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     let heartbeat = || Input::Message(message(RaftMessageType::Heartbeat, 2, 4));
     lone.step_and_persist(vec![heartbeat()]);
     // The clock jumps by a minute, during which the leader's messages were queued.
     lone.now.monotonic += Duration::from_secs(60);
-    assert!(!kinds(&lone.step(vec![])).contains(&RaftMessageType::RequestPreVote));
+    assert!(!sent_types(&lone.step(vec![])).contains(&RaftMessageType::RequestPreVote));
     let effects = lone.step(vec![heartbeat()]);
-    assert!(!kinds(&effects).contains(&RaftMessageType::RequestPreVote));
+    assert!(!sent_types(&effects).contains(&RaftMessageType::RequestPreVote));
     assert_eq!(lone.status().leader.map(|leader| leader.node), Some(NodeId(2)));
 }
 
 #[test]
 fn partial_ticks_accumulate_across_steps() {
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     // Step every 70 ms, with a tick of 100 ms.
     let steps = (1..100).find(|_| {
         lone.now.monotonic += Duration::from_millis(70);
-        kinds(&lone.step(vec![])).contains(&RaftMessageType::RequestPreVote)
+        sent_types(&lone.step(vec![])).contains(&RaftMessageType::RequestPreVote)
     });
     // The first voter of a new group campaigns again after two ticks.
     assert_eq!(steps, Some(3));
@@ -162,20 +162,20 @@ fn partial_ticks_accumulate_across_steps() {
 
 #[test]
 fn candidate_starts_with_a_pre_vote() {
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     let effects = lone.campaign();
-    assert!(kinds(&effects).iter().all(|kind| *kind == RaftMessageType::RequestPreVote));
+    assert!(sent_types(&effects).iter().all(|kind| *kind == RaftMessageType::RequestPreVote));
     assert_eq!(lone.status().term, 1, "the term is unchanged");
     let granted = message(RaftMessageType::RequestPreVoteResponse, 2, 2);
     let effects = lone.step_and_persist(vec![Input::Message(granted)]);
-    assert_eq!(kinds(&effects), [RaftMessageType::RequestVote; 2]);
+    assert_eq!(sent_types(&effects), [RaftMessageType::RequestVote; 2]);
     assert_eq!(lone.status().term, 2);
 }
 
 #[test]
 fn unreachable_follower_is_probed() {
-    let mut lone = Lone::new(3);
-    lone.lead();
+    let mut lone = LoneReplica::new(3);
+    lone.become_leader();
     lone.propose(1, b"one");
     lone.step(vec![Input::Unreachable { node: NodeId(2) }]);
     let effects = lone.propose(2, b"two");
@@ -186,7 +186,7 @@ fn unreachable_follower_is_probed() {
 
 #[test]
 fn initial_members_opening_in_sequence_elect_without_a_tick() {
-    let mut cluster = Cluster::empty(3, 1);
+    let mut cluster = Cluster::without_groups(3, 1);
     cluster.config.heartbeat_interval = Duration::from_secs(3_600);
     cluster.config.election_timeout = cluster.config.heartbeat_interval * 10;
     (cluster.config.hibernate_after, cluster.config.disk_stall_timeout) =
@@ -196,7 +196,7 @@ fn initial_members_opening_in_sequence_elect_without_a_tick() {
         cluster.start(node);
     }
     for node in 1..=3 {
-        cluster.host(NodeId(node), RaftState::bootstrap(GROUP, ReplicaId(node), voters(1..=3)));
+        cluster.open_replica(NodeId(node), RaftState::bootstrap(GROUP, ReplicaId(node), voters(1..=3)));
         cluster.run_ms(200);
     }
     assert_eq!(cluster.status(1).role, Role::Leader);
@@ -205,7 +205,7 @@ fn initial_members_opening_in_sequence_elect_without_a_tick() {
 
 #[test]
 fn early_campaign_is_skipped_if_a_leader_is_known() {
-    let mut lone = Lone::closed(config());
+    let mut lone = LoneReplica::unopened(config());
     let open = Input::Open(Box::new(RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3))));
     lone.step_and_persist(vec![open, Input::Message(message(RaftMessageType::Heartbeat, 2, 2))]);
     assert_eq!(lone.status().role, Role::Follower);

@@ -12,20 +12,20 @@ use std::{collections::BTreeMap, time::Duration};
 const HIBERNATE_AFTER: Duration = Duration::from_millis(500);
 
 fn cluster(nodes: u64, seed: u64) -> Cluster {
-    let mut cluster = Cluster::with(nodes, seed, |config| config.hibernate_after = Some(HIBERNATE_AFTER));
+    let mut cluster = Cluster::with_config(nodes, seed, |config| config.hibernate_after = Some(HIBERNATE_AFTER));
     cluster.commit(b"before");
     cluster
 }
 
 /// Returns the number of hibernating replicas on `node`.
 fn hibernating_count(cluster: &Cluster, node: u64) -> usize {
-    cluster.nodes[&NodeId(node)].shards.iter().map(|raft_worker| raft_worker.stats().hibernating).sum()
+    cluster.nodes[&NodeId(node)].raft_workers.iter().map(|raft_worker| raft_worker.stats().hibernating).sum()
 }
 
 /// Runs until the group is hibernating on all of `nodes`.
 #[track_caller]
 fn wait_for_hibernation(cluster: &mut Cluster, nodes: &[u64]) {
-    cluster.until("hibernating", |cluster| nodes.iter().all(|node| hibernating_count(cluster, *node) == 1));
+    cluster.run_until("hibernating", |cluster| nodes.iter().all(|node| hibernating_count(cluster, *node) == 1));
 }
 
 #[test]
@@ -34,11 +34,11 @@ fn idle_group_hibernates_on_all_nodes() {
     wait_for_hibernation(&mut cluster, &[1, 2, 3]);
     // Let delayed responses arrive.
     cluster.run_ms(300);
-    let before: Vec<_> = cluster.nodes.values().map(|node| node.shards[0].stats()).collect();
-    cluster.records = true;
+    let before: Vec<_> = cluster.nodes.values().map(|node| node.raft_workers[0].stats()).collect();
+    cluster.records_effects = true;
     cluster.run_ms(60_000);
     for (node, before) in cluster.nodes.values().zip(before) {
-        assert_eq!(node.shards[0].stats(), before, "a hibernating group causes no work");
+        assert_eq!(node.raft_workers[0].stats(), before, "a hibernating group causes no work");
     }
     let is_empty = |effect: &Effect| match effect {
         Effect::Send(message) => message.r#type() == RaftMessageType::Beat && message.merged.is_empty(),
@@ -51,7 +51,7 @@ fn idle_group_hibernates_on_all_nodes() {
 #[test]
 fn leader_announces_imminent_hibernation_once_per_idle_period() {
     let mut cluster = cluster(3, 11);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     let announcements = |cluster: &Cluster| {
         let announced =
             cluster.effects.iter().filter(|(_, effect)| matches!(effect, Effect::HibernationImminent { .. }));
@@ -60,8 +60,8 @@ fn leader_announces_imminent_hibernation_once_per_idle_period() {
     for _ in 0..2 {
         cluster.commit(b"idle from here on");
         cluster.effects.clear();
-        cluster.records = true;
-        cluster.until("said", |cluster| !announcements(cluster).is_empty());
+        cluster.records_effects = true;
+        cluster.run_until("said", |cluster| !announcements(cluster).is_empty());
         assert_eq!(hibernating_count(&cluster, leader), 0, "the leader is still awake");
         let body = EntryBody::ComputeDigest { time_ms: 0 };
         cluster.input(NodeId(leader), Input::group(GROUP, GroupInput::ProposeEntry(body)));
@@ -71,7 +71,7 @@ fn leader_announces_imminent_hibernation_once_per_idle_period() {
         assert_eq!(announcements(&cluster), [NodeId(leader); 2]);
         cluster.run_ms(60_000);
         assert_eq!(announcements(&cluster).len(), 2, "a hibernating leader announces nothing");
-        cluster.records = false;
+        cluster.records_effects = false;
     }
 }
 
@@ -87,7 +87,7 @@ fn busy_group_does_not_hibernate() {
 
 #[test]
 fn hibernation_can_be_disabled() {
-    let mut cluster = Cluster::with(3, 3, |config| config.hibernate_after = None);
+    let mut cluster = Cluster::with_config(3, 3, |config| config.hibernate_after = None);
     cluster.commit(b"before");
     cluster.run_ms(60_000);
     assert_eq!((1..=3).map(|node| hibernating_count(&cluster, node)).sum::<usize>(), 0);
@@ -96,14 +96,14 @@ fn hibernation_can_be_disabled() {
 #[test]
 fn command_wakes_the_group_which_then_hibernates_again() {
     let mut cluster = cluster(3, 4);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     for _ in 0..3 {
         wait_for_hibernation(&mut cluster, &[1, 2, 3]);
         let (term, before) = (cluster.status(leader).term, cluster.now);
         let request = cluster.propose(leader, b"wake");
-        let Answer::Applied { index } = cluster.answer(request) else { panic!("the command was not applied") };
+        let Answer::Applied { index } = cluster.wait_for_answer(request) else { panic!("the command was not applied") };
         assert!(cluster.now - before < Duration::from_millis(50), "{:?}", cluster.now - before);
-        cluster.applied(1..=3, index);
+        cluster.wait_for_applied(1..=3, index);
         assert_eq!(cluster.status(leader).term, term, "waking needs no election");
     }
 }
@@ -115,9 +115,9 @@ fn read_on_any_replica_wakes_the_group() {
         let term = cluster.status(1).term;
         for node in 1..=3 {
             wait_for_hibernation(&mut cluster, &[1, 2, 3]);
-            let request = cluster.read_by(node, mode);
-            assert!(cluster.checks.is_waiting(request), "a hibernating leader has no lease");
-            assert!(matches!(cluster.answer(request), Answer::Read { .. }));
+            let request = cluster.read_with_mode(node, mode);
+            assert!(cluster.checks.is_pending(request), "a hibernating leader has no lease");
+            assert!(matches!(cluster.wait_for_answer(request), Answer::Read { .. }));
         }
         assert_eq!(cluster.status(1).term, term);
     }
@@ -126,7 +126,7 @@ fn read_on_any_replica_wakes_the_group() {
 #[test]
 fn follower_waking_alone_wakes_its_leader_without_campaigning() {
     let mut cluster = cluster(3, 6);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     wait_for_hibernation(&mut cluster, &[1, 2, 3]);
     let term = cluster.status(leader).term;
     // A duplicate of an old heartbeat arrives.
@@ -148,11 +148,11 @@ fn follower_waking_alone_wakes_its_leader_without_campaigning() {
 fn hibernating_group_replaces_a_dead_leader() {
     for seed in 0..10 {
         let mut cluster = cluster(3, seed);
-        let leader = cluster.leader();
+        let leader = cluster.wait_for_leader();
         wait_for_hibernation(&mut cluster, &[1, 2, 3]);
         let before = cluster.now;
         cluster.crash(NodeId(leader));
-        let next = cluster.leader_among(&[leader]);
+        let next = cluster.wait_for_leader_excluding(&[leader]);
         assert_ne!(next, leader);
         assert!(cluster.now - before < Duration::from_secs(5), "seed {seed}: {:?}", cluster.now - before);
         cluster.commit(b"after");
@@ -162,7 +162,7 @@ fn hibernating_group_replaces_a_dead_leader() {
         // The node catches up when it returns.
         cluster.start(NodeId(leader));
         let index = cluster.checks.committed_up_to(GROUP);
-        cluster.applied([leader], index);
+        cluster.wait_for_applied([leader], index);
         wait_for_hibernation(&mut cluster, &[1, 2, 3]);
     }
 }
@@ -170,7 +170,7 @@ fn hibernating_group_replaces_a_dead_leader() {
 #[test]
 fn dead_follower_does_not_wake_the_group() {
     let mut cluster = cluster(3, 7);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     let dead = 1 + leader % 3;
     let other = 1 + dead % 3;
     wait_for_hibernation(&mut cluster, &[1, 2, 3]);
@@ -184,7 +184,7 @@ fn dead_follower_does_not_wake_the_group() {
 #[test]
 fn group_does_not_hibernate_without_a_majority() {
     let mut cluster = cluster(3, 8);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     for node in (1..=3).filter(|node| *node != leader) {
         cluster.crash(NodeId(node));
     }
@@ -196,22 +196,22 @@ fn group_does_not_hibernate_without_a_majority() {
 #[test]
 fn isolated_hibernating_leader_is_replaced_and_steps_down() {
     let mut cluster = cluster(3, 9);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     wait_for_hibernation(&mut cluster, &[1, 2, 3]);
     cluster.isolate(&[leader]);
-    let next = cluster.leader_among(&[leader]);
+    let next = cluster.wait_for_leader_excluding(&[leader]);
     let request = cluster.propose(next, b"without it");
-    assert!(matches!(cluster.answer(request), Answer::Applied { .. }));
+    assert!(matches!(cluster.wait_for_answer(request), Answer::Applied { .. }));
     assert_eq!((cluster.status(leader).role, hibernating_count(&cluster, leader)), (Role::Leader, 1));
     // The old leader is still hibernating, and must not serve a read from its stale state.
-    let read = cluster.read_by(leader, ReadMode::Lease);
+    let read = cluster.read_with_mode(leader, ReadMode::Lease);
     cluster.run_ms(3_000);
     assert_ne!(cluster.status(leader).role, Role::Leader, "the woken leader has no quorum and steps down");
     cluster.heal();
-    let answer = cluster.answer(read);
+    let answer = cluster.wait_for_answer(read);
     assert!(matches!(answer, Answer::Read { .. } | Answer::Refused(_)), "{answer:?}");
     let index = cluster.commit(b"together");
-    cluster.applied(1..=3, index);
+    cluster.wait_for_applied(1..=3, index);
     wait_for_hibernation(&mut cluster, &[1, 2, 3]);
     assert_ne!(next, leader);
 }
@@ -219,7 +219,7 @@ fn isolated_hibernating_leader_is_replaced_and_steps_down() {
 #[test]
 fn only_groups_led_by_a_dead_node_wake() {
     const GROUPS: u64 = 30;
-    let mut cluster = Cluster::empty(3, 10);
+    let mut cluster = Cluster::without_groups(3, 10);
     cluster.config.hibernate_after = Some(HIBERNATE_AFTER);
     cluster.config.wakes_per_tick_max = 2;
     for node in 1..=3 {
@@ -232,10 +232,10 @@ fn only_groups_led_by_a_dead_node_wake() {
         for member in voters(1..=3) {
             let mut start = RaftState::bootstrap(GroupId(group), member.replica, voters(1..=3));
             start.configuration.priorities = [(preferred, 200)].into();
-            cluster.host(member.node, start);
+            cluster.open_replica(member.node, start);
         }
     }
-    cluster.until("all hibernate", |cluster| (1..=3).all(|node| hibernating_count(cluster, node) == 30));
+    cluster.run_until("all hibernate", |cluster| (1..=3).all(|node| hibernating_count(cluster, node) == 30));
     let led: Vec<GroupId> =
         (1..=GROUPS).map(GroupId).filter(|group| cluster.leader_of(*group) == Some(NodeId(1))).collect();
     assert_eq!(led.len(), 10);
@@ -259,16 +259,16 @@ fn only_groups_led_by_a_dead_node_wake() {
 fn learner_returning_to_a_hibernating_group_catches_up() {
     let mut cluster = cluster(4, 21);
     let mut members = voters(1..=4);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     let absent = 1 + leader % 4;
     let learner = members.iter_mut().find(|member| member.node.0 == absent).expect("a member");
     learner.role = MemberRole::Learner;
     let request = cluster.change_members(leader, members);
-    assert!(matches!(cluster.answer(request), Answer::Applied { .. }));
+    assert!(matches!(cluster.wait_for_answer(request), Answer::Applied { .. }));
     cluster.crash(NodeId(absent));
     let others: Vec<u64> = (1..=4).filter(|node| *node != absent).collect();
     let index = cluster.commit(b"missed");
     wait_for_hibernation(&mut cluster, &others);
     cluster.start(NodeId(absent));
-    cluster.applied([absent], index);
+    cluster.wait_for_applied([absent], index);
 }

@@ -2,7 +2,7 @@
 
 use super::{
     cluster::{Cluster, GROUP, voters},
-    lone::{Lone, config, message, sent},
+    lone::{LoneReplica, config, message, sent},
 };
 use crate::{
     Command, Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, RequestId, RaftWorkerConfig,
@@ -31,9 +31,9 @@ fn appends_to_dead_follower(change: impl FnOnce(&mut RaftWorkerConfig)) -> Vec<R
     config.append_bytes_max = 8 * KIB;
     config.waiting_bytes_max = 64 * KIB;
     change(&mut config);
-    let mut lone = Lone::closed(config);
+    let mut lone = LoneReplica::unopened(config);
     lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3)));
-    lone.lead();
+    lone.become_leader();
     let mut to_three = Vec::new();
     for request in 0..500 {
         let command = Command::new(vec![7; 3 * KIB]);
@@ -73,9 +73,9 @@ fn unsent_entries_of_a_slow_follower_stay_cached() {
     let mut config = config();
     config.inflight_messages_max = 2;
     config.log_cache_bytes_max = 4 * KIB;
-    let mut lone = Lone::closed(config);
+    let mut lone = LoneReplica::unopened(config);
     lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3)));
-    lone.lead();
+    lone.become_leader();
     let mut answers = Vec::new();
     for replica in [2, 3] {
         let mut answer = message(RaftMessageType::AppendResponse, replica, lone.status().term);
@@ -99,12 +99,12 @@ fn unsent_entries_of_a_slow_follower_stay_cached() {
 
 #[test]
 fn follower_catches_up_through_a_small_window() {
-    let mut cluster = Cluster::with(3, 5, |config| {
+    let mut cluster = Cluster::with_config(3, 5, |config| {
         config.entry_bytes_max = KIB;
         config.append_bytes_max = KIB;
         config.inflight_bytes_max = 2 * KIB;
     });
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     let slow = 1 + leader % 3;
     cluster.isolate(&[slow]);
     let mut index = 0;
@@ -112,7 +112,7 @@ fn follower_catches_up_through_a_small_window() {
         index = cluster.commit(&[1; 700]);
     }
     cluster.heal();
-    cluster.applied([slow], index);
+    cluster.wait_for_applied([slow], index);
     assert_eq!(cluster.leader_of(GROUP), Some(NodeId(leader)));
 }
 

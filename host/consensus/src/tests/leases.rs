@@ -3,7 +3,7 @@
 use super::{
     checks::Answer,
     cluster::{Cluster, GROUP, voters},
-    lone::{Lone, kinds, message, sent},
+    lone::{LoneReplica, sent_types, message, sent},
 };
 use crate::{
     Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, ReadMode, Request, RequestId, Role,
@@ -17,16 +17,16 @@ fn ms(ms: u64) -> Duration {
 }
 
 /// Submits a lease read, and returns whether it is answered in the same step.
-fn serves_lease_read(lone: &mut Lone, request: u64) -> bool {
+fn serves_lease_read(lone: &mut LoneReplica, request: u64) -> bool {
     let request = RequestId(request);
     let effects = lone.step(vec![Input::request(GROUP, request, Request::Read(ReadMode::Lease))]);
     effects.iter().any(|effect| matches!(effect, Effect::ReadReady { request: read, .. } if *read == request))
 }
 
 /// Returns a leader of three voters that has just sent heartbeats, and their timestamp.
-fn leader() -> (Lone, u64) {
-    let mut lone = Lone::new(3);
-    lone.lead();
+fn leader() -> (LoneReplica, u64) {
+    let mut lone = LoneReplica::new(3);
+    lone.become_leader();
     let effects = lone.tick();
     let heartbeats = sent(&effects).filter(|message| message.r#type() == RaftMessageType::Heartbeat);
     let timestamps: Vec<u64> = heartbeats.map(|message| message.sent_stamp).collect();
@@ -34,7 +34,7 @@ fn leader() -> (Lone, u64) {
     (lone, timestamps[0])
 }
 
-fn acknowledge_heartbeat(lone: &mut Lone, from: u64, timestamp: u64) {
+fn acknowledge_heartbeat(lone: &mut LoneReplica, from: u64, timestamp: u64) {
     let term = lone.status().term;
     lone.receive(RaftMessage {
         sent_stamp: timestamp,
@@ -95,30 +95,30 @@ fn leader_with_longer_election_timeout_serves_no_stale_reads() {
     cluster.crash(NodeId(1));
     cluster.start(NodeId(1));
     cluster.run_ms(1_000);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     let request = cluster.transfer(NodeId(leader), Some(ReplicaId(1)));
-    assert!(matches!(cluster.answer(request), Answer::Transferred { .. }));
-    assert_eq!(cluster.leader(), 1);
+    assert!(matches!(cluster.wait_for_answer(request), Answer::Transferred { .. }));
+    assert_eq!(cluster.wait_for_leader(), 1);
     cluster.run_ms(500);
     cluster.isolate(&[1]);
-    let other = cluster.leader_among(&[1]);
+    let other = cluster.wait_for_leader_excluding(&[1]);
     let request = cluster.propose(other, b"after");
-    assert!(matches!(cluster.answer(request), Answer::Applied { .. }));
+    assert!(matches!(cluster.wait_for_answer(request), Answer::Applied { .. }));
     assert_eq!(cluster.status(1).role, Role::Leader, "the old leader has not stepped down yet");
-    let read = cluster.read_by(1, ReadMode::Lease);
-    assert!(cluster.checks.is_waiting(read), "the read needs a quorum");
+    let read = cluster.read_with_mode(1, ReadMode::Lease);
+    assert!(cluster.checks.is_pending(read), "the read needs a quorum");
 }
 
 #[test]
 fn read_without_a_lease_falls_back_to_read_index() {
     let (mut lone, _) = leader();
     let effects = lone.step(vec![Input::request(GROUP, RequestId(1), Request::Read(ReadMode::Lease))]);
-    assert_eq!(kinds(&effects), [RaftMessageType::Heartbeat; 2]);
+    assert_eq!(sent_types(&effects), [RaftMessageType::Heartbeat; 2]);
     let mut cluster = Cluster::new(3, 1);
     cluster.commit(b"written");
     for node in 1..=3 {
-        let request = cluster.read_by(node, ReadMode::Lease);
-        assert!(matches!(cluster.answer(request), Answer::Read { .. }), "node {node}");
+        let request = cluster.read_with_mode(node, ReadMode::Lease);
+        assert!(matches!(cluster.wait_for_answer(request), Answer::Read { .. }), "node {node}");
     }
 }
 
@@ -130,7 +130,7 @@ fn lease_does_not_carry_over_to_a_new_term() {
     lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 2, term + 1))]);
     assert!(!serves_lease_read(&mut lone, 1));
     lone.now.monotonic += ms(1_000);
-    lone.lead();
+    lone.become_leader();
     assert_eq!(lone.status().role, Role::Leader);
     assert!(!serves_lease_read(&mut lone, 2), "the acknowledgments belong to an earlier term");
 }
@@ -167,7 +167,7 @@ fn no_lease_during_a_membership_change() {
 
 #[test]
 fn sole_voter_always_has_a_lease() {
-    let mut lone = Lone::new(1);
+    let mut lone = LoneReplica::new(1);
     lone.step_and_persist(vec![]);
     let sequence = lone.status().term;
     lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
@@ -185,7 +185,7 @@ fn vote_request(term: u64) -> RaftMessage {
 }
 
 /// Delivers replica 3's vote request for `term`, and returns whether the vote is granted.
-fn grants_vote(lone: &mut Lone, term: u64) -> bool {
+fn grants_vote(lone: &mut LoneReplica, term: u64) -> bool {
     let effects = lone.step_and_persist(vec![Input::Message(vote_request(term))]);
     sent(&effects).any(|message| message.r#type() == RaftMessageType::RequestVoteResponse && !message.reject)
 }
@@ -193,7 +193,7 @@ fn grants_vote(lone: &mut Lone, term: u64) -> bool {
 #[test]
 fn follower_withholds_votes_for_an_election_timeout() {
     for (wait_ms, expected) in [(0, false), (999, false), (1_000, true)] {
-        let mut lone = Lone::new(3);
+        let mut lone = LoneReplica::new(3);
         lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 2, 5))]);
         for _ in 0..wait_ms / 100 {
             lone.tick();
@@ -205,13 +205,13 @@ fn follower_withholds_votes_for_an_election_timeout() {
 
 #[test]
 fn catching_up_on_ticks_does_not_shorten_the_promise() {
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 2, 5))]);
     // The Raft worker was delayed, so it processes the heartbeat and catches up on ticks in the same step.
     lone.now.monotonic += ms(60_000);
     lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 2, 5))]);
     for _ in 0..9 {
-        assert!(!kinds(&lone.tick()).contains(&RaftMessageType::RequestPreVote));
+        assert!(!sent_types(&lone.tick()).contains(&RaftMessageType::RequestPreVote));
         assert!(!grants_vote(&mut lone, 6));
     }
 }
@@ -219,7 +219,7 @@ fn catching_up_on_ticks_does_not_shorten_the_promise() {
 #[test]
 fn restarted_voter_withholds_votes_for_an_election_timeout() {
     let restarted = |term| {
-        let mut lone = Lone::closed(super::lone::config());
+        let mut lone = LoneReplica::unopened(super::lone::config());
         let mut start = RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3));
         start.hard_state.term = term;
         lone.open(start);
@@ -235,7 +235,7 @@ fn restarted_voter_withholds_votes_for_an_election_timeout() {
 
 #[test]
 fn transfer_campaign_overrides_the_promise() {
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 2, 5))]);
     let transfer_request = RaftMessage { context: "CampaignTransfer".into(), ..vote_request(6) };
     let effects = lone.step_and_persist(vec![Input::Message(transfer_request)]);
@@ -251,10 +251,10 @@ fn isolated_leaders_lease_expires_before_the_next_election() {
         let mut cluster = Cluster::new(3, seed);
         cluster.commit(b"before");
         cluster.run_ms(1_500);
-        let leader = cluster.leader();
+        let leader = cluster.wait_for_leader();
         for node in 1..=3 {
             // The isolated leader has the slowest clock, which is the worst case.
-            cluster.clock_per_mille.insert(NodeId(node), if node == leader { 1_000 } else { 1_080 });
+            cluster.clock_rate_per_mille.insert(NodeId(node), if node == leader { 1_000 } else { 1_080 });
         }
         cluster.run_ms(1_500);
         cluster.isolate(&[leader]);
@@ -262,14 +262,14 @@ fn isolated_leaders_lease_expires_before_the_next_election() {
         // The cluster checks every read against the highest index committed before it began.
         for _ in 0..300 {
             cluster.run_ms(10);
-            let request = cluster.read_by(leader, ReadMode::Lease);
-            read += u32::from(!cluster.checks.is_waiting(request));
+            let request = cluster.read_with_mode(leader, ReadMode::Lease);
+            read += u32::from(!cluster.checks.is_pending(request));
             if let Some(other) = cluster.leader_of(GROUP).filter(|other| other.0 != leader) {
                 cluster.propose(other.0, b"after");
             }
         }
         assert!((50..95).contains(&read), "seed {seed}: {read} reads");
-        assert_ne!(cluster.leader_among(&[leader]), leader);
+        assert_ne!(cluster.wait_for_leader_excluding(&[leader]), leader);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{
     cluster::{Cluster, GROUP, voters},
-    lone::{Lone, applied, commands, config, kinds, message, persists, sent},
+    lone::{LoneReplica, applied, commands, config, sent_types, message, persists, sent},
 };
 use crate::{
     Command, Effect, EntryBody, GroupInput, Input, LogEntry, LogIndex, RaftMessage, RaftMessageType,
@@ -16,13 +16,13 @@ fn entries(range: std::ops::RangeInclusive<u64>) -> Vec<LogEntry> {
 }
 
 /// Opens a replica with the committed entries 2 to 100 on disk, of which the newest ten are cached.
-fn restarted_replica() -> (Lone, Vec<Effect>) {
+fn restarted_replica() -> (LoneReplica, Vec<Effect>) {
     let all = entries(2..=100);
     let mut start = RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3));
     start.hard_state.commit = 100;
     start.log = LogIndex::from_entries(&all).expect("an index");
     start.entries = all[89..].to_vec();
-    let mut lone = Lone::closed(config());
+    let mut lone = LoneReplica::unopened(config());
     let effects = lone.open(start);
     (lone, effects)
 }
@@ -75,22 +75,22 @@ fn stale_fetched_entries_are_fetched_again() {
 
 #[test]
 fn slow_follower_gets_entries_from_disk() {
-    let mut cluster = Cluster::with(3, 1, |config| {
+    let mut cluster = Cluster::with_config(3, 1, |config| {
         config.log_cache_bytes_max = 500;
         config.append_bytes_max = 300;
         config.log_margin_entries = 10_000;
     });
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     let slow = 1 + leader % 3;
     cluster.isolate(&[slow]);
     for _ in 0..60 {
         cluster.commit(b"many bytes that do not fit into memory");
     }
-    cluster.records = true;
+    cluster.records_effects = true;
     cluster.heal();
     let index = cluster.checks.committed_up_to(GROUP);
     let before = cluster.now;
-    cluster.applied([slow], index);
+    cluster.wait_for_applied([slow], index);
     assert!(cluster.now - before < std::time::Duration::from_secs(2), "{:?}", cluster.now - before);
     let fetched = cluster
         .effects
@@ -102,9 +102,9 @@ fn slow_follower_gets_entries_from_disk() {
 
 #[test]
 fn applied_entry_stays_cached_until_all_followers_have_it() {
-    let mut lone = Lone::closed(config());
+    let mut lone = LoneReplica::unopened(config());
     lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3)));
-    lone.lead();
+    lone.become_leader();
     let term = lone.status().term;
     let command = Command::new(vec![1; 100]);
     let effects = lone.step_and_persist(vec![Input::command(GROUP, RequestId(1), command)]);
@@ -122,7 +122,7 @@ fn applied_entry_stays_cached_until_all_followers_have_it() {
 fn sends_waiting_for_the_same_entries_share_one_fetch() {
     let (mut lone, _) = restarted_replica();
     lone.step(vec![fetched(2, entries(2..=90))]);
-    lone.lead();
+    lone.become_leader();
     let term = lone.status().term;
     let rejected = |from, index| RaftMessage {
         index,
@@ -144,9 +144,9 @@ fn entry_is_not_evicted_before_it_is_durable() {
     let mut config = config();
     config.log_cache_bytes_max = 1;
     config.applying_bytes_max = 1;
-    let mut lone = Lone::closed(config);
+    let mut lone = LoneReplica::unopened(config);
     lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3)));
-    lone.lead();
+    lone.become_leader();
     let mut effects = Vec::new();
     for request in 1..=3 {
         let command = Command::new(vec![1; 1_000]);
@@ -166,17 +166,17 @@ fn entry_is_not_evicted_before_it_is_durable() {
 
 #[test]
 fn appends_are_bounded_by_bytes() {
-    let mut cluster = Cluster::with(3, 4, |config| config.append_bytes_max = 400);
-    let leader = cluster.leader();
+    let mut cluster = Cluster::with_config(3, 4, |config| config.append_bytes_max = 400);
+    let leader = cluster.wait_for_leader();
     let slow = 1 + leader % 3;
     cluster.isolate(&[slow]);
     for _ in 0..40 {
         cluster.commit(&[1; 100]);
     }
-    cluster.records = true;
+    cluster.records_effects = true;
     cluster.heal();
     let index = cluster.checks.committed_up_to(GROUP);
-    cluster.applied([slow], index);
+    cluster.wait_for_applied([slow], index);
     for (_, effect) in &cluster.effects {
         if let Effect::Send(message) = effect {
             let bytes: usize = message.entries.iter().map(|entry| entry.data.len()).sum();
@@ -187,7 +187,7 @@ fn appends_are_bounded_by_bytes() {
 
 #[test]
 fn entry_of_unknown_format_stops_the_replica() {
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     let mut message = super::lone::append(2, 2, RaftState::BOOTSTRAP, &[EntryBody::Empty], 2);
     let entry = LogEntry { index: 2, term: 2, data: Bytes::from_static(&[9, 1, 1]) };
     message.entries[0].checksum = entry.checksum();
@@ -197,5 +197,5 @@ fn entry_of_unknown_format_stops_the_replica() {
         .iter()
         .any(|effect| matches!(effect, Effect::ReplicaFailed { cause, .. } if cause.contains("format 9")));
     assert!(failed, "{effects:?}");
-    assert!(kinds(&lone.ticks(30)).is_empty());
+    assert!(sent_types(&lone.ticks(30)).is_empty());
 }

@@ -11,8 +11,8 @@ use quorate_types::{Member, NodeId, ReplicaId};
 use std::time::Duration;
 
 /// A Raft worker on node 1 that runs replica 1 of group 1, driven directly by the test.
-pub(super) struct Lone {
-    pub(super) shard: RaftWorker,
+pub(super) struct LoneReplica {
+    pub(super) raft_worker: RaftWorker,
     pub(super) now: Now,
 }
 
@@ -20,11 +20,11 @@ pub(super) fn config() -> RaftWorkerConfig {
     RaftWorkerConfig::new(NodeId(1), 1)
 }
 
-impl Lone {
+impl LoneReplica {
     /// Creates the Raft worker without opening a replica.
-    pub(super) fn closed(config: RaftWorkerConfig) -> Self {
+    pub(super) fn unopened(config: RaftWorkerConfig) -> Self {
         let mut lone = Self {
-            shard: RaftWorker::new(config).expect("the configuration is valid"),
+            raft_worker: RaftWorker::new(config).expect("the configuration is valid"),
             now: Now { monotonic: Duration::ZERO, wall_ms: 1_000 },
         };
         lone.step(vec![]);
@@ -33,7 +33,7 @@ impl Lone {
 
     /// Opens replica 1 of a new group with the voters 1 to `members`.
     pub(super) fn new(members: u64) -> Self {
-        let mut lone = Self::closed(config());
+        let mut lone = Self::unopened(config());
         lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=members)));
         lone
     }
@@ -44,7 +44,7 @@ impl Lone {
 
     pub(super) fn step(&mut self, mut inputs: Vec<Input>) -> Vec<Effect> {
         let mut effects = Vec::new();
-        self.shard.step(self.now, &mut inputs, &mut effects);
+        self.raft_worker.step(self.now, &mut inputs, &mut effects);
         assert!(inputs.is_empty(), "the step consumes all inputs");
         effects
     }
@@ -54,10 +54,10 @@ impl Lone {
         let mut effects = self.step(inputs);
         let mut seen = 0;
         while seen < effects.len() {
-            let numbers = persists(&effects[seen..]).map(|persist| persist.sequence).collect::<Vec<_>>();
+            let sequences = persists(&effects[seen..]).map(|persist| persist.sequence).collect::<Vec<_>>();
             seen = effects.len();
-            for number in numbers {
-                effects.extend(self.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence: number })]));
+            for sequence in sequences {
+                effects.extend(self.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]));
             }
         }
         effects
@@ -84,11 +84,11 @@ impl Lone {
     }
 
     pub(super) fn status(&self) -> ReplicaStatus {
-        self.shard.status(GROUP).expect("an open replica")
+        self.raft_worker.status(GROUP).expect("an open replica")
     }
 
     /// Elects the replica with the votes of all other members, and commits its first entry.
-    pub(super) fn lead(&mut self) -> Vec<Effect> {
+    pub(super) fn become_leader(&mut self) -> Vec<Effect> {
         let mut effects = self.campaign();
         let peers: Vec<Member> =
             self.status().configuration.members.into_iter().filter(|member| member.replica.0 != 1).collect();
@@ -147,7 +147,7 @@ pub(super) fn message(kind: RaftMessageType, from: u64, term: u64) -> RaftMessag
 pub(super) fn append(
     from: u64,
     term: u64,
-    before: LogPoint,
+    previous: LogPoint,
     bodies: &[EntryBody],
     commit: u64,
 ) -> RaftMessage {
@@ -156,9 +156,9 @@ pub(super) fn append(
         RaftEntry { index, term, checksum: entry.checksum(), data: entry.data }
     };
     RaftMessage {
-        index: before.index,
-        log_term: before.term,
-        entries: (before.index + 1..).zip(bodies).map(entry).collect(),
+        index: previous.index,
+        log_term: previous.term,
+        entries: (previous.index + 1..).zip(bodies).map(entry).collect(),
         commit,
         ..message(RaftMessageType::Append, from, term)
     }
@@ -185,7 +185,7 @@ pub(super) fn sent(effects: &[Effect]) -> impl Iterator<Item = &RaftMessage> {
     })
 }
 
-pub(super) fn kinds(effects: &[Effect]) -> Vec<RaftMessageType> {
+pub(super) fn sent_types(effects: &[Effect]) -> Vec<RaftMessageType> {
     sent(effects).map(RaftMessage::r#type).collect()
 }
 

@@ -3,7 +3,7 @@
 use super::{
     checks::Answer,
     cluster::{Cluster, GROUP, voter, voters},
-    lone::{Lone, refusals},
+    lone::{LoneReplica, refusals},
 };
 use crate::{EntryBody, Input, RaftState, Refusal, Request, RequestId, Role};
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
@@ -14,10 +14,10 @@ fn learner(replica: u64) -> Member {
 
 /// Returns a five-node cluster with a group on nodes 1 to 3, and joining replicas on nodes 4 and 5.
 fn cluster_with_two_joiners(seed: u64) -> Cluster {
-    let mut cluster = Cluster::empty(5, seed);
+    let mut cluster = Cluster::without_groups(5, seed);
     cluster.create(GROUP, &voters(1..=3));
     for node in [4, 5] {
-        cluster.host(NodeId(node), RaftState::joining(GROUP, ReplicaId(node)));
+        cluster.open_replica(NodeId(node), RaftState::joining(GROUP, ReplicaId(node)));
     }
     cluster.commit(b"before");
     cluster
@@ -33,9 +33,9 @@ fn configurations(cluster: &Cluster) -> Vec<crate::Configuration> {
 
 #[track_caller]
 fn apply_membership(cluster: &mut Cluster, members: Vec<Member>) {
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     let request = cluster.change_members(leader, members);
-    let answer = cluster.answer(request);
+    let answer = cluster.wait_for_answer(request);
     assert!(matches!(answer, Answer::Applied { .. }), "{answer:?}");
 }
 
@@ -46,7 +46,7 @@ fn learner_replicates_but_does_not_vote() {
     members.push(learner(4));
     apply_membership(&mut cluster, members);
     let index = cluster.commit(b"to all");
-    cluster.applied(1..=4, index);
+    cluster.wait_for_applied(1..=4, index);
     assert!(!configurations(&cluster)[0].is_joint(), "one change needs no joint configuration");
     // With two of three voters down, the learner cannot complete a quorum.
     cluster.crash(NodeId(2));
@@ -63,12 +63,12 @@ fn learner_is_promoted_to_voter() {
         members.push(Member { role, ..voter(4) });
         apply_membership(&mut cluster, members);
         let index = cluster.commit(b"to the newcomer, too");
-        cluster.applied([4], index);
+        cluster.wait_for_applied([4], index);
         cluster.run_ms(100);
     }
     assert_eq!(cluster.status(1).configuration.voters().count(), 4);
     cluster.crash(NodeId(1));
-    cluster.leader_among(&[1]);
+    cluster.wait_for_leader_excluding(&[1]);
     cluster.commit(b"three of four");
 }
 
@@ -80,7 +80,7 @@ fn replacing_several_replicas_uses_a_joint_configuration() {
     assert!(configurations[0].is_joint() && !configurations[1].is_joint(), "the joint configuration is entered and left");
     assert_eq!(configurations[0].outgoing, voters(1..=3));
     let index = cluster.commit(b"to the new");
-    cluster.applied([1, 4, 5], index);
+    cluster.wait_for_applied([1, 4, 5], index);
     for removed in [2, 3] {
         cluster.destroy(NodeId(removed), GROUP);
     }
@@ -91,33 +91,33 @@ fn replacing_several_replicas_uses_a_joint_configuration() {
 fn all_replicas_can_be_replaced_together() {
     let mut cluster = cluster_with_two_joiners(4);
     apply_membership(&mut cluster, voters([4, 5]));
-    let next = cluster.leader_among(&[1, 2, 3]);
+    let next = cluster.wait_for_leader_excluding(&[1, 2, 3]);
     assert!([4, 5].contains(&next));
     cluster.run_ms(1_000);
     for removed in [1, 2, 3] {
         cluster.destroy(NodeId(removed), GROUP);
     }
     let index = cluster.commit(b"elsewhere");
-    cluster.applied([4, 5], index);
+    cluster.wait_for_applied([4, 5], index);
     assert_eq!(cluster.machine(4).commands.len(), 2);
 }
 
 #[test]
 fn new_leader_leaves_its_predecessors_joint_configuration() {
     let mut cluster = cluster_with_two_joiners(5);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     cluster.change_members(leader, voters([2, 3, 4]));
-    cluster.until("joint", |cluster| configurations(cluster).iter().any(crate::Configuration::is_joint));
+    cluster.run_until("joint", |cluster| configurations(cluster).iter().any(crate::Configuration::is_joint));
     cluster.crash(NodeId(leader));
-    cluster.until("left", |cluster| configurations(cluster).last().is_some_and(|last| !last.is_joint()));
+    cluster.run_until("left", |cluster| configurations(cluster).last().is_some_and(|last| !last.is_joint()));
     cluster.commit(b"after");
     assert_eq!(cluster.status(2).configuration.members, voters([2, 3, 4]));
 }
 
 #[test]
 fn leadership_loss_refuses_an_unfinished_change() {
-    let mut lone = Lone::new(3);
-    lone.lead();
+    let mut lone = LoneReplica::new(3);
+    lone.become_leader();
     let members = voters([2, 3, 4]);
     let request = RequestId(1);
     lone.step(vec![Input::request(
@@ -133,7 +133,7 @@ fn leadership_loss_refuses_an_unfinished_change() {
 fn removed_leader_answers_all_pending_requests() {
     for seed in 0..20 {
         let mut cluster = Cluster::new(3, seed);
-        let leader = cluster.leader();
+        let leader = cluster.wait_for_leader();
         cluster.run_ms(500);
         let change = cluster.change_members(leader, voters((1..=3).filter(|replica| *replica != leader)));
         let mut requests = vec![change];
@@ -142,15 +142,15 @@ fn removed_leader_answers_all_pending_requests() {
             requests.push(cluster.propose(leader, b"late"));
         }
         for request in requests {
-            cluster.answer(request);
+            cluster.wait_for_answer(request);
         }
     }
 }
 
 #[test]
 fn concurrent_membership_change_is_refused() {
-    let mut lone = Lone::new(3);
-    lone.lead();
+    let mut lone = LoneReplica::new(3);
+    lone.become_leader();
     let propose = |request, members| {
         Input::request(
             GROUP,
@@ -166,7 +166,7 @@ fn concurrent_membership_change_is_refused() {
 #[test]
 fn new_leader_refuses_changes_before_its_first_commit() {
     // Otherwise the leader could start a change while its predecessor's change is still uncommitted.
-    let mut lone = Lone::new(1);
+    let mut lone = LoneReplica::new(1);
     let effects = lone.step(vec![Input::request(
         GROUP,
         RequestId(1),
@@ -179,19 +179,19 @@ fn new_leader_refuses_changes_before_its_first_commit() {
 #[test]
 fn invalid_membership_requests_are_refused() {
     let mut cluster = Cluster::new(3, 6);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     for members in [vec![], voters(1..=3), vec![learner(1)]] {
         let request = cluster.change_members(leader, members);
-        assert!(matches!(cluster.answer(request), Answer::Refused(Refusal::Configuration { .. })));
+        assert!(matches!(cluster.wait_for_answer(request), Answer::Refused(Refusal::Configuration { .. })));
     }
     let request = cluster.change_members(1 + leader % 3, voters(1..=2));
-    assert!(matches!(cluster.answer(request), Answer::Refused(Refusal::NotLeader { .. })));
+    assert!(matches!(cluster.wait_for_answer(request), Answer::Refused(Refusal::NotLeader { .. })));
 }
 
 #[test]
 fn unaware_removed_replica_does_not_disrupt_the_group() {
     let mut cluster = Cluster::new(4, 7);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     let removed = if leader == 4 { 3 } else { 4 };
     cluster.isolate(&[removed]);
     apply_membership(&mut cluster, voters((1..=4).filter(|replica| *replica != removed)));
@@ -206,7 +206,7 @@ fn configuration_survives_a_restart() {
     let mut cluster = cluster_with_two_joiners(8);
     apply_membership(&mut cluster, voters([1, 2, 4]));
     let index = cluster.commit(b"after");
-    cluster.applied([1, 2, 4], index);
+    cluster.wait_for_applied([1, 2, 4], index);
     for node in [1, 2, 4] {
         cluster.crash(NodeId(node));
         cluster.start(NodeId(node));
@@ -220,7 +220,7 @@ fn configuration_survives_a_restart() {
 #[test]
 fn leader_reports_member_progress() {
     let mut cluster = Cluster::new(3, 9);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     let slow = 1 + leader % 3;
     cluster.run_ms(500);
     cluster.isolate(&[slow]);
@@ -239,7 +239,7 @@ fn leader_reports_member_progress() {
 #[test]
 fn responsive_member_is_always_recently_active() {
     let mut cluster = Cluster::new(3, 10);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     cluster.run_ms(500);
     // Run for several election timeouts, after each of which raft-rs resets its activity flags.
     for _ in 0..3_000 {
@@ -258,7 +258,7 @@ fn responsive_member_is_always_recently_active() {
 #[test]
 fn voter_learns_a_membership_commit_from_a_stale_rejection() {
     // See `Replica::learn_commit` for the livelock that this prevents.
-    let mut lone = Lone::new(2);
+    let mut lone = LoneReplica::new(2);
     let joint =
         crate::Configuration { outgoing: voters([1, 2]), ..crate::Configuration::new(voters([1, 3])) };
     let final_configuration = crate::Configuration::new(voters([1, 3]));

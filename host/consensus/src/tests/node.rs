@@ -56,18 +56,18 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    pub(super) fn new(start: &RaftState) -> Self {
+    pub(super) fn new(state: &RaftState) -> Self {
         let machine = Machine {
-            applied: start.truncated,
-            configuration: start.configuration.clone(),
+            applied: state.truncated,
+            configuration: state.configuration.clone(),
             ..Machine::default()
         };
         Self {
-            replica: start.replica,
-            is_witness: start.is_witness,
-            hard_state: start.hard_state,
-            truncated: start.truncated,
-            configuration: start.configuration.clone(),
+            replica: state.replica,
+            is_witness: state.is_witness,
+            hard_state: state.hard_state,
+            truncated: state.truncated,
+            configuration: state.configuration.clone(),
             entries: BTreeMap::new(),
             machine,
             snapshots: BTreeMap::new(),
@@ -86,20 +86,20 @@ impl Disk {
             assert_eq!(end + 1, first.index, "the log must have no gaps");
         }
         for entry in &persist.entries {
-            let is_whole = !EntryBody::is_withheld(&entry.data);
-            let has_meaning = entry.data.is_empty() || EntryBody::is_configuration(&entry.data);
-            assert!(has_meaning || is_whole != self.is_witness, "a witness must store no payloads, and a data replica must store them all");
+            let has_payload = !EntryBody::is_withheld(&entry.data);
+            let is_metadata_only = entry.data.is_empty() || EntryBody::is_configuration(&entry.data);
+            assert!(is_metadata_only || has_payload != self.is_witness, "a witness must store no payloads, and a data replica must store them all");
         }
         self.entries.extend(persist.entries.iter().map(|entry| (entry.index, entry.clone())));
         if let Some(hard_state) = persist.hard_state {
             assert!(hard_state.term >= self.hard_state.term, "the term must never decrease");
-            let voted = self.hard_state.vote.is_some() && self.hard_state.term == hard_state.term;
-            assert!(!voted || self.hard_state.vote == hard_state.vote, "a replica must vote only once per term");
+            let has_voted = self.hard_state.vote.is_some() && self.hard_state.term == hard_state.term;
+            assert!(!has_voted || self.hard_state.vote == hard_state.vote, "a replica must vote only once per term");
             self.hard_state = hard_state;
         }
     }
 
-    pub(super) fn cut(&mut self, truncated: LogPoint, configuration: &Configuration) {
+    pub(super) fn compact(&mut self, truncated: LogPoint, configuration: &Configuration) {
         let is_applied = self.is_witness || self.machine.applied.index >= truncated.index;
         assert!(is_applied, "only applied entries may be compacted");
         self.entries = self.entries.split_off(&(truncated.index + 1));
@@ -107,7 +107,7 @@ impl Disk {
         self.configuration = configuration.clone();
     }
 
-    pub(super) fn read(&self, first: u64, last: u64, bytes_max: usize) -> Vec<LogEntry> {
+    pub(super) fn read_entries(&self, first: u64, last: u64, bytes_max: usize) -> Vec<LogEntry> {
         let mut bytes = 0;
         let mut entries = Vec::new();
         for (_, entry) in self.entries.range(first..=last) {
@@ -122,7 +122,7 @@ impl Disk {
 
     /// Returns the state that a restarting node reads from this disk, with at most the last `entries_max`
     /// entries loaded.
-    pub(super) fn start(&self, group: GroupId, entries_max: usize) -> RaftState {
+    pub(super) fn raft_state(&self, group: GroupId, entries_max: usize) -> RaftState {
         let skipped = self.entries.len().saturating_sub(entries_max);
         RaftState {
             group,
@@ -141,41 +141,41 @@ impl Disk {
 
 /// A task queued for the simulated log writer, which runs its tasks in order.
 #[derive(Clone, Debug)]
-pub(super) enum Write {
+pub(super) enum LogWrite {
     Persist(Persist),
-    Cut { truncated: LogPoint, configuration: Configuration },
+    Compact { truncated: LogPoint, configuration: Configuration },
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Work {
+pub(super) enum ApplyTask {
     Apply(CommittedEntry),
     Restore { point: LogPoint },
 }
 
-pub(super) struct Hosted {
+pub(super) struct HostedReplica {
     pub(super) disk: Disk,
     pub(super) machine: Machine,
-    pub(super) writes: VecDeque<Write>,
-    pub(super) work: VecDeque<Work>,
+    pub(super) write_queue: VecDeque<LogWrite>,
+    pub(super) apply_queue: VecDeque<ApplyTask>,
     /// The last index delivered for apply. Entries up to this index may still be queued in `apply_queue`.
-    pub(super) told: u64,
+    pub(super) delivered_index: u64,
 }
 
-impl Hosted {
+impl HostedReplica {
     pub(super) fn new(disk: Disk) -> Self {
         let machine = disk.machine.clone();
-        let told = machine.applied.index;
-        Self { disk, machine, writes: VecDeque::new(), work: VecDeque::new(), told }
+        let delivered_index = machine.applied.index;
+        Self { disk, machine, write_queue: VecDeque::new(), apply_queue: VecDeque::new(), delivered_index }
     }
 }
 
 pub(super) struct Node {
     pub(super) id: NodeId,
     /// Empty while the node is down.
-    pub(super) shards: Vec<RaftWorker>,
+    pub(super) raft_workers: Vec<RaftWorker>,
     /// Incremented by every crash, so that events scheduled before the crash are discarded.
-    pub(super) life: u64,
-    pub(super) groups: BTreeMap<GroupId, Hosted>,
+    pub(super) incarnation: u64,
+    pub(super) groups: BTreeMap<GroupId, HostedReplica>,
     /// The client requests that this node has not answered yet.
-    pub(super) requests: BTreeSet<RequestId>,
+    pub(super) pending_requests: BTreeSet<RequestId>,
 }

@@ -2,7 +2,7 @@
 
 use super::{
     cluster::{Cluster, GROUP, voters},
-    lone::{Lone, config},
+    lone::{LoneReplica, config},
 };
 use crate::{Effect, EntryBody, Input, LogEntry, LogPoint, RaftState, Request, RaftWorker, RaftWorkerConfig};
 use quorate_types::{GroupId, NodeId, ReplicaId};
@@ -17,7 +17,7 @@ fn entry(index: u64, term: u64) -> LogEntry {
 }
 
 fn open_failure(state: RaftState) -> String {
-    let mut lone = Lone::closed(config());
+    let mut lone = LoneReplica::unopened(config());
     let effects = lone.open(state);
     let cause = effects.iter().find_map(|effect| match effect {
         Effect::ReplicaFailed { cause, .. } => Some(cause.clone()),
@@ -29,7 +29,7 @@ fn open_failure(state: RaftState) -> String {
 
 #[test]
 fn reopened_replica_resumes_from_persisted_state() {
-    let mut lone = Lone::closed(config());
+    let mut lone = LoneReplica::unopened(config());
     let mut state = initial_state();
     state.entries = vec![entry(2, 3), entry(3, 3)];
     state.hard_state.term = 4;
@@ -67,7 +67,7 @@ fn log_with_gaps_fails_to_open() {
 
 #[test]
 fn reopening_closes_the_open_replica_first() {
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     lone.step(vec![Input::request(GROUP, crate::RequestId(1), Request::Read(crate::ReadMode::Linearizable))]);
     let effects = lone.open(initial_state());
     assert_eq!(super::lone::refusals(&effects).len(), 1);
@@ -76,7 +76,7 @@ fn reopening_closes_the_open_replica_first() {
 
 #[test]
 fn joining_replica_waits_for_a_leader() {
-    let mut lone = Lone::closed(config());
+    let mut lone = LoneReplica::unopened(config());
     lone.open(RaftState::joining(GROUP, ReplicaId(1)));
     assert_eq!(lone.ticks(100), [Effect::ReplicationStalled { group: GROUP, is_stalled: true }]);
     // The replica still responds to a leader that it does not know.
@@ -129,7 +129,7 @@ fn full_cluster_restart_loses_no_commands() {
                 cluster.start(NodeId(node));
             }
             let index = cluster.commit(b"after");
-            cluster.applied(1..=3, index);
+            cluster.wait_for_applied(1..=3, index);
             assert_eq!(cluster.machine(1).commands.len(), (round + 1) * 6, "seed {seed}");
         }
     }

@@ -16,25 +16,25 @@ fn steady_load(cluster: &mut Cluster, leader: u64) -> (usize, usize) {
         pending.push((ms, cluster.propose(leader, &ms.to_le_bytes())));
         cluster.run_ms(1);
         slowest = slowest.max(ms + 1 - pending[0].0);
-        pending.retain(|(_, request)| cluster.checks.is_waiting(*request));
+        pending.retain(|(_, request)| cluster.checks.is_pending(*request));
     }
     (slowest, cluster.command_counts().len() - entries)
 }
 
 #[test]
 fn commands_wait_for_one_round_trip_to_a_distant_quorum() {
-    let mut cluster = Cluster::empty(3, 1);
+    let mut cluster = Cluster::without_groups(3, 1);
     cluster.one_way_delay = Duration::from_millis(15);
     cluster.create(GROUP, &voters(1..=3));
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     let (slowest_ms, _) = steady_load(&mut cluster, leader);
     assert!(slowest_ms <= 42, "{slowest_ms} ms");
 }
 
 #[test]
-fn the_same_delay_caused_by_queues_leads_to_large_entries() {
+fn equal_delay_from_queuing_produces_large_entries() {
     let mut cluster = Cluster::new(3, 1);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     cluster.run_ms(500);
     cluster.one_way_delay = Duration::from_millis(15);
     let (_, entries) = steady_load(&mut cluster, leader);

@@ -3,7 +3,7 @@
 use super::{
     checks::Answer,
     cluster::{Cluster, GROUP},
-    lone::{Lone, kinds, message, refusals, sent},
+    lone::{LoneReplica, sent_types, message, refusals, sent},
 };
 use crate::{
     Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, ReadMode, Refusal, Request, RequestId,
@@ -30,8 +30,8 @@ fn ready_reads(effects: &[Effect]) -> Vec<(u64, u64)> {
 }
 
 /// Creates a replica that follows replica 2 in term 3.
-fn follower() -> Lone {
-    let mut lone = Lone::new(3);
+fn follower() -> LoneReplica {
+    let mut lone = LoneReplica::new(3);
     lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 2, 3))]);
     lone
 }
@@ -46,14 +46,14 @@ fn any_replica_serves_reads() {
     let index = cluster.commit(b"written");
     for node in 1..=3 {
         let request = cluster.read(node);
-        let Answer::Read { index: read_index } = cluster.answer(request) else { panic!("the read failed") };
+        let Answer::Read { index: read_index } = cluster.wait_for_answer(request) else { panic!("the read failed") };
         assert!(read_index >= index);
     }
 }
 
 #[test]
 fn single_voter_answers_read_in_the_same_step() {
-    let mut lone = Lone::new(1);
+    let mut lone = LoneReplica::new(1);
     lone.step_and_persist(vec![]);
     let sequence = lone.status().term;
     lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]);
@@ -109,7 +109,7 @@ fn read_index_response_for_earlier_incarnation_is_ignored() {
     let mut lone = follower();
     let before = read_index_contexts(&lone.step(vec![read(1)]));
     let other = crate::RaftWorkerConfig::new(NodeId(1), 2);
-    let mut lone = Lone::closed(other);
+    let mut lone = LoneReplica::unopened(other);
     lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), super::cluster::voters(1..=3)));
     lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 2, 3))]);
     assert_eq!(read_index_contexts(&lone.step(vec![read(1)])).len(), 1);
@@ -118,7 +118,7 @@ fn read_index_response_for_earlier_incarnation_is_ignored() {
 
 #[test]
 fn reads_wait_for_a_leader_then_time_out() {
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     assert!(lone.step(vec![read(1)]).is_empty());
     let effects = lone.receive(message(RaftMessageType::Heartbeat, 2, 3));
     let sequence = super::lone::persists(&effects).last().expect("a write").sequence;
@@ -128,7 +128,7 @@ fn reads_wait_for_a_leader_then_time_out() {
         1
     );
 
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     lone.step(vec![read(2)]);
     let refused = refusals(&lone.ticks(30));
     assert_eq!(refused, [(2, Refusal::Unavailable { cause: "it has no leader" })]);
@@ -137,15 +137,15 @@ fn reads_wait_for_a_leader_then_time_out() {
 #[test]
 fn reads_are_retried_with_the_new_leader() {
     let mut cluster = Cluster::new(3, 3);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     let follower = 1 + leader % 3;
     cluster.isolate(&[leader]);
     let on_follower = cluster.read(follower);
     let on_leader = cluster.read(leader);
-    cluster.leader_among(&[leader]);
-    assert!(matches!(cluster.answer(on_follower), Answer::Read { .. }));
+    cluster.wait_for_leader_excluding(&[leader]);
+    assert!(matches!(cluster.wait_for_answer(on_follower), Answer::Read { .. }));
     cluster.heal();
-    let answer = cluster.answer(on_leader);
+    let answer = cluster.wait_for_answer(on_leader);
     assert!(
         matches!(answer, Answer::Read { .. } | Answer::Refused(Refusal::Unavailable { .. })),
         "{answer:?}"
@@ -156,7 +156,7 @@ fn reads_are_retried_with_the_new_leader() {
 fn reads_beyond_the_queue_limit_are_refused() {
     let mut config = super::lone::config();
     config.waiting_reads_max = 3;
-    let mut lone = Lone::closed(config);
+    let mut lone = LoneReplica::unopened(config);
     lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), super::cluster::voters(1..=3)));
     let effects = lone.step((1..=5).map(read).collect());
     let refused = refusals(&effects);
@@ -171,5 +171,5 @@ fn closing_refuses_pending_reads() {
     lone.step((2..=9).map(read).collect());
     let effects = lone.step(vec![Input::Close { group: GROUP }]);
     assert_eq!(refusals(&effects).len(), 9);
-    assert!(kinds(&effects).is_empty());
+    assert!(sent_types(&effects).is_empty());
 }

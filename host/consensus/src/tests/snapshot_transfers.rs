@@ -2,7 +2,7 @@
 
 use super::{
     cluster::{GROUP, voters},
-    lone::{Lone, config, message},
+    lone::{LoneReplica, config, message},
 };
 use crate::{
     Command, Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, RequestId, Role,
@@ -11,7 +11,7 @@ use crate::{
 use quorate_types::ReplicaId;
 
 /// Makes replica 1 win an election and commit an entry with the help of replica 2 only.
-fn become_leader(lone: &mut Lone) {
+fn become_leader(lone: &mut LoneReplica) {
     lone.campaign();
     let term = lone.status().term + 1;
     for kind in [RaftMessageType::RequestPreVoteResponse, RaftMessageType::RequestVoteResponse] {
@@ -21,7 +21,7 @@ fn become_leader(lone: &mut Lone) {
     commit_and_snapshot(lone);
 }
 
-fn commit_and_snapshot(lone: &mut Lone) {
+fn commit_and_snapshot(lone: &mut LoneReplica) {
     let last = lone.status().last;
     let acknowledged =
         RaftMessage { index: last.index, ..message(RaftMessageType::AppendResponse, 2, last.term) };
@@ -32,7 +32,7 @@ fn commit_and_snapshot(lone: &mut Lone) {
 
 /// Delivers a heartbeat response from replica 3, which lacks the log, and returns the snapshot transfer that
 /// this starts.
-fn next_transfer(lone: &mut Lone) -> Option<SnapshotTransferId> {
+fn next_transfer(lone: &mut LoneReplica) -> Option<SnapshotTransferId> {
     let effects = lone.receive(message(RaftMessageType::HeartbeatResponse, 3, lone.status().term));
     effects.into_iter().find_map(|effect| match effect {
         Effect::SendSnapshot { id, .. } => Some(id),
@@ -40,15 +40,15 @@ fn next_transfer(lone: &mut Lone) -> Option<SnapshotTransferId> {
     })
 }
 
-fn sending() -> (Lone, SnapshotTransferId) {
-    let mut lone = Lone::closed(RaftWorkerConfig { log_margin_entries: 0, ..config() });
+fn sending() -> (LoneReplica, SnapshotTransferId) {
+    let mut lone = LoneReplica::unopened(RaftWorkerConfig { log_margin_entries: 0, ..config() });
     lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3)));
     become_leader(&mut lone);
     let id = next_transfer(&mut lone).expect("the log is compacted");
     (lone, id)
 }
 
-fn fail(lone: &mut Lone, id: SnapshotTransferId) {
+fn fail(lone: &mut LoneReplica, id: SnapshotTransferId) {
     lone.step(vec![Input::group(GROUP, GroupInput::SnapshotSent { id, delivered: false })]);
 }
 
@@ -69,7 +69,7 @@ fn earlier_term_transfer_is_canceled_and_its_failure_ignored() {
 #[test]
 fn log_after_in_flight_snapshot_is_retained() {
     let (mut lone, id) = sending();
-    let truncated_after_command = |lone: &mut Lone, request| {
+    let truncated_after_command = |lone: &mut LoneReplica, request| {
         let command = Command::new("x");
         lone.step_and_persist(vec![Input::command(GROUP, RequestId(request), command)]);
         commit_and_snapshot(lone);

@@ -2,7 +2,7 @@
 
 use super::{
     cluster::{Cluster, GROUP, voters},
-    lone::{Lone, apply_reports, message, persists, snapshot},
+    lone::{LoneReplica, apply_reports, message, persists, snapshot},
 };
 use crate::{Command, Effect, GroupInput, Input, LogPoint, RaftMessage, RaftMessageType, RaftState};
 use quorate_types::{NodeId, ReplicaId};
@@ -17,10 +17,10 @@ fn compactions(effects: &[Effect]) -> Vec<LogPoint> {
 
 /// Creates a single voter that has applied 100 commands in term 2, and retains `margin` entries before a
 /// snapshot.
-fn replica_with_commands(margin: u64) -> Lone {
+fn replica_with_commands(margin: u64) -> LoneReplica {
     let mut config = super::lone::config();
     config.log_margin_entries = margin;
-    let mut lone = Lone::closed(config);
+    let mut lone = LoneReplica::unopened(config);
     let start = RaftState::bootstrap(GROUP, ReplicaId(1), voters([1]));
     lone.step_and_persist(vec![Input::Open(Box::new(start))]);
     for request in 1..=100 {
@@ -50,7 +50,7 @@ fn log_is_compacted_to_a_margin_before_the_snapshot() {
 fn compaction_margin_is_also_limited_in_bytes() {
     let mut config = super::lone::config();
     config.log_margin_bytes_max = 4 << 20;
-    let mut lone = Lone::closed(config);
+    let mut lone = LoneReplica::unopened(config);
     let start = RaftState::bootstrap(GROUP, ReplicaId(1), voters([1]));
     lone.step_and_persist(vec![Input::Open(Box::new(start))]);
     for request in 1..=20 {
@@ -88,7 +88,7 @@ fn log_can_be_compacted_up_to_its_last_entry() {
 #[test]
 fn follower_behind_the_compacted_log_receives_a_snapshot() {
     let mut cluster = Cluster::new(3, 1);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     let slow = 1 + leader % 3;
     cluster.isolate(&[slow]);
     for _ in 0..30 {
@@ -96,10 +96,10 @@ fn follower_behind_the_compacted_log_receives_a_snapshot() {
     }
     cluster.snapshot(NodeId(leader), GROUP);
     assert!(cluster.status(leader).truncated.index > 10);
-    cluster.records = true;
+    cluster.records_effects = true;
     cluster.heal();
     let index = cluster.commit(b"after");
-    cluster.applied([slow], index);
+    cluster.wait_for_applied([slow], index);
     assert_eq!(cluster.machine(slow), cluster.machine(leader));
     let restores = cluster.effects.iter().filter(|(_, effect)| matches!(effect, Effect::Restore { .. }));
     assert_eq!(restores.count(), 1);
@@ -108,25 +108,25 @@ fn follower_behind_the_compacted_log_receives_a_snapshot() {
 
 #[test]
 fn follower_within_the_margin_receives_entries() {
-    let mut cluster = Cluster::with(3, 2, |config| config.log_margin_entries = 100);
-    let leader = cluster.leader();
+    let mut cluster = Cluster::with_config(3, 2, |config| config.log_margin_entries = 100);
+    let leader = cluster.wait_for_leader();
     let slow = 1 + leader % 3;
     cluster.isolate(&[slow]);
     for _ in 0..30 {
         cluster.commit(b"missed");
     }
     cluster.snapshot(NodeId(leader), GROUP);
-    cluster.records = true;
+    cluster.records_effects = true;
     cluster.heal();
     let index = cluster.commit(b"after");
-    cluster.applied([slow], index);
+    cluster.wait_for_applied([slow], index);
     assert!(!cluster.effects.iter().any(|(_, effect)| matches!(effect, Effect::SendSnapshot { .. })));
 }
 
 #[test]
 fn leader_requests_a_missing_snapshot_at_a_limited_rate() {
-    let mut lone = Lone::new(3);
-    lone.lead();
+    let mut lone = LoneReplica::new(3);
+    lone.become_leader();
     lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 2 })]);
     let term = lone.status().term;
     // Simulate a follower with an empty log, which lacks even the bootstrap entry.
@@ -167,38 +167,38 @@ fn leader_requests_a_missing_snapshot_at_a_limited_rate() {
 
 #[test]
 fn joining_replica_receives_snapshot_that_lists_it_as_member() {
-    let mut cluster = Cluster::empty(4, 3);
+    let mut cluster = Cluster::without_groups(4, 3);
     cluster.create(GROUP, &voters(1..=3));
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     for _ in 0..20 {
         cluster.commit(b"before");
     }
     // The existing snapshot predates the new replica's membership, so the replica would refuse it.
     cluster.snapshot(NodeId(leader), GROUP);
-    cluster.host(NodeId(4), RaftState::joining(GROUP, ReplicaId(4)));
+    cluster.open_replica(NodeId(4), RaftState::joining(GROUP, ReplicaId(4)));
     cluster.change_members(leader, voters(1..=4));
-    cluster.until("restored", |cluster| cluster.machine(4).applied.index > 20);
+    cluster.run_until("restored", |cluster| cluster.machine(4).applied.index > 20);
     assert_eq!(cluster.status(4).configuration.members.len(), 4);
     let index = cluster.commit(b"after");
-    cluster.applied([4], index);
+    cluster.wait_for_applied([4], index);
     assert_eq!(cluster.machine(4).commands.len(), 21);
 }
 
 #[test]
 fn joining_replica_can_receive_live_state_as_snapshot() {
-    let mut cluster = Cluster::empty(4, 3);
-    cluster.sends_live = true;
+    let mut cluster = Cluster::without_groups(4, 3);
+    cluster.streams_snapshots = true;
     cluster.create(GROUP, &voters(1..=3));
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     for _ in 0..20 {
         cluster.commit(b"before");
     }
-    cluster.records = true;
-    cluster.host(NodeId(4), RaftState::joining(GROUP, ReplicaId(4)));
+    cluster.records_effects = true;
+    cluster.open_replica(NodeId(4), RaftState::joining(GROUP, ReplicaId(4)));
     cluster.change_members(leader, voters(1..=4));
-    cluster.until("restored", |cluster| cluster.machine(4).applied.index > 20);
+    cluster.run_until("restored", |cluster| cluster.machine(4).applied.index > 20);
     let index = cluster.commit(b"after");
-    cluster.applied([4], index);
+    cluster.wait_for_applied([4], index);
     assert_eq!(cluster.machine(4).commands.len(), 21);
     assert_eq!(cluster.status(leader).snapshot, None, "no snapshot was written to disk");
     assert_eq!(cluster.status(leader).truncated.index, RaftState::BOOTSTRAP.index);
@@ -216,7 +216,7 @@ fn sendable_snapshot_is_not_treated_as_durable() {
 
 #[test]
 fn snapshot_older_than_the_log_is_ignored() {
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     let bodies = vec![crate::EntryBody::Empty; 20];
     let entries = super::lone::append(2, 2, RaftState::BOOTSTRAP, &bodies, 21);
     lone.step_and_persist(vec![Input::Message(entries)]);
@@ -230,7 +230,7 @@ fn snapshot_older_than_the_log_is_ignored() {
 fn unused_snapshot_is_reported_for_removal() {
     let unused = |index| Effect::SnapshotUnused { group: GROUP, point: LogPoint { index, term: 2 } };
     let incoming_snapshot = |term, index| snapshot(2, term, LogPoint { index, term: 2 }, voters(1..=3));
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     let bodies = vec![crate::EntryBody::Empty; 20];
     let entries = super::lone::append(2, 3, RaftState::BOOTSTRAP, &bodies, 21);
     lone.step_and_persist(vec![Input::Message(entries)]);
@@ -248,7 +248,7 @@ fn unused_snapshot_is_reported_for_removal() {
 
 #[test]
 fn second_snapshot_waits_until_the_first_is_loaded() {
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     lone.step_and_persist(vec![Input::Message(snapshot(
         2,
         2,
@@ -267,7 +267,7 @@ fn second_snapshot_waits_until_the_first_is_loaded() {
 
 #[test]
 fn snapshot_waits_until_delivered_entries_are_applied() {
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     let bodies = vec![crate::EntryBody::Empty; 4];
     let entries = super::lone::append(2, 2, RaftState::BOOTSTRAP, &bodies, 5);
     lone.step_and_persist(vec![Input::Message(entries)]);
@@ -292,7 +292,7 @@ fn deferred_snapshot_is_reported_unused_only_when_superseded() {
         let unused_reports = effects.iter().filter(|effect| matches!(effect, Effect::SnapshotUnused { .. }));
         unused_reports.cloned().collect()
     };
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     let bodies = vec![crate::EntryBody::Empty; 4];
     let entries = super::lone::append(2, 2, RaftState::BOOTSTRAP, &bodies, 5);
     lone.step_and_persist(vec![Input::Message(entries)]);
@@ -320,7 +320,7 @@ fn snapshot_is_reloaded_after_a_crash_during_loading() {
     start.hard_state.term = 3;
     start.hard_state.commit = 50;
     start.applied = 20;
-    let mut lone = Lone::closed(super::lone::config());
+    let mut lone = LoneReplica::unopened(super::lone::config());
     let effects = lone.open(start);
     let configuration = crate::Configuration::new(voters(1..=3));
     let point = LogPoint { index: 50, term: 3 };
@@ -334,7 +334,7 @@ fn snapshot_is_reloaded_after_a_crash_during_loading() {
 
 #[test]
 fn log_time_never_precedes_the_restored_snapshot() {
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     lone.step_and_persist(vec![Input::Message(snapshot(
         2,
         2,
@@ -342,7 +342,7 @@ fn log_time_never_precedes_the_restored_snapshot() {
         voters(1..=3),
     ))]);
     lone.step(vec![Input::group(GROUP, GroupInput::Restored { index: 10, time_ms: 77_000 })]);
-    lone.lead();
+    lone.become_leader();
     lone.propose(1, b"x");
     let effects = lone.acknowledge();
     let applied = super::lone::applied(&effects);
@@ -362,19 +362,19 @@ fn log_hold_delays_compaction_until_it_advances_or_ends() {
     let mut lone = replica_with_commands(10);
     let point = |index| LogPoint { index, term: 2 };
     lone.step(vec![hold(Some(20))]);
-    assert_eq!(lone.shard.held_logs(), [], "without a snapshot, the log is needed anyway");
+    assert_eq!(lone.raft_worker.held_logs(), [], "without a snapshot, the log is needed anyway");
     assert_eq!(compactions(&lone.step(vec![snapshot_taken(90, 2)])), [point(20)]);
-    assert_eq!(lone.shard.held_logs(), [(GROUP, 1 << 20)]);
+    assert_eq!(lone.raft_worker.held_logs(), [(GROUP, 1 << 20)]);
     assert_eq!(compactions(&lone.step(vec![hold(Some(50))])), [point(50)]);
     assert_eq!(compactions(&lone.step(vec![hold(None)])), [point(80)]);
-    assert_eq!(lone.shard.held_logs(), []);
+    assert_eq!(lone.raft_worker.held_logs(), []);
 }
 
 #[test]
 fn log_hold_survives_opening_and_overrides_the_byte_margin() {
     let mut config = super::lone::config();
     config.log_margin_bytes_max = 4 << 20;
-    let mut lone = Lone::closed(config);
+    let mut lone = LoneReplica::unopened(config);
     let start = RaftState::bootstrap(GROUP, ReplicaId(1), voters([1]));
     lone.step_and_persist(vec![hold(Some(5)), Input::Open(Box::new(start))]);
     for request in 1..=10 {
@@ -383,5 +383,5 @@ fn log_hold_survives_opening_and_overrides_the_byte_margin() {
         lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 2 + request })]);
     }
     assert_eq!(compactions(&lone.step(vec![snapshot_taken(12, 2)])), [LogPoint { index: 5, term: 2 }]);
-    assert_eq!(lone.shard.held_logs(), [(GROUP, 4 << 20)], "entries 6 to 8, rounded up");
+    assert_eq!(lone.raft_worker.held_logs(), [(GROUP, 4 << 20)], "entries 6 to 8, rounded up");
 }

@@ -2,14 +2,14 @@
 
 use super::{
     cluster::{GROUP, voters},
-    lone::{Lone, config, message},
+    lone::{LoneReplica, config, message},
 };
 use crate::{Effect, Input, RaftMessage, RaftMessageType, RaftState};
 use quorate_types::{MemberRole, ReplicaId};
 
 /// Runs `ticks` ticks and returns the stall reports. If `leader_last` is set, each tick also delivers a
 /// heartbeat from a leader whose log ends at that index.
-fn reports(lone: &mut Lone, ticks: usize, leader_last: Option<u64>) -> Vec<bool> {
+fn stall_reports(lone: &mut LoneReplica, ticks: usize, leader_last: Option<u64>) -> Vec<bool> {
     let heartbeat = leader_last
         .map(|index| Input::Message(RaftMessage { index, ..message(RaftMessageType::Heartbeat, 2, 2) }));
     let effects =
@@ -22,17 +22,17 @@ fn reports(lone: &mut Lone, ticks: usize, leader_last: Option<u64>) -> Vec<bool>
 }
 
 #[test]
-fn silence_and_heartbeats_without_entries_are_stalls_for_voters_and_learners() {
+fn silence_or_missing_entries_are_reported_as_a_stall() {
     for role in [MemberRole::Voter, MemberRole::Learner] {
         let mut members = voters(1..=3);
         members[0].role = role;
-        let mut lone = Lone::closed(config());
+        let mut lone = LoneReplica::unopened(config());
         lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), members));
-        assert!(reports(&mut lone, 100, Some(1)).is_empty(), "an idle group has not stalled");
+        assert!(stall_reports(&mut lone, 100, Some(1)).is_empty(), "an idle group has not stalled");
         for leader_last in [None, Some(9)] {
-            assert!(reports(&mut lone, 35, leader_last).is_empty());
-            assert_eq!(reports(&mut lone, 10, leader_last), [true], "{role:?}, {leader_last:?}");
-            assert_eq!(reports(&mut lone, 1, Some(1)), [false]);
+            assert!(stall_reports(&mut lone, 35, leader_last).is_empty());
+            assert_eq!(stall_reports(&mut lone, 10, leader_last), [true], "{role:?}, {leader_last:?}");
+            assert_eq!(stall_reports(&mut lone, 1, Some(1)), [false]);
         }
     }
 }

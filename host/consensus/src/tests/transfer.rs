@@ -3,7 +3,7 @@
 use super::{
     checks::Answer,
     cluster::{Cluster, GROUP},
-    lone::{Lone, kinds, message, refusals},
+    lone::{LoneReplica, sent_types, message, refusals},
 };
 use crate::{Effect, Input, RaftMessageType, Refusal, Request, RequestId, Role};
 use quorate_types::{NodeId, ReplicaId};
@@ -14,55 +14,55 @@ fn transfer(request: u64, to: Option<u64>) -> Input {
 }
 
 #[test]
-fn the_leadership_is_handed_to_the_voter_that_is_named() {
+fn leadership_transfers_to_the_named_voter() {
     let mut cluster = Cluster::new(3, 7);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     let to = 1 + leader % 3;
     let before = cluster.now;
     let request = cluster.transfer(NodeId(leader), Some(ReplicaId(to)));
-    assert_eq!(cluster.answer(request), Answer::Transferred { to: ReplicaId(to) });
-    assert_eq!(cluster.leader_among(&[leader]), to);
+    assert_eq!(cluster.wait_for_answer(request), Answer::Transferred { to: ReplicaId(to) });
+    assert_eq!(cluster.wait_for_leader_excluding(&[leader]), to);
     assert!(cluster.now - before < Duration::from_millis(100));
     // A transfer to the current leader succeeds without doing anything.
     let request = cluster.transfer(NodeId(to), Some(ReplicaId(to)));
-    assert_eq!(cluster.answer(request), Answer::Transferred { to: ReplicaId(to) });
+    assert_eq!(cluster.wait_for_answer(request), Answer::Transferred { to: ReplicaId(to) });
 }
 
 #[test]
-fn the_leadership_is_handed_to_the_voter_that_is_most_up_to_date() {
+fn leadership_transfers_to_the_most_up_to_date_voter() {
     let mut cluster = Cluster::new(5, 8);
-    let leader = cluster.leader();
+    let leader = cluster.wait_for_leader();
     let (first, second) = (1 + leader % 5, 1 + (leader + 1) % 5);
     cluster.isolate(&[first, second]);
     cluster.commit(b"missed by two");
     let request = cluster.transfer(NodeId(leader), None);
-    let Answer::Transferred { to } = cluster.answer(request) else { panic!("the transfer failed") };
+    let Answer::Transferred { to } = cluster.wait_for_answer(request) else { panic!("the transfer failed") };
     assert!(![leader, first, second].contains(&to.0), "{to}");
 }
 
 #[test]
-fn a_transfer_that_cannot_be_is_refused_at_once() {
-    let mut lone = Lone::new(3);
-    lone.lead();
+fn impossible_transfer_is_refused_immediately() {
+    let mut lone = LoneReplica::new(3);
+    lone.become_leader();
     let refused = refusals(&lone.step(vec![transfer(1, Some(9))]));
     assert!(matches!(refused[..], [(1, Refusal::NotTransferred { .. })]), "{refused:?}");
     let refused = refusals(&lone.step(vec![transfer(2, Some(2)), transfer(3, Some(3))]));
     assert!(matches!(refused[..], [(3, Refusal::Unavailable { .. })]), "only one transfer may run at a time: {refused:?}");
 
-    let mut alone = Lone::new(1);
+    let mut alone = LoneReplica::new(1);
     let refused = refusals(&alone.step(vec![transfer(1, None)]));
     assert!(matches!(refused[..], [(1, Refusal::NotTransferred { .. })]), "{refused:?}");
-    let mut follower = Lone::new(3);
+    let mut follower = LoneReplica::new(3);
     let refused = refusals(&follower.step(vec![transfer(1, None)]));
     assert!(matches!(refused[..], [(1, Refusal::NotLeader { .. })]), "{refused:?}");
 }
 
 #[test]
-fn commands_wait_while_the_leadership_is_handed_over_and_go_on_when_it_is_not() {
-    let mut lone = Lone::new(3);
-    lone.lead();
+fn commands_queue_during_transfer_and_resume_if_it_fails() {
+    let mut lone = LoneReplica::new(3);
+    lone.become_leader();
     let effects = lone.step(vec![transfer(1, Some(2))]);
-    assert!(kinds(&effects).contains(&RaftMessageType::TimeoutNow));
+    assert!(sent_types(&effects).contains(&RaftMessageType::TimeoutNow));
     let last = lone.status().last;
     assert!(refusals(&lone.propose(2, b"waits")).is_empty());
     assert_eq!(lone.status().last, last, "nothing is appended");
@@ -81,9 +81,9 @@ fn commands_wait_while_the_leadership_is_handed_over_and_go_on_when_it_is_not() 
 }
 
 #[test]
-fn commands_that_waited_are_sent_on_to_the_successor() {
-    let mut lone = Lone::new(3);
-    lone.lead();
+fn queued_commands_are_redirected_to_the_new_leader() {
+    let mut lone = LoneReplica::new(3);
+    lone.become_leader();
     lone.step(vec![transfer(1, Some(2))]);
     lone.propose(2, b"waits");
     let term = lone.status().term + 1;
@@ -100,19 +100,19 @@ fn commands_that_waited_are_sent_on_to_the_successor() {
     let [(2, Refusal::NotLeader { leader: Some(successor) })] = refused[..] else { panic!("{refused:?}") };
     assert_eq!(successor.replica, ReplicaId(2));
     let effects = lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 2, term))]);
-    let told = effects.iter().find_map(|effect| match effect {
+    let transferred = effects.iter().find_map(|effect| match effect {
         Effect::LeaderTransferred { request, leader, .. } => Some((*request, leader.replica)),
         _ => None,
     });
-    assert_eq!(told, Some((RequestId(1), ReplicaId(2))), "{effects:?}");
+    assert_eq!(transferred, Some((RequestId(1), ReplicaId(2))), "{effects:?}");
 }
 
 #[test]
-fn another_leader_than_the_one_named_is_no_success() {
-    for (named, succeeds) in [(Some(2), false), (None, true)] {
-        let mut lone = Lone::new(3);
-        lone.lead();
-        lone.step(vec![transfer(1, named)]);
+fn transfer_fails_if_a_different_voter_is_elected() {
+    for (target, succeeds) in [(Some(2), false), (None, true)] {
+        let mut lone = LoneReplica::new(3);
+        lone.become_leader();
+        lone.step(vec![transfer(1, target)]);
         let term = lone.status().term + 1;
         let effects =
             lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 3, term))]);
@@ -122,18 +122,18 @@ fn another_leader_than_the_one_named_is_no_success() {
 }
 
 #[test]
-fn closing_refuses_a_transfer() {
-    let mut lone = Lone::new(3);
-    lone.lead();
+fn closing_refuses_a_pending_transfer() {
+    let mut lone = LoneReplica::new(3);
+    lone.become_leader();
     lone.step(vec![transfer(1, None)]);
     let refused = refusals(&lone.step(vec![Input::Close { group: GROUP }]));
     assert_eq!(refused, [(1, Refusal::Closed { appended: false })]);
 }
 
 #[test]
-fn a_member_of_an_earlier_release_is_judged_by_its_log_alone() {
-    let mut lone = Lone::new(3);
-    lone.lead();
+fn follower_that_reports_no_applied_index_is_not_apply_lagging() {
+    let mut lone = LoneReplica::new(3);
+    lone.become_leader();
     for (applied, is_lagging) in [(Some(0), true), (None, false)] {
         let response = message(RaftMessageType::HeartbeatResponse, 2, lone.status().term);
         lone.receive(crate::RaftMessage { applied, ..response });

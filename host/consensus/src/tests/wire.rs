@@ -2,7 +2,7 @@
 
 use super::{
     cluster::{GROUP, voters},
-    lone::{Lone, append, commands, message, persists, snapshot},
+    lone::{LoneReplica, append, commands, message, persists, snapshot},
 };
 use crate::{
     Configuration, Effect, EntryBody, Input, Lane, LogPoint, RaftMessage, RaftMessageType, RaftState, lane,
@@ -17,7 +17,7 @@ fn messages() -> Vec<RaftMessage> {
     let mut messages = Vec::new();
     for number in 1..=13 {
         let kind = RaftMessageType::try_from(number).expect("a type");
-        let mut whole = RaftMessage {
+        let mut populated = RaftMessage {
             log_term: 2,
             index: 3,
             commit: 4,
@@ -38,30 +38,30 @@ fn messages() -> Vec<RaftMessage> {
                     ..Configuration::new(voters(1..=2))
                 }),
             ];
-            whole.entries = append(9, 10, LogPoint { index: 3, term: 2 }, &bodies, 0).entries;
+            populated.entries = append(9, 10, LogPoint { index: 3, term: 2 }, &bodies, 0).entries;
         }
         if kind == RaftMessageType::Snapshot {
-            whole.snapshot = snapshot(9, 10, LogPoint { index: 20, term: 8 }, voters(1..=3)).snapshot;
+            populated.snapshot = snapshot(9, 10, LogPoint { index: 20, term: 8 }, voters(1..=3)).snapshot;
         }
-        messages.push(whole);
+        messages.push(populated);
     }
     messages
 }
 
 #[test]
-fn every_message_comes_through_raft_as_it_was() {
+fn every_message_type_round_trips_through_raft_rs() {
     for message in messages() {
         let raft = from_wire(message.clone()).expect("a message");
-        let back =
+        let round_tripped =
             to_wire(GROUP, NodeId(message.from_node), NodeId(message.to_node), raft).expect("a message");
-        assert_eq!(back, message);
+        assert_eq!(round_tripped, message);
         let bytes = message.encode_to_vec();
         assert_eq!(RaftMessage::decode(bytes.as_slice()), Ok(message));
     }
 }
 
 #[test]
-fn entries_and_their_answers_have_a_lane_of_their_own() {
+fn appends_and_snapshots_use_the_append_lane() {
     for message in messages() {
         let expected = match message.r#type() {
             RaftMessageType::Append | RaftMessageType::AppendResponse | RaftMessageType::Snapshot => {
@@ -74,8 +74,8 @@ fn entries_and_their_answers_have_a_lane_of_their_own() {
 }
 
 #[test]
-fn a_damaged_entry_is_not_taken_in() {
-    let mut lone = Lone::new(3);
+fn entry_with_bad_checksum_is_dropped() {
+    let mut lone = LoneReplica::new(3);
     let mut damaged = append(2, 2, RaftState::BOOTSTRAP, &[commands(1, &[b"whole"])], 1);
     let mut bytes = damaged.entries[0].data.to_vec();
     *bytes.last_mut().expect("bytes") ^= 1;
@@ -87,7 +87,7 @@ fn a_damaged_entry_is_not_taken_in() {
 }
 
 #[test]
-fn messages_that_make_no_sense_are_ignored() {
+fn malformed_messages_are_ignored() {
     let good = append(2, 2, RaftState::BOOTSTRAP, &[EntryBody::Empty, EntryBody::Empty], 1);
     let gap = {
         let mut entries = good.entries.clone();
@@ -105,7 +105,7 @@ fn messages_that_make_no_sense_are_ignored() {
         (snapshot(2, 2, LogPoint { index: 5, term: 1 }, vec![]), MessageError::Snapshot),
         (snapshot(2, 2, LogPoint { index: 0, term: 1 }, voters(1..=3)), MessageError::Snapshot),
     ];
-    let mut lone = Lone::new(3);
+    let mut lone = LoneReplica::new(3);
     for (message, error) in cases {
         assert_eq!(from_wire(message.clone()), Err(error));
         let mut effects = lone.receive(message);
@@ -119,7 +119,7 @@ fn messages_that_make_no_sense_are_ignored() {
 }
 
 #[test]
-fn no_message_does_more_than_end_the_replica_it_is_for() {
+fn extreme_message_values_fail_at_most_the_target_replica() {
     // The Raft worker must survive any message from a peer, so try every type with impossible values.
     for mut message in messages() {
         for extreme in [0, 1, u64::MAX] {
@@ -127,10 +127,10 @@ fn no_message_does_more_than_end_the_replica_it_is_for() {
             message.log_term = extreme;
             message.reject_hint = extreme;
             message.term = extreme.max(1);
-            let mut lone = Lone::new(3);
+            let mut lone = LoneReplica::new(3);
             lone.step_and_persist(vec![Input::Message(message.clone())]);
             lone.ticks(3);
-            assert!(lone.shard.status(GROUP).is_some());
+            assert!(lone.raft_worker.status(GROUP).is_some());
         }
     }
 }

@@ -144,7 +144,7 @@ impl NodeMetrics {
                 "quorate_group_follower_lag_entries",
                 "Replication lag of the group's slowest follower, in entries. 0 if this node is not the \
                  leader.",
-                each(&|place| lag(place).map_or(0, |lag| lag.follower_max)),
+                each(&|place| lag(place).map_or(0, |lag| lag.follower_lag_max)),
             ),
         ]
     }
@@ -176,7 +176,7 @@ fn shard(Survey { work, lags, .. }: &Survey, without_majority: u64) -> Vec<Famil
         Family::gauge(
             "quorate_follower_lag_entries_max",
             "Largest replication lag of any follower, in entries, across the groups that this node leads.",
-            most(|lag| lag.follower_max),
+            most(|lag| lag.follower_lag_max),
         ),
     ]
 }
@@ -188,7 +188,7 @@ fn reported_lags(catalog: &CatalogState, lags: &[ReplicaLag]) -> Vec<ReplicaLag>
         let skipped =
             catalog.group(lag.group).and_then(|group| group.origin.as_ref()).map_or(0, |origin| origin.index);
         let own = |entries: u64| entries.checked_sub(skipped).unwrap_or(entries);
-        ReplicaLag { follower_max: own(lag.follower_max), unapplied: own(lag.unapplied), ..*lag }
+        ReplicaLag { follower_lag_max: own(lag.follower_lag_max), unapplied: own(lag.unapplied), ..*lag }
     };
     lags.iter().filter(|lag| !catalog.is_detached(lag.group)).map(corrected).collect()
 }

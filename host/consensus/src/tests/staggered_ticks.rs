@@ -16,7 +16,7 @@ fn groups() -> impl Iterator<Item = GroupId> {
 /// Creates groups that are all led by one node and do not hibernate. Each tick covers `replicas_per_tick` of
 /// them.
 fn cluster(replicas_per_tick: usize, seed: u64, change: impl FnOnce(&mut RaftWorkerConfig)) -> Cluster {
-    let mut cluster = Cluster::empty(3, seed);
+    let mut cluster = Cluster::without_groups(3, seed);
     cluster.config = RaftWorkerConfig {
         replicas_per_tick,
         hibernate_after: Some(Duration::from_secs(3_600)),
@@ -28,9 +28,9 @@ fn cluster(replicas_per_tick: usize, seed: u64, change: impl FnOnce(&mut RaftWor
         cluster.start(node);
     }
     groups().for_each(|group| cluster.create(group, &voters(1..=3)));
-    cluster.until("leaders", |cluster| groups().all(|group| cluster.leader_of(group) == Some(LEADER)));
+    cluster.run_until("leaders", |cluster| groups().all(|group| cluster.leader_of(group) == Some(LEADER)));
     cluster.run_ms(1_000);
-    cluster.records = true;
+    cluster.records_effects = true;
     cluster
 }
 
@@ -48,36 +48,36 @@ fn count(cluster: &Cluster, kind: RaftMessageType) -> u64 {
 
 /// Returns the number of `Wake` and pre-vote messages, which followers send when they stop receiving
 /// heartbeats.
-fn doubts(cluster: &Cluster) -> [u64; 2] {
+fn wake_and_pre_vote_counts(cluster: &Cluster) -> [u64; 2] {
     [RaftMessageType::Wake, RaftMessageType::RequestPreVote].map(|kind| count(cluster, kind))
 }
 
 #[test]
-fn the_more_groups_are_awake_the_fewer_heartbeats_each_has_down_to_three_in_an_election_timeout() {
+fn heartbeat_rate_drops_with_more_groups_to_three_per_election_timeout() {
     for (replicas_per_tick, period) in [(12, 1), (6, 2), (4, 3), (1, 3)] {
         let mut cluster = cluster(replicas_per_tick, 1, |_| {});
         cluster.run(cluster.config.heartbeat_interval * 60);
-        let each = count(&cluster, RaftMessageType::Heartbeat) / (2 * GROUPS);
-        assert!(each.abs_diff(60 / period) <= 1, "{each} heartbeats in 60 ticks with {replicas_per_tick} replicas per tick");
-        let at_once = sent(&cluster).map(|message| message.merged.len() as u64).max();
-        assert_eq!(at_once, Some(GROUPS / period), "the heartbeats are spread evenly over the ticks");
+        let per_follower = count(&cluster, RaftMessageType::Heartbeat) / (2 * GROUPS);
+        assert!(per_follower.abs_diff(60 / period) <= 1, "{per_follower} heartbeats in 60 ticks with {replicas_per_tick} replicas per tick");
+        let batch_max = sent(&cluster).map(|message| message.merged.len() as u64).max();
+        assert_eq!(batch_max, Some(GROUPS / period), "the heartbeats are spread evenly over the ticks");
     }
 }
 
 #[test]
-fn no_follower_misses_a_leader_that_takes_turns() {
+fn staggered_heartbeats_do_not_make_followers_time_out() {
     for (seed, election_ticks) in (0..).zip([9, 10, 12, 30].repeat(5)) {
         let mut cluster =
             cluster(1, seed, |config| config.election_timeout = config.heartbeat_interval * election_ticks);
         // With this delay, a heartbeat may arrive either before or after the follower's tick.
         cluster.faults.message_delay_us_max = 90_000;
         cluster.run_ms(20_000);
-        assert_eq!(doubts(&cluster), [0, 0], "an election timeout of {election_ticks} ticks");
+        assert_eq!(wake_and_pre_vote_counts(&cluster), [0, 0], "an election timeout of {election_ticks} ticks");
     }
 }
 
 #[test]
-fn a_leader_takes_no_turns_while_a_follower_has_a_shorter_election_timeout() {
+fn leader_does_not_stagger_if_a_follower_has_a_shorter_timeout() {
     let mut cluster = cluster(1, 4, |config| config.election_timeout = Duration::from_secs(5));
     cluster.config.election_timeout = Duration::from_millis(500);
     cluster.crash(NodeId(3));
@@ -85,11 +85,11 @@ fn a_leader_takes_no_turns_while_a_follower_has_a_shorter_election_timeout() {
     cluster.run_ms(3_000);
     cluster.effects.clear();
     cluster.run_ms(10_000);
-    assert_eq!(doubts(&cluster), [0, 0]);
+    assert_eq!(wake_and_pre_vote_counts(&cluster), [0, 0]);
 }
 
 #[test]
-fn a_shard_that_was_kept_from_running_gives_no_replica_a_whole_election_timeout_in_two_steps() {
+fn delayed_worker_does_not_expire_election_timeout_in_two_steps() {
     for ticks_before in 0..30 {
         let mut cluster = cluster(1, 5, |_| {});
         cluster.run(cluster.config.heartbeat_interval * ticks_before);
@@ -102,28 +102,28 @@ fn a_shard_that_was_kept_from_running_gives_no_replica_a_whole_election_timeout_
 }
 
 #[test]
-fn a_dead_leader_is_replaced_as_soon_as_without_turns() {
+fn staggered_ticks_do_not_delay_failover() {
     // Compare medians, because a vote is occasionally split.
-    let [without, with] = [12, 1].map(|replicas_per_tick| {
-        let mut took = Vec::new();
+    let [unstaggered, staggered] = [12, 1].map(|replicas_per_tick| {
+        let mut failover_times = Vec::new();
         for seed in 0..20 {
             let mut cluster = cluster(replicas_per_tick, seed, |_| {});
             cluster.crash(LEADER);
             let (crashed, mut leaderless) = (cluster.now, groups().collect::<Vec<_>>());
             while !leaderless.is_empty() {
                 cluster.run_ms(10);
-                let led = leaderless.extract_if(.., |group| cluster.leader_of(*group).is_some());
-                took.extend(led.map(|_| cluster.now - crashed));
+                let reelected = leaderless.extract_if(.., |group| cluster.leader_of(*group).is_some());
+                failover_times.extend(reelected.map(|_| cluster.now - crashed));
             }
         }
-        took.sort_unstable();
-        took[took.len() / 2]
+        failover_times.sort_unstable();
+        failover_times[failover_times.len() / 2]
     });
-    assert!(with <= without, "{with:?} with staggering, compared with {without:?} without");
+    assert!(staggered <= unstaggered, "{staggered:?} with staggering, compared with {unstaggered:?} without");
 }
 
 #[test]
-fn groups_that_take_turns_hibernate_in_time() {
+fn staggered_groups_hibernate_on_time() {
     let mut cluster = cluster(1, 2, |config| config.hibernate_after = Some(Duration::from_secs(5)));
     cluster.run_ms(5_000);
     let hibernates = |group| cluster.status_of(LEADER, group).is_some_and(|status| status.is_hibernating);
@@ -131,17 +131,17 @@ fn groups_that_take_turns_hibernate_in_time() {
 }
 
 #[test]
-fn a_disk_that_hangs_is_noticed_and_stays_so_between_turns() {
+fn disk_stall_is_reported_once_with_staggered_ticks() {
     let mut cluster = cluster(1, 3, |config| config.disk_stall_timeout = Duration::from_millis(300));
     cluster.stuck_disks.insert(NodeId(2));
     cluster.propose_to(LEADER, GroupId(1), b"never written");
     cluster.run_ms(3_000);
-    let told = cluster.effects.iter().filter(|(_, effect)| matches!(effect, Effect::DiskStalled(_)));
-    assert!(matches!(told.collect::<Vec<_>>()[..], [(NodeId(2), Effect::DiskStalled(true))]));
+    let stall_reports = cluster.effects.iter().filter(|(_, effect)| matches!(effect, Effect::DiskStalled(_)));
+    assert!(matches!(stall_reports.collect::<Vec<_>>()[..], [(NodeId(2), Effect::DiskStalled(true))]));
 }
 
 #[test]
-fn new_groups_on_a_crowded_shard_hibernate_early_but_only_once() {
+fn new_groups_on_a_crowded_worker_hibernate_early_only_once() {
     let hibernating = |cluster: &Cluster| {
         groups()
             .filter_map(|group| cluster.status_of(LEADER, group))

@@ -16,12 +16,12 @@ fn groups() -> impl Iterator<Item = GroupId> {
     (1..=8).map(GroupId)
 }
 
-fn groups_of(shard: usize) -> impl Iterator<Item = GroupId> {
-    groups().filter(move |group| Partition::new(4).raft_worker_of(*group) == shard)
+fn groups_of(raft_worker: usize) -> impl Iterator<Item = GroupId> {
+    groups().filter(move |group| Partition::new(4).raft_worker_of(*group) == raft_worker)
 }
 
 fn all_hibernate(cluster: &Cluster) -> bool {
-    cluster.nodes.values().flat_map(|node| &node.shards).all(|shard| shard.stats().awake == 0)
+    cluster.nodes.values().flat_map(|node| &node.raft_workers).all(|raft_worker| raft_worker.stats().awake == 0)
 }
 
 fn has_moved(cluster: &Cluster, group: GroupId) -> bool {
@@ -29,11 +29,11 @@ fn has_moved(cluster: &Cluster, group: GroupId) -> bool {
 }
 
 /// Creates three nodes with the given numbers of Raft workers, and lets their groups hibernate.
-fn hibernating(shards: [usize; 3], seed: u64) -> Cluster {
-    let mut cluster = Cluster::empty(3, seed);
+fn hibernating_cluster(raft_workers: [usize; 3], seed: u64) -> Cluster {
+    let mut cluster = Cluster::without_groups(3, seed);
     cluster.config.hibernate_after = Some(Duration::from_secs(2));
-    for (node, shards) in (1..).map(NodeId).zip(shards) {
-        cluster.shards.insert(node, shards);
+    for (node, raft_workers) in (1..).map(NodeId).zip(raft_workers) {
+        cluster.raft_workers.insert(node, raft_workers);
         cluster.crash(node);
         cluster.start(node);
     }
@@ -42,25 +42,25 @@ fn hibernating(shards: [usize; 3], seed: u64) -> Cluster {
     for group in groups() {
         let leader = cluster.leader_of(group).expect("a leader");
         let (id, transfer) =
-            (cluster.request(leader, group), Request::TransferLeader { to: Some(ReplicaId(1)) });
+            (cluster.new_request(leader, group), Request::TransferLeader { to: Some(ReplicaId(1)) });
         cluster.input(leader, Input::request(group, id, transfer));
     }
     cluster.run_ms(5_000);
     assert!(all_hibernate(&cluster) && groups().all(|group| cluster.leader_of(group) == Some(LEADER)));
-    cluster.records = true;
+    cluster.records_effects = true;
     cluster
 }
 
 #[test]
-fn every_nth_group_is_spread_evenly_and_the_catalog_is_on_the_primary_shard() {
-    for shards in 1..=8 {
-        let partition = Partition::new(shards);
+fn strided_group_ids_spread_evenly_and_catalog_is_on_primary_worker() {
+    for raft_workers in 1..=8 {
+        let partition = Partition::new(raft_workers);
         assert_eq!(partition.raft_worker_of(GroupId::CATALOG), Partition::PRIMARY);
         for stride in 1..=8 {
-            let mut counts = vec![0; shards];
+            let mut counts = vec![0; raft_workers];
             (1..)
                 .step_by(stride)
-                .take(50 * shards)
+                .take(50 * raft_workers)
                 .for_each(|id| counts[partition.raft_worker_of(GroupId(id))] += 1);
             assert!(counts.iter().all(|count| (44..=56).contains(count)), "stride {stride}: {counts:?}");
         }
@@ -68,8 +68,8 @@ fn every_nth_group_is_spread_evenly_and_the_catalog_is_on_the_primary_shard() {
 }
 
 #[test]
-fn idle_shards_send_nothing_and_step_about_once_per_election_timeout() {
-    let mut cluster = hibernating([4, 4, 4], 1);
+fn idle_workers_send_nothing_and_step_once_per_election_timeout() {
+    let mut cluster = hibernating_cluster([4, 4, 4], 1);
     cluster.secondary_steps = 0;
     cluster.run_ms(60_000);
     assert!(
@@ -82,11 +82,11 @@ fn idle_shards_send_nothing_and_step_about_once_per_election_timeout() {
 }
 
 #[test]
-fn a_replica_that_wakes_is_not_given_the_ticks_that_its_shard_skipped() {
-    let mut cluster = hibernating([4, 1, 1], 2);
-    let ticks = |cluster: &Cluster| cluster.nodes[&LEADER].shards[1].stats().replica_ticks;
-    cluster.until("the Raft worker has slept for a long time", |cluster| {
-        cluster.nodes[&LEADER].shards[1].idle_until() < Some(cluster.now + Duration::from_millis(200))
+fn woken_replica_does_not_receive_ticks_its_worker_skipped() {
+    let mut cluster = hibernating_cluster([4, 1, 1], 2);
+    let ticks = |cluster: &Cluster| cluster.nodes[&LEADER].raft_workers[1].stats().replica_ticks;
+    cluster.run_until("the Raft worker has slept for a long time", |cluster| {
+        cluster.nodes[&LEADER].raft_workers[1].idle_until() < Some(cluster.now + Duration::from_millis(200))
     });
     let before = ticks(&cluster);
     cluster.propose_to(LEADER, groups_of(1).next().expect("a group"), b"wake");
@@ -94,35 +94,35 @@ fn a_replica_that_wakes_is_not_given_the_ticks_that_its_shard_skipped() {
 }
 
 #[test]
-fn idle_shards_notice_a_dead_leader_after_one_election_timeout() {
+fn idle_workers_detect_dead_leader_after_one_election_timeout() {
     for seed in 0..5 {
-        let mut cluster = hibernating([1, 4, 3], seed);
+        let mut cluster = hibernating_cluster([1, 4, 3], seed);
         cluster.run_ms(seed * 200);
         cluster.crash(LEADER);
         cluster.run_ms(850);
         assert!(all_hibernate(&cluster));
         cluster.run_ms(350);
         assert!(
-            cluster.nodes.values().flat_map(|node| &node.shards).all(|shard| shard.stats().hibernating == 0)
+            cluster.nodes.values().flat_map(|node| &node.raft_workers).all(|raft_worker| raft_worker.stats().hibernating == 0)
         );
-        cluster.until("new leaders", |cluster| groups().all(|group| has_moved(cluster, group)));
+        cluster.run_until("new leaders", |cluster| groups().all(|group| has_moved(cluster, group)));
     }
 }
 
 #[test]
-fn a_stuck_shard_loses_its_leaders_while_the_other_shards_keep_serving() {
+fn stuck_worker_loses_leadership_while_others_keep_serving() {
     for stuck in [Partition::PRIMARY, 2] {
-        let mut cluster = hibernating([4, 1, 3], 3);
+        let mut cluster = hibernating_cluster([4, 1, 3], 3);
         let busy = groups_of(1).next().expect("a group");
-        cluster.stuck_shards.insert((LEADER, stuck), Vec::new());
+        cluster.stuck_raft_workers.insert((LEADER, stuck), Vec::new());
         for _ in 0..60 {
             let request = cluster.propose_to(LEADER, busy, b"busy");
-            assert!(matches!(cluster.answer(request), Answer::Applied { .. }));
+            assert!(matches!(cluster.wait_for_answer(request), Answer::Applied { .. }));
             cluster.run_ms(100);
         }
         assert!(groups_of(stuck).all(|group| has_moved(&cluster, group)), "Raft worker {stuck}");
 
-        let waiting = cluster.stuck_shards.remove(&(LEADER, stuck)).expect("the Raft worker was stuck");
+        let waiting = cluster.stuck_raft_workers.remove(&(LEADER, stuck)).expect("the Raft worker was stuck");
         cluster.step(LEADER, waiting);
         cluster.run_ms(10_000);
         assert!(all_hibernate(&cluster), "Raft worker {stuck} has recovered");
@@ -130,11 +130,11 @@ fn a_stuck_shard_loses_its_leaders_while_the_other_shards_keep_serving() {
 }
 
 #[test]
-fn a_disk_stall_that_one_shard_notices_moves_the_leaders_of_all() {
-    let mut cluster = hibernating([4, 2, 1], 4);
+fn disk_stall_seen_by_one_worker_moves_leaders_of_all_workers() {
+    let mut cluster = hibernating_cluster([4, 2, 1], 4);
     cluster.stuck_disks.insert(LEADER);
     cluster.propose_to(LEADER, groups_of(3).next().expect("a group"), b"write");
-    cluster.until("new leaders", |cluster| groups().all(|group| has_moved(cluster, group)));
+    cluster.run_until("new leaders", |cluster| groups().all(|group| has_moved(cluster, group)));
     cluster.stuck_disks.clear();
     cluster.run_ms(1_000);
     cluster.effects.retain(|(_, effect)| matches!(effect, Effect::DiskStalled(_)));
@@ -142,10 +142,10 @@ fn a_disk_stall_that_one_shard_notices_moves_the_leaders_of_all() {
 }
 
 #[test]
-fn a_wrong_clock_is_reported_once_and_moves_the_leaders_of_all_shards() {
-    let mut cluster = hibernating([4, 2, 1], 5);
+fn wrong_clock_is_reported_once_and_moves_leaders_of_all_workers() {
+    let mut cluster = hibernating_cluster([4, 2, 1], 5);
     cluster.wall_offset_ms.insert(LEADER, 3_600_000);
-    cluster.until("new leaders", |cluster| groups().all(|group| has_moved(cluster, group)));
+    cluster.run_until("new leaders", |cluster| groups().all(|group| has_moved(cluster, group)));
     cluster.effects.retain(|(node, effect)| *node == LEADER && matches!(effect, Effect::ClockReportChanged(_)));
     assert_eq!(cluster.effects.len(), 1);
 }
