@@ -23,8 +23,8 @@ where
     T: Send + 'static,
     E: Display + Send + 'static,
 {
-    let done = spawn_blocking(work).await.map_err(|error| format!("background task failed: {error}"))?;
-    done.map_err(|error| error.to_string())
+    let result = spawn_blocking(work).await.map_err(|error| format!("background task failed: {error}"))?;
+    result.map_err(|error| error.to_string())
 }
 
 #[cfg(all(test, target_os = "linux"))]
@@ -34,7 +34,7 @@ mod tests {
     use rustix::process::getpriority_process;
 
     #[test]
-    fn the_blocking_pool_does_not_inherit_the_priority_of_a_throttled_caller() {
+    fn blocking_pool_does_not_inherit_throttled_priority() {
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
         let throttled = std::thread::spawn(move || {
             lower_own_priority(Priority::Lowest);

@@ -10,33 +10,33 @@ use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
 /// The interval at which the TLS files are checked for changes.
-const READ_INTERVAL: Duration = Duration::from_secs(10);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Periodically reloads the TLS files until the node stops. A repeated error is logged only once.
-pub(crate) async fn keep_fresh(certificates: Arc<Certificates>, stopping: CancellationToken) {
-    let read = async {
-        let mut told = None;
+pub(crate) async fn reload_periodically(certificates: Arc<Certificates>, stopping: CancellationToken) {
+    let reload_loop = async {
+        let mut logged_error = None;
         loop {
-            tokio::time::sleep(READ_INTERVAL).await;
-            let reading = certificates.clone();
-            match spawn_blocking(move || reading.reload()).await {
-                Ok(Ok(is_other)) => {
-                    told = None;
-                    if is_other {
+            tokio::time::sleep(RELOAD_INTERVAL).await;
+            let reloading = certificates.clone();
+            match spawn_blocking(move || reloading.reload()).await {
+                Ok(Ok(has_changed)) => {
+                    logged_error = None;
+                    if has_changed {
                         tracing::info!("reloaded the TLS certificates");
                     }
                 }
                 Ok(Err(error)) => {
-                    if told.as_ref() != Some(&error) {
+                    if logged_error.as_ref() != Some(&error) {
                         tracing::error!(%error, "cannot reload the TLS certificates; the previous ones stay in use");
-                        told = Some(error);
+                        logged_error = Some(error);
                     }
                 }
                 Err(_) => return,
             }
         }
     };
-    stopping.run_until_cancelled(read).await;
+    stopping.run_until_cancelled(reload_loop).await;
 }
 
 /// Returns alarms for a rejected reload and for overdue renewals, at most one per file.
@@ -57,7 +57,7 @@ pub(crate) fn alarms(certificates: &Certificates, now: SystemTime) -> impl Itera
 fn expiry_alarm(key: &str, lifetimes: &[Lifetime], now: SystemTime) -> Option<String> {
     let overdue = lifetimes.iter().filter(|lifetime| lifetime.renew_by() < now);
     let Lifetime { subject, not_after, .. } = overdue.min_by_key(|lifetime| lifetime.not_after)?;
-    let state = match not_after.duration_since(now).map(|left| left.as_secs() / 60) {
+    let state = match not_after.duration_since(now).map(|remaining| remaining.as_secs() / 60) {
         Ok(minutes) if minutes >= 48 * 60 => format!("expires in {} days", minutes / (24 * 60)),
         Ok(minutes) if minutes >= 2 * 60 => format!("expires in {} hours", minutes / 60),
         Ok(minutes) => format!("expires in {minutes} min"),
@@ -71,11 +71,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_warning_period_depends_on_the_lifetime() {
+    fn expiry_warning_period_depends_on_certificate_lifetime() {
         const HOUR: Duration = Duration::from_secs(3_600);
         let now = SystemTime::now();
-        let lifetime = |hours: u32, left: u32| {
-            let not_after = now + left * HOUR;
+        let lifetime = |hours: u32, remaining: u32| {
+            let not_after = now + remaining * HOUR;
             Lifetime { subject: "CN=a".to_owned(), not_before: not_after - hours * HOUR, not_after }
         };
         let expected = |state| Some(format!("certificate \"CN=a\" in file {state}; renew it"));

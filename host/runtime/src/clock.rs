@@ -14,8 +14,8 @@ const CLOCK: clockid_t = CLOCK_MONOTONIC;
 
 /// Returns the monotonic time since boot, and the wall clock time.
 pub(super) fn now() -> Now {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Now { monotonic: monotonic(), wall_ms: u64::try_from(since.as_millis()).unwrap_or(u64::MAX) }
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    Now { monotonic: monotonic(), wall_ms: u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX) }
 }
 
 /// Returns the time since boot, including suspensions.
@@ -30,7 +30,7 @@ pub(super) fn suspended() -> Duration {
 }
 
 /// Returns the CPU time that the calling thread has used.
-pub(super) fn of_thread() -> Duration {
+pub(super) fn thread_cpu_time() -> Duration {
     read(libc::CLOCK_THREAD_CPUTIME_ID)
 }
 
@@ -42,7 +42,7 @@ impl ThreadClock {
     /// Returns the calling thread's CPU clock, or `None` if the system has none.
     #[cfg(target_os = "linux")]
     #[allow(unsafe_code)]
-    pub(super) fn own() -> Option<Self> {
+    pub(super) fn current() -> Option<Self> {
         let mut clock = 0;
         // SAFETY: the thread is alive because it is the caller, and `clock` outlives the call that writes it.
         let status = unsafe { libc::pthread_getcpuclockid(libc::pthread_self(), &raw mut clock) };
@@ -50,7 +50,7 @@ impl ThreadClock {
     }
 
     #[cfg(not(target_os = "linux"))]
-    pub(super) fn own() -> Option<Self> {
+    pub(super) fn current() -> Option<Self> {
         None
     }
 
@@ -73,14 +73,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn time_is_counted_since_the_machine_was_started_and_includes_suspensions() {
+    fn monotonic_clock_matches_system_uptime() {
         // The kernel rounds the uptime to hundredths of a second.
-        const ROUNDED: Duration = Duration::from_millis(10);
+        const UPTIME_RESOLUTION: Duration = Duration::from_millis(10);
         let before = monotonic();
         let uptime = std::fs::read_to_string("/proc/uptime").expect("/proc/uptime is readable");
         let seconds = uptime.split(' ').next().and_then(|seconds| seconds.parse().ok()).expect("a number");
         let uptime = Duration::from_secs_f64(seconds);
         let after = monotonic();
-        assert!(before <= uptime + ROUNDED && uptime <= after + ROUNDED, "{before:?} {uptime:?} {after:?}");
+        assert!(before <= uptime + UPTIME_RESOLUTION && uptime <= after + UPTIME_RESOLUTION, "{before:?} {uptime:?} {after:?}");
     }
 }

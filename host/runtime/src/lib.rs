@@ -15,7 +15,7 @@
 //! The modules are layered: see "Layers of the runtime" in `ARCHITECTURE.md`.
 
 mod applying;
-mod attesting;
+mod attestations;
 pub mod backups;
 mod blocking;
 mod catalog;

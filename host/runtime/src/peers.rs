@@ -148,7 +148,7 @@ impl PeerReceiver {
         // Checked first, so that the response reflects at least this state of the catalog.
         let catalog = self.registry.get(GroupId::CATALOG);
         let has_caught_up = catalog.is_some_and(|catalog| catalog.shared.is_within(Duration::MAX));
-        let met = self.cluster.meet(greeting);
+        let met = self.cluster.discovery_response(greeting);
         // A pod treats an unknown ID as free, but a catalog that is still being replayed may lack it.
         let may_mislead = self.cluster.config.is_ordinal && met.is_member && met.knows == Acquaintance::None;
         (has_caught_up || !may_mislead).then_some(met)
@@ -204,7 +204,7 @@ impl PeerInbound for Inbound {
 
     fn serves_clients(&self, node: NodeId, address: &str) {
         if let Some(receiver) = self.receiver() {
-            receiver.cluster.client_addresses.note(node, address);
+            receiver.cluster.client_addresses.record(node, address);
         }
     }
 
@@ -268,7 +268,7 @@ impl PeerInbound for Inbound {
 
     fn troubled(&self, from: NodeId, troubles: Troubles) {
         if let Some(receiver) = self.receiver() {
-            receiver.cluster.heard.hear(from, troubles);
+            receiver.cluster.heard.record(from, troubles);
         }
     }
 
@@ -292,7 +292,7 @@ impl PeerInbound for Inbound {
 
     async fn change_catalog(&self, _from: NodeId, command: Bytes, deadline: Duration) -> CatalogAnswer {
         match self.receiver() {
-            Some(receiver) => receiver.catalog.change_for_peer(command, Deadline::after(deadline)).await,
+            Some(receiver) => receiver.catalog.handle_forwarded_change(command, Deadline::after(deadline)).await,
             None => CatalogAnswer::NotLeader { leader: None },
         }
     }

@@ -31,14 +31,14 @@ use std::{
 use tokio::{runtime::Handle, task::AbortHandle};
 
 impl ApplyWorker {
-    pub(super) fn carry_out(&mut self, effect: ApplyEffect<Caller>) {
+    pub(super) fn execute(&mut self, effect: ApplyEffect<Caller>) {
         let (shared, handles) = (&self.shared, &self.handles);
         match effect {
             ApplyEffect::Tell(event) => handles.inbox.feedback([Input::group(shared.group, event)]),
             ApplyEffect::Close => handles.inbox.feedback([Input::Close { group: shared.group }]),
-            ApplyEffect::Changed => self.publish(),
+            ApplyEffect::Changed => self.publish_progress(),
             ApplyEffect::LeadersSeen(leaders) => shared.progress().leaders_seen = leaders,
-            ApplyEffect::Applied(applied) => self.applied(applied),
+            ApplyEffect::Applied(applied) => self.on_applied(applied),
             ApplyEffect::EventsSkipped => shared.events.skip(),
             ApplyEffect::Answered(answers) => handles.waiters.answer(answers),
             ApplyEffect::Query { point, who: Caller::Read(tickets) } => {
@@ -50,15 +50,15 @@ impl ApplyWorker {
             // Only reads ask for a state to query.
             ApplyEffect::Query { .. } => {}
             ApplyEffect::Reached(who) => who.reached(),
-            ApplyEffect::Refused { who, why } => who.refuse(shared.group, why),
+            ApplyEffect::Refused { who: waiter, why: reason } => waiter.refuse(shared.group, reason),
             ApplyEffect::Callback { point, event } => {
                 self.observers.callback(ObserveWork::Callback { point, event });
             }
-            ApplyEffect::Moment(point) => self.observers.callback(ObserveWork::Moment(point)),
-            ApplyEffect::Renew { number, observer } => {
-                self.observers.renew(number, ObserveWork::Renew(observer));
+            ApplyEffect::Moment(point) => self.observers.callback(ObserveWork::RetryCallbacks(point)),
+            ApplyEffect::Renew { number: slot, observer } => {
+                self.observers.replace_observer(slot, ObserveWork::Replace(observer));
             }
-            ApplyEffect::ReleaseObservers => self.observers.rest(),
+            ApplyEffect::ReleaseObservers => self.observers.release(),
             ApplyEffect::Save(snapshot) => write_snapshot(&handles.workers, shared, snapshot),
             ApplyEffect::Sync(sync) => sync_state(&handles.runtime, shared, sync),
             ApplyEffect::Measure(state) => measure_state(&handles.workers, shared, state),
@@ -71,8 +71,8 @@ impl ApplyWorker {
                 progress.note_durable(index);
                 progress.snapshot = Some(info);
             }
-            ApplyEffect::SnapshotTaken { who, taken } => who.snapshot_taken(taken),
-            ApplyEffect::State { who, state } => who.state(state),
+            ApplyEffect::SnapshotTaken { who: waiter, taken: snapshot } => waiter.snapshot_taken(snapshot),
+            ApplyEffect::State { who: waiter, state } => waiter.state(state),
             ApplyEffect::RemoveSnapshot { index } => remove_snapshot(shared, index),
             ApplyEffect::PrepareCheckpoint(work) => prepare_checkpoint(&handles.runtime, shared, work),
             ApplyEffect::Compile(plugin) => {
@@ -84,10 +84,10 @@ impl ApplyWorker {
             ApplyEffect::Attest { to, attestation } => {
                 // Drop the attestation if the channel is full. The next digest comparison detects the same
                 // divergence.
-                let _ = handles.attesting.try_send((to, attestation));
+                let _ = handles.attestations.try_send((to, attestation));
             }
             ApplyEffect::GiveUp { replica, fault } => {
-                give_up(handles, shared.clone(), replica, fault.to_string());
+                discard_replica(handles, shared.clone(), replica, fault.to_string());
             }
             ApplyEffect::DiskFull(why) => {
                 handles.health.fail(StorageFailure::Full(why));
@@ -95,8 +95,8 @@ impl ApplyWorker {
             ApplyEffect::Notice(notice) => {
                 notices::log(shared, &notice);
                 match notice {
-                    Notice::NotCheckpointed { failure } => self.note_snapshot_failure(failure.to_string()),
-                    Notice::NotSaved { why } => self.note_snapshot_failure(why),
+                    Notice::NotCheckpointed { failure } => self.record_snapshot_failure(failure.to_string()),
+                    Notice::NotSaved { why } => self.record_snapshot_failure(why),
                     Notice::Synced { index } => {
                         handles.metrics.state_syncs.add(1);
                         shared.progress().note_durable(index);
@@ -104,7 +104,7 @@ impl ApplyWorker {
                     Notice::Measured(size) => shared.progress().note_size(size),
                     Notice::NotMeasured { why } => {
                         shared.progress().is_unreadable = true;
-                        self.note_snapshot_failure(why);
+                        self.record_snapshot_failure(why);
                     }
                     Notice::Restored { .. } => handles.metrics.snapshots_restored.add(1),
                     _ => {}
@@ -113,13 +113,13 @@ impl ApplyWorker {
         }
     }
 
-    fn note_snapshot_failure(&self, why: String) {
+    fn record_snapshot_failure(&self, why: String) {
         self.handles.metrics.snapshots_failed.add(1);
         self.shared.note_snapshot_failure(why);
     }
 
     /// Publishes the replica's progress to the state that it shares with other threads.
-    fn publish(&self) {
+    fn publish_progress(&self) {
         let mut progress = self.shared.progress();
         progress.state = match (self.applier.failure(), self.applier.blocked_on()) {
             (Some(why), _) => ReplicaState::Failed { why: why.to_owned() },
@@ -164,7 +164,7 @@ impl ApplyWorker {
         self.shared.events.note_stream(replica.applied().tables.events.as_ref());
     }
 
-    fn applied(&mut self, applied: AppliedEntry) {
+    fn on_applied(&mut self, applied: AppliedEntry) {
         let is_timers = matches!(applied.entry.body, EntryBody::Timers { .. });
         if is_timers {
             notices::log_timers(&self.shared, &applied.result);
@@ -181,8 +181,8 @@ impl ApplyWorker {
         let is_counted = self.handles.metrics.of_requests && !self.shared.group.is_catalog();
         if is_counted && self.shared.leads() {
             let tally = Tally::of(&applied.result.commands);
-            let called = if is_timers { Called::Timer } else { Called::Command };
-            self.handles.metrics.note_calls(called, &tally);
+            let call_kind = if is_timers { Called::Timer } else { Called::Command };
+            self.handles.metrics.note_calls(call_kind, &tally);
             self.shared.counted.note(&tally);
             // Includes duplicates and session keep-alives, because they also go through the log.
             let commands = u64::try_from(applied.result.commands.len()).unwrap_or(u64::MAX);
@@ -191,14 +191,14 @@ impl ApplyWorker {
                 self.shared.meter.charge_commands(commands);
             }
         }
-        let mut spans = self.handles.traces.apply(&applied.requests, self.began);
+        let mut spans = self.handles.traces.apply(&applied.requests, self.trace_start);
         for span in spans.iter_mut().flatten() {
             span.note("quorate.group", &self.shared.info.name);
             span.note("quorate.index", applied.result.index);
         }
         let mut deliveries = 0;
         let answers = applied.into_answers(|PluginOutput { position, key, events, logs }| {
-            let span = usize::try_from(position.ordinal).ok().and_then(|place| spans.get(place)?.as_ref());
+            let span = usize::try_from(position.ordinal).ok().and_then(|ordinal| spans.get(ordinal)?.as_ref());
             self.shared.log.lines(position.index, &logs, span.map(Span::context));
             deliveries += self.shared.events.publish(position, key.as_ref(), &events);
         });
@@ -208,23 +208,23 @@ impl ApplyWorker {
     }
 
     fn wake_after(&mut self, wake: Wake, after: Duration) {
-        let sleep = self.work_after(after, ApplyInput::Woken(wake).into());
-        if let Some(before) = self.sleeps.insert(wake, sleep) {
-            before.abort();
+        let timer = self.schedule_work(after, ApplyInput::Woken(wake).into());
+        if let Some(previous) = self.wake_timers.insert(wake, timer) {
+            previous.abort();
         }
     }
 
     /// Queues `work` for this worker after the given delay.
-    fn work_after(&self, after: Duration, work: ApplyWork) -> AbortHandle {
+    fn schedule_work(&self, after: Duration, work: ApplyWork) -> AbortHandle {
         // A pending timer must not keep a closed replica alive.
         let shared = Arc::downgrade(&self.shared);
-        let sleep = self.handles.runtime.spawn(async move {
+        let timer = self.handles.runtime.spawn(async move {
             tokio::time::sleep(after).await;
             if let Some(shared) = shared.upgrade() {
                 shared.tell_apply(work);
             }
         });
-        sleep.abort_handle()
+        timer.abort_handle()
     }
 }
 
@@ -251,9 +251,9 @@ fn prepare_checkpoint(runtime: &Handle, shared: &Arc<ReplicaShared>, work: Backg
 }
 
 /// Preserves a failed replica's state for diagnosis, then asks the controller to replace the replica.
-fn give_up(handles: &ApplyHandles, shared: Arc<ReplicaShared>, replica: Box<Replica>, why: String) {
-    let number = Some(shared.replica);
-    let broken = BrokenReplica { group: shared.group, replica: number, why, has_evidence: true };
+fn discard_replica(handles: &ApplyHandles, shared: Arc<ReplicaShared>, replica: Box<Replica>, reason: String) {
+    let replica_id = Some(shared.replica);
+    let broken = BrokenReplica { group: shared.group, replica: replica_id, why: reason, has_evidence: true };
     let control = handles.control.clone();
     drop(spawn_blocking_on(&handles.runtime, move || {
         if let Err(fault) = replica.write_evidence() {

@@ -11,15 +11,15 @@ const BYTE_COST: Duration = Duration::from_nanos(20);
 
 /// Adds the estimated cost of the entries to `load`, and records whether any of them holds a client request.
 /// Returns the cost.
-pub(super) fn note_load<'a>(load: &Load, entries: impl Iterator<Item = &'a EntryBody>) -> Duration {
+pub(super) fn record_load<'a>(load: &Load, entries: impl Iterator<Item = &'a EntryBody>) -> Duration {
     let mut cost = Duration::ZERO;
     for body in entries {
         let commands = match body {
             EntryBody::Commands { commands, .. } => commands.as_slice(),
             _ => &[],
         };
-        let asked = commands.iter().filter(|command| !command.is_sign_of_life());
-        let bytes = asked.map(Command::size).reduce(usize::saturating_add);
+        let requests = commands.iter().filter(|command| !command.is_sign_of_life());
+        let bytes = requests.map(Command::size).reduce(usize::saturating_add);
         if bytes.is_some() {
             load.note_request();
         }
@@ -37,26 +37,26 @@ mod tests {
 
     /// Returns whether a tenant that commits `entries` within one second is throttled, when another tenant
     /// commits only `other`.
-    fn gives_way(entries: &[EntryBody], other: &EntryBody) -> bool {
-        let (busy, modest) = (Load::default(), Load::default());
-        note_load(&busy, entries.iter());
-        note_load(&modest, [other].into_iter());
-        decide_who_gives_way(&[(&busy, 1), (&modest, 1)], Duration::ZERO);
+    fn is_throttled(entries: &[EntryBody], other: &EntryBody) -> bool {
+        let (busy, light) = (Load::default(), Load::default());
+        record_load(&busy, entries.iter());
+        record_load(&light, [other].into_iter());
+        decide_who_gives_way(&[(&busy, 1), (&light, 1)], Duration::ZERO);
         busy.gives_way()
     }
 
     #[test]
-    fn a_tenant_that_writes_much_gives_way_however_little_its_plugins_compute() {
-        assert!(gives_way(&[commands(10 << 20)], &commands(10)));
-        assert!(!gives_way(&[commands(10 << 10)], &commands(10)), "a small write volume is not throttled");
-        assert!(!gives_way(&[commands(10 << 20)], &EntryBody::Empty), "the other tenant has no client request to protect");
+    fn tenant_with_high_write_volume_is_throttled() {
+        assert!(is_throttled(&[commands(10 << 20)], &commands(10)));
+        assert!(!is_throttled(&[commands(10 << 10)], &commands(10)), "a small write volume is not throttled");
+        assert!(!is_throttled(&[commands(10 << 20)], &EntryBody::Empty), "the other tenant has no client request to protect");
     }
 
     #[test]
-    fn a_tenant_with_many_entries_gives_way_however_small_they_are() {
+    fn tenant_with_many_small_entries_is_throttled() {
         let timers = |entries| vec![EntryBody::Timers { time_ms: 0 }; entries];
-        assert!(gives_way(&timers(2_000), &commands(10)));
-        assert!(!gives_way(&timers(200), &commands(10)), "a few entries are not throttled");
+        assert!(is_throttled(&timers(2_000), &commands(10)));
+        assert!(!is_throttled(&timers(200), &commands(10)), "a few entries are not throttled");
     }
 
     fn commands(bytes: usize) -> EntryBody {

@@ -16,7 +16,7 @@ pub(crate) use snapshot_writing::write_durably;
 
 use crate::{
     LiveConfig, NodeConfig,
-    attesting::Attesting,
+    attestations::AttestationSender,
     clock, config,
     controller::Control,
     counters::{CpuAccount, Metrics},
@@ -27,7 +27,7 @@ use crate::{
     traces::Traces,
     waiters::Waiters,
 };
-use load::note_load;
+use load::record_load;
 use observe_worker::{ObserveWork, ObserveWorker};
 use observers::{CloseSignal, Observers};
 use quorate_node::applying::{Applier, ApplyEffect, ApplyInput, ApplyPolicy, LocalSnapshotPolicy, Wake};
@@ -43,10 +43,10 @@ use tokio::{runtime::Handle, sync::watch, task::AbortHandle};
 
 /// The handles with which apply workers execute their effects. All replicas share one allocation.
 pub(crate) struct ApplyHandles {
-    pub(crate) folder: Arc<DataFolder>,
+    pub(crate) directory: Arc<DataFolder>,
     pub(crate) inbox: Arc<ShardInbox>,
     pub(crate) waiters: Arc<Waiters>,
-    pub(crate) attesting: Attesting,
+    pub(crate) attestations: AttestationSender,
     pub(crate) control: Arc<Control>,
     pub(crate) health: Arc<StorageHealth>,
     pub(crate) metrics: Arc<Metrics>,
@@ -68,16 +68,16 @@ struct ApplyWorker {
     effects: Vec<ApplyEffect<Caller>>,
     /// When the latest committed entries arrived, as the start of their apply spans. Updated only while
     /// requests are traced.
-    began: SystemTime,
+    trace_start: SystemTime,
     /// The pending timer task for each reason to wake the applier.
-    sleeps: BTreeMap<Wake, AbortHandle>,
+    wake_timers: BTreeMap<Wake, AbortHandle>,
     /// Whether the applier may have unfinished work from earlier inputs.
-    is_under_way: bool,
+    has_pending_work: bool,
     /// When the entries that are being applied arrived, for the apply latency metric.
-    begun: Option<Instant>,
+    apply_start: Option<Instant>,
     /// Keeps a newly compiled plugin in memory until the applier, which may be waiting for it, has finished
     /// its pending work.
-    ready: Option<Arc<dyn Plugin>>,
+    pinned_plugin: Option<Arc<dyn Plugin>>,
 }
 
 impl ApplyWorker {
@@ -99,17 +99,17 @@ impl ApplyWorker {
             observers,
             applier,
             effects: Vec::new(),
-            began: SystemTime::UNIX_EPOCH,
-            sleeps: BTreeMap::new(),
-            is_under_way: false,
-            begun: None,
-            ready: None,
+            trace_start: SystemTime::UNIX_EPOCH,
+            wake_timers: BTreeMap::new(),
+            has_pending_work: false,
+            apply_start: None,
+            pinned_plugin: None,
         }
     }
 
     /// Passes a reloaded configuration, and the finalization of an upgrade, to the applier.
-    fn follow_settings(&mut self) {
-        let mut policy = LocalSnapshotPolicy { level: self.handles.folder.level(), ..self.local_snapshots };
+    fn refresh_settings(&mut self) {
+        let mut policy = LocalSnapshotPolicy { level: self.handles.directory.level(), ..self.local_snapshots };
         if let Some(config) = config::changed(&mut self.config) {
             self.applier.set_intervals(config.checkpoints(), config.check_entries);
             (policy.mode, policy.bytes_max) = (config.local_snapshots, config.local_snapshot_bytes_max);
@@ -121,24 +121,24 @@ impl ApplyWorker {
 
     /// Passes an input to the applier. The resulting work runs in steps, so that other replicas can run
     /// between two entries.
-    fn take(&mut self, input: ApplyInput<Caller>) {
-        self.follow_settings();
+    fn handle_input(&mut self, input: ApplyInput<Caller>) {
+        self.refresh_settings();
         let now = clock::now();
         if let ApplyInput::Entries(entries) = &input
             && let Some((last, _)) = entries.last()
         {
             self.shared.history.committed(last.index);
-            let cost = note_load(self.shared.meter.load(), entries.iter().map(|(entry, _)| &entry.body));
+            let cost = record_load(self.shared.meter.load(), entries.iter().map(|(entry, _)| &entry.body));
             self.shared.activity.add_replication(cost);
-            self.begun = self.handles.metrics.begin();
+            self.apply_start = self.handles.metrics.begin();
             if self.handles.traces.is_following() {
-                self.began = SystemTime::now();
+                self.trace_start = SystemTime::now();
             }
         }
         // A read creates no further work.
-        self.is_under_way |= !matches!(input, ApplyInput::Read { .. });
+        self.has_pending_work |= !matches!(input, ApplyInput::Read { .. });
         self.applier.take(now, input, &mut self.effects);
-        self.carry_out_all();
+        self.execute_effects();
     }
 
     fn flush_writes(&mut self) {
@@ -148,10 +148,10 @@ impl ApplyWorker {
         }
     }
 
-    fn carry_out_all(&mut self) {
+    fn execute_effects(&mut self) {
         let mut effects = mem::take(&mut self.effects);
         for effect in effects.drain(..) {
-            self.carry_out(effect);
+            self.execute(effect);
         }
         self.effects = effects;
     }
@@ -166,36 +166,36 @@ impl Worker for ApplyWorker {
 
     fn work(&mut self, work: ApplyWork) {
         match work {
-            ApplyWork::Input(input) => self.take(input),
+            ApplyWork::Input(input) => self.handle_input(input),
             ApplyWork::PluginReady { code, plugin } => {
-                self.ready = Some(plugin);
-                self.take(ApplyInput::PluginReady(code));
+                self.pinned_plugin = Some(plugin);
+                self.handle_input(ApplyInput::PluginReady(code));
             }
             ApplyWork::Close(done) => {
-                self.take(ApplyInput::Close);
+                self.handle_input(ApplyInput::Close);
                 self.observers.close(done);
             }
         }
     }
 
     fn go_on(&mut self) -> bool {
-        if !self.is_under_way {
+        if !self.has_pending_work {
             return false;
         }
         self.shared.activity.note_applying();
-        self.is_under_way = self.applier.advance(clock::now(), &mut self.effects);
-        self.carry_out_all();
-        if !self.is_under_way {
-            self.ready = None;
-            self.handles.metrics.apply.end(self.begun.take());
+        self.has_pending_work = self.applier.advance(clock::now(), &mut self.effects);
+        self.execute_effects();
+        if !self.has_pending_work {
+            self.pinned_plugin = None;
+            self.handles.metrics.apply.end(self.apply_start.take());
         }
         true
     }
 
     fn panicked(&mut self, message: String) {
         // Effects that were emitted before the panic are still valid.
-        self.carry_out_all();
-        self.take(ApplyInput::Panicked(message));
+        self.execute_effects();
+        self.handle_input(ApplyInput::Panicked(message));
     }
 }
 

@@ -23,7 +23,7 @@ use std::{
 
 /// The time slice for a batch of queries. After it, no further query of the batch starts, so that the
 /// finished ones are answered and other work can run.
-const ANSWERING_TIME_MAX: Duration = Duration::from_millis(1);
+const QUERY_BATCH_TIME_MAX: Duration = Duration::from_millis(1);
 
 /// A task for an observer worker.
 pub(crate) enum ObserveWork {
@@ -32,18 +32,18 @@ pub(crate) enum ObserveWork {
     /// Notify the plugin of a lifecycle event of its replica.
     Callback { point: ReadPoint, event: LifecycleEvent },
     /// Run the callbacks whose original state was no longer available, against this newer state.
-    Moment(ReadPoint),
+    RetryCallbacks(ReadPoint),
     /// Replace an observer that had a host fault.
-    Renew(Observer),
+    Replace(Observer),
     /// Release the resources that can be recreated on demand.
-    Rest,
+    Release,
     /// Drop the observer permanently.
     Close(Arc<CloseSignal>),
 }
 
 /// Owns one of a replica's observers, and runs its tasks.
 pub(crate) struct ObserveWorker {
-    number: usize,
+    observer_index: usize,
     shared: Arc<ReplicaShared>,
     inbox: Arc<ShardInbox>,
     waiters: Arc<Waiters>,
@@ -54,14 +54,14 @@ pub(crate) struct ObserveWorker {
 
 impl ObserveWorker {
     pub(crate) fn new(
-        number: usize,
+        observer_index: usize,
         shared: Arc<ReplicaShared>,
         observer: Observer,
         inbox: Arc<ShardInbox>,
         waiters: Arc<Waiters>,
         metrics: Arc<Metrics>,
     ) -> Self {
-        Self { number, shared, inbox, waiters, metrics, driver: Some(ObserverDriver::new(observer)) }
+        Self { observer_index, shared, inbox, waiters, metrics, driver: Some(ObserverDriver::new(observer)) }
     }
 
     fn query(&mut self, point: &ReadPoint, ticket: ReadTicket) {
@@ -73,15 +73,15 @@ impl ObserveWorker {
         if point.applied().range.is_some() {
             self.shared.key_sample().note(&ticket.routes, Option::as_ref);
         }
-        let (begun, mut calls, mut unanswered) =
+        let (started, mut calls, mut unanswered) =
             (Instant::now(), Vec::with_capacity(ticket.requests.len()), None);
-        for (place, request) in ticket.requests.iter().enumerate() {
-            let route = ticket.routes.get(place).and_then(Option::as_ref);
+        for (position, request) in ticket.requests.iter().enumerate() {
+            let route = ticket.routes.get(position).and_then(Option::as_ref);
             match driver.query(point, request, ticket.caller.as_ref(), route) {
                 QueryOutcome::Answered(call) => calls.push(call),
                 outcome => unanswered = Some(outcome),
             }
-            if unanswered.is_some() || begun.elapsed() >= ANSWERING_TIME_MAX {
+            if unanswered.is_some() || started.elapsed() >= QUERY_BATCH_TIME_MAX {
                 break;
             }
         }
@@ -95,28 +95,28 @@ impl ObserveWorker {
             Some(QueryOutcome::NoRoom) => {
                 Some(ReadFailure::Error(RequestError::Overloaded { queue: "the plugin instance pool" }))
             }
-            Some(QueryOutcome::Renewing) => Some(failed("the observer instance is restarting")),
+            Some(QueryOutcome::Renewing) => Some(query_failed("the observer instance is restarting")),
             Some(QueryOutcome::Failed(fault)) => {
                 tracing::warn!(group = %self.shared.info.name, %fault, "query failed with a host fault");
-                let failure = failed(&fault.to_string());
-                self.replace(fault);
+                let failure = query_failed(&fault.to_string());
+                self.request_replacement(fault);
                 Some(failure)
             }
         };
         match failure {
             Some(failure) if calls.is_empty() => ticket.fail(failure),
             // The caller resubmits the queries that have no result yet.
-            _ => self.answer(point.applied().index, calls, ticket),
+            _ => self.send_results(point.applied().index, calls, ticket),
         }
     }
 
-    fn answer(&self, applied: u64, calls: Vec<Call>, ticket: ReadTicket) {
+    fn send_results(&self, applied: u64, calls: Vec<Call>, ticket: ReadTicket) {
         let (shared, tally) = (&self.shared, Tally::of(&calls));
         if self.metrics.of_requests {
             self.metrics.note_calls(Called::Query, &tally);
         }
         shared.meter.note(0, tally.fuel());
-        let queried = calls.into_iter().map(|call| {
+        let results = calls.into_iter().map(|call| {
             shared.log.lines(applied, &call.logs, ticket.trace.as_ref());
             if let Outcome::Trapped(trap) = &call.outcome {
                 shared.log.trap(applied, "query", trap);
@@ -124,12 +124,12 @@ impl ObserveWorker {
             }
             Queried { applied, outcome: call.outcome, fuel: call.fuel }
         });
-        let queried = queried.collect();
+        let results = results.collect();
         // The caller may have stopped waiting.
-        let _ = ticket.reply.send(Ok(queried));
+        let _ = ticket.reply.send(Ok(results));
     }
 
-    fn callbacks(&mut self, call: impl FnOnce(&mut ObserverDriver, &mut Vec<ObserveEffect>)) {
+    fn run_callbacks(&mut self, call: impl FnOnce(&mut ObserverDriver, &mut Vec<ObserveEffect>)) {
         let mut effects = Vec::new();
         if let Some(driver) = &mut self.driver {
             call(driver, &mut effects);
@@ -149,7 +149,7 @@ impl ObserveWorker {
                 ObserveEffect::MomentMissed => self.shared.tell_apply(ApplyInput::MomentMissed),
                 ObserveEffect::Failed(fault) => {
                     tracing::warn!(group = %self.shared.info.name, %fault, "callback failed with a host fault");
-                    self.replace(fault);
+                    self.request_replacement(fault);
                 }
             }
         }
@@ -171,12 +171,12 @@ impl ObserveWorker {
         }
     }
 
-    fn replace(&self, fault: ReplicaFault) {
-        self.shared.tell_apply(ApplyInput::ObserverFailed { number: self.number, fault });
+    fn request_replacement(&self, fault: ReplicaFault) {
+        self.shared.tell_apply(ApplyInput::ObserverFailed { number: self.observer_index, fault });
     }
 }
 
-fn failed(why: &str) -> ReadFailure {
+fn query_failed(why: &str) -> ReadFailure {
     ReadFailure::Error(RequestError::QueryFailed { why: why.to_owned() })
 }
 
@@ -195,17 +195,17 @@ impl Worker for ObserveWorker {
     }
 
     fn work(&mut self, work: ObserveWork) {
-        let kept_instance = self.driver.as_ref().is_some_and(ObserverDriver::keeps_instance);
+        let had_instance = self.driver.as_ref().is_some_and(ObserverDriver::keeps_instance);
         match work {
             ObserveWork::Query { point, ticket } => self.query(&point, ticket),
             ObserveWork::Callback { point, event } => {
-                self.callbacks(|driver, effects| driver.callback(&point, event, effects));
+                self.run_callbacks(|driver, effects| driver.callback(&point, event, effects));
             }
-            ObserveWork::Moment(point) => self.callbacks(|driver, effects| driver.moment(&point, effects)),
-            ObserveWork::Renew(observer) => {
-                self.callbacks(|driver, effects| driver.renew(observer, effects));
+            ObserveWork::RetryCallbacks(point) => self.run_callbacks(|driver, effects| driver.moment(&point, effects)),
+            ObserveWork::Replace(observer) => {
+                self.run_callbacks(|driver, effects| driver.renew(observer, effects));
             }
-            ObserveWork::Rest => {
+            ObserveWork::Release => {
                 if let Some(driver) = &mut self.driver {
                     driver.release();
                 }
@@ -217,7 +217,7 @@ impl Worker for ObserveWorker {
         }
         // If the tenant exceeds its memory quota, release a newly created instance. The next call creates
         // another.
-        if !kept_instance
+        if !had_instance
             && self.shared.meter.exceeds_memory()
             && let Some(driver) = &mut self.driver
         {
@@ -235,6 +235,6 @@ impl Worker for ObserveWorker {
     fn panicked(&mut self, message: String) {
         tracing::error!(group = %self.shared.info.name, message, "observer panicked; restarting it");
         let fault = HostFault::because(message);
-        self.replace(ReplicaFault::Host { doing: "observing", fault });
+        self.request_replacement(ReplicaFault::Host { doing: "observing", fault });
     }
 }

@@ -30,17 +30,17 @@ impl Observers {
         if self.mailboxes.is_empty() {
             return tickets;
         }
-        let (count, waiting_max) = (tickets.len(), self.config.current().observer_inbox_max);
+        let (count, queued_max) = (tickets.len(), self.config.current().observer_inbox_max);
         let first = self.next.fetch_add(count, Ordering::Relaxed) % self.mailboxes.len();
-        let turns = self.mailboxes.iter().cycle().skip(first);
+        let round_robin = self.mailboxes.iter().cycle().skip(first);
         let mut refused = Vec::new();
-        for (ticket, mailbox) in tickets.into_iter().zip(turns.clone()) {
+        for (ticket, mailbox) in tickets.into_iter().zip(round_robin.clone()) {
             let query = ObserveWork::Query { point: point.clone(), ticket };
-            if let Err(ObserveWork::Query { ticket, .. }) = mailbox.try_push(query, waiting_max) {
+            if let Err(ObserveWork::Query { ticket, .. }) = mailbox.try_push(query, queued_max) {
                 refused.push(ticket);
             }
         }
-        turns.take(count.min(self.mailboxes.len())).for_each(Mailbox::wake);
+        round_robin.take(count.min(self.mailboxes.len())).for_each(Mailbox::wake);
         refused
     }
 
@@ -60,15 +60,15 @@ impl Observers {
     }
 
     /// Asks all observers to release the resources that can be recreated on demand.
-    pub(crate) fn rest(&self) {
+    pub(crate) fn release(&self) {
         for mailbox in self.mailboxes.iter() {
-            mailbox.push(ObserveWork::Rest);
+            mailbox.push(ObserveWork::Release);
         }
     }
 
     /// Sends a replacement observer to the worker with the given index.
-    pub(crate) fn renew(&self, number: usize, work: ObserveWork) {
-        if let Some(mailbox) = self.mailboxes.get(number) {
+    pub(crate) fn replace_observer(&self, observer_index: usize, work: ObserveWork) {
+        if let Some(mailbox) = self.mailboxes.get(observer_index) {
             mailbox.push(work);
         }
     }

@@ -82,29 +82,29 @@ impl ReplicaDisk for ReplicaStores {
 
 /// Opens a group's replica from the data directory.
 pub(crate) fn open_stored(
-    folder: &DataFolder,
+    directory: &DataFolder,
     spec: ReplicaSpec,
     checkpoints: CheckpointPolicy,
     log_sink: Arc<dyn LogSink>,
 ) -> Result<(ReplicaId, ReplicaStores, OpenedReplica), OpenError> {
     spec.check_room()?;
     let group = spec.info.id;
-    let raft = folder.raft();
+    let raft = directory.raft();
     let stored = raft.load_replica(group)?;
-    let number = stored.replica;
+    let replica_id = stored.replica;
     let stores = ReplicaStores {
-        state: folder.state(group, number)?,
-        snapshots: folder.snapshots(group)?,
+        state: directory.state(group, replica_id)?,
+        snapshots: directory.snapshots(group)?,
         history: Arc::new(GroupHistory::open(raft, group)?),
     };
     let opened = open(stored.into_raft_state(), &stores, spec, checkpoints, log_sink)?;
-    Ok((number, stores, opened))
+    Ok((replica_id, stores, opened))
 }
 
 /// Opens stored replicas and registers them with Raft. All methods block.
 pub(crate) struct ReplicaOpener {
     pub(crate) config: Arc<NodeConfig>,
-    pub(crate) folder: Arc<DataFolder>,
+    pub(crate) directory: Arc<DataFolder>,
     pub(crate) live_config: LiveConfig,
     pub(crate) meters: Arc<Meters>,
     pub(crate) handles: Arc<ApplyHandles>,
@@ -117,11 +117,11 @@ impl ReplicaOpener {
         let info = spec.info.clone();
         let (kind, checkpoint_mode) = (spec.plugin.kind(), spec.checkpoint_mode);
         let log = Arc::new(PluginLog::new(info.clone(), self.live_config.clone()));
-        let (number, stores, opened) =
-            open_stored(&self.folder, spec, self.config.checkpoints(), log.clone())?;
+        let (replica_id, stores, opened) =
+            open_stored(&self.directory, spec, self.config.checkpoints(), log.clone())?;
         let OpenedReplica { replica, inputs, foreign } = opened;
         let (group, applied) = (&info.name, replica.applied().index);
-        tracing::debug!(%group, replica = %number, applied, "replica opened");
+        tracing::debug!(%group, replica = %replica_id, applied, "replica opened");
         if !foreign.is_empty() {
             tracing::info!(%group, ?foreign, "removed snapshots that the log does not reference");
         }
@@ -151,7 +151,7 @@ impl ReplicaOpener {
         };
         let meter = self.meters.of(info.name.tenant());
         let shared = Arc::new(ReplicaShared::new(
-            number,
+            replica_id,
             info,
             replica.limits(),
             kind,
@@ -163,7 +163,7 @@ impl ReplicaOpener {
             log,
             progress,
         ));
-        let observers = self.observers(&shared, &replica);
+        let observers = self.create_observers(&shared, &replica);
         let worker = ApplyWorker::new(
             self.handles.clone(),
             &self.live_config,
@@ -184,7 +184,7 @@ impl ReplicaOpener {
         Ok(())
     }
 
-    fn observers(&self, shared: &Arc<ReplicaShared>, replica: &Replica) -> Observers {
+    fn create_observers(&self, shared: &Arc<ReplicaShared>, replica: &Replica) -> Observers {
         let count = match shared.kind {
             // An observer of the catalog would publish the old states that it replays.
             _ if shared.group == GroupId::CATALOG => 0,
@@ -192,9 +192,9 @@ impl ReplicaOpener {
             MachineKind::Store => self.config.observer_threads.max(1),
         };
         let ApplyHandles { inbox, waiters, metrics, .. } = &*self.handles;
-        let worker = |number| {
+        let worker = |observer_index| {
             ObserveWorker::new(
-                number,
+                observer_index,
                 shared.clone(),
                 replica.observer(),
                 inbox.clone(),
@@ -204,14 +204,14 @@ impl ReplicaOpener {
         };
         let tenant = shared.info.name.tenant();
         let mailbox =
-            |number| self.handles.workers.observe.mailbox(tenant, shared.meter.load(), worker(number));
+            |observer_index| self.handles.workers.observe.mailbox(tenant, shared.meter.load(), worker(observer_index));
         let mailboxes = (0..count).map(mailbox).collect();
         Observers::new(mailboxes, self.live_config.clone())
     }
 
     /// Opens a witness, which needs no state machine or workers.
     pub(crate) fn open_witness(&self, group: &Group) -> Result<(), OpenError> {
-        let stored = self.folder.raft().load_replica(group.id)?;
+        let stored = self.directory.raft().load_replica(group.id)?;
         tracing::debug!(group = %group.name, replica = %stored.replica, last = stored.last.index, "witness opened");
         self.registry.insert_witness(Arc::new(LocalWitness::new(group.id, stored.replica)));
         self.handles.inbox.feedback([open_witness(stored.into_raft_state())]);
@@ -227,19 +227,19 @@ impl ReplicaOpener {
         catalog: CatalogHandle,
         cluster: Option<&ClusterIdentity>,
     ) -> Result<(), OpenError> {
-        let (group, store) = (GroupId::CATALOG, self.folder.raft());
+        let (group, store) = (GroupId::CATALOG, self.directory.raft());
         if store.replica(group)?.is_none() {
-            let number = ReplicaId(self.config.node.0);
-            let founders = cluster.map(|cluster| &cluster.founders);
-            let founders = founders.filter(|founders| founders.contains_key(&self.config.node));
+            let replica_id = ReplicaId(self.config.node.0);
+            let initial_nodes = cluster.map(|cluster| &cluster.founders);
+            let initial_nodes = initial_nodes.filter(|initial_nodes| initial_nodes.contains_key(&self.config.node));
             let mut batch = RaftBatch::new();
-            batch.create(match founders {
-                Some(founders) => {
+            batch.create(match initial_nodes {
+                Some(initial_nodes) => {
                     let voter =
                         |node: NodeId| Member { replica: ReplicaId(node.0), node, role: MemberRole::Voter };
-                    NewReplica::bootstrap(group, number, founders.keys().copied().map(voter).collect())
+                    NewReplica::bootstrap(group, replica_id, initial_nodes.keys().copied().map(voter).collect())
                 }
-                None => NewReplica::joining(group, number),
+                None => NewReplica::joining(group, replica_id),
             });
             store.write(batch)?;
         }
@@ -263,15 +263,15 @@ mod tests {
     use std::io;
 
     #[test]
-    fn a_full_disk_is_told_from_one_that_fails() {
-        let of_folder = |kind: io::ErrorKind| {
+    fn full_disk_is_distinguished_from_other_failures() {
+        let storage_error = |kind: io::ErrorKind| {
             OpenError::Storage(StorageError::Io { action: "write", path: "data".into(), source: kind.into() })
         };
-        let of_replica = |kind| OpenError::Replica(of_folder(kind).into());
-        for error in [of_folder(io::ErrorKind::StorageFull), of_replica(io::ErrorKind::StorageFull)] {
+        let replica_error = |kind| OpenError::Replica(storage_error(kind).into());
+        for error in [storage_error(io::ErrorKind::StorageFull), replica_error(io::ErrorKind::StorageFull)] {
             assert!(matches!(StorageFailure::from(error), StorageFailure::Full(_)));
         }
-        for error in [of_folder(io::ErrorKind::PermissionDenied), of_replica(io::ErrorKind::PermissionDenied)]
+        for error in [storage_error(io::ErrorKind::PermissionDenied), replica_error(io::ErrorKind::PermissionDenied)]
         {
             assert!(matches!(StorageFailure::from(error), StorageFailure::Failed(_)));
         }

@@ -18,14 +18,14 @@ use tokio::runtime::Handle;
 
 /// After a throttled tenant's snapshot, its next one is delayed by this multiple of the time taken, up to
 /// `SNAPSHOT_PAUSE_MAX`. Thread priorities alone would not limit its disk I/O.
-const SNAPSHOT_PAUSE_TIMES: u32 = 15;
+const SNAPSHOT_PAUSE_FACTOR: u32 = 15;
 const SNAPSHOT_PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// The first bytes of a snapshot, up to this size, are written at full speed.
-const UNPACED_BYTES: u64 = 16 << 20;
+const UNTHROTTLED_BYTES: u64 = 16 << 20;
 /// The delay after a chunk is this multiple of the time taken to write it, up to `CHUNK_PAUSE_MAX`.
-const PIECE_PAUSE_TIMES: u32 = 7;
-const PIECE_PAUSE_MAX: Duration = Duration::from_millis(50);
+const CHUNK_PAUSE_FACTOR: u32 = 7;
+const CHUNK_PAUSE_MAX: Duration = Duration::from_millis(50);
 /// A snapshot is slowed down only while it has written more than this many bytes per byte of log growth since
 /// it started.
 const BYTES_PER_LOG_BYTE_MIN: u64 = 4;
@@ -33,43 +33,43 @@ const BYTES_PER_LOG_BYTE_MIN: u64 = 4;
 /// Spreads the snapshot of a busy group over time. At full speed it would fill the disk's queue and delay
 /// every log sync.
 #[derive(Default)]
-struct Pace {
+struct SnapshotThrottle {
     /// The log growth at the previous chunk, in bytes.
     log_bytes: u64,
 }
 
-impl Pace {
+impl SnapshotThrottle {
     /// Returns the delay after a chunk that took `elapsed` to write. `bytes` is the snapshot's size so far,
     /// and `log_bytes` the log's growth.
-    fn pause(&mut self, took: Duration, bytes: u64, log_bytes: u64) -> Duration {
+    fn delay_after_chunk(&mut self, elapsed: Duration, bytes: u64, log_bytes: u64) -> Duration {
         let is_busy = std::mem::replace(&mut self.log_bytes, log_bytes) != log_bytes;
-        let is_ahead = bytes > UNPACED_BYTES.max(log_bytes.saturating_mul(BYTES_PER_LOG_BYTE_MIN));
-        if is_busy && is_ahead { (took * PIECE_PAUSE_TIMES).min(PIECE_PAUSE_MAX) } else { Duration::ZERO }
+        let is_ahead = bytes > UNTHROTTLED_BYTES.max(log_bytes.saturating_mul(BYTES_PER_LOG_BYTE_MIN));
+        if is_busy && is_ahead { (elapsed * CHUNK_PAUSE_FACTOR).min(CHUNK_PAUSE_MAX) } else { Duration::ZERO }
     }
 }
 
 /// Writes a snapshot in the background, and reports the outcome to the applier.
 pub(super) fn write_snapshot(workers: &Arc<Workers>, shared: &Arc<ReplicaShared>, snapshot: StoreSnapshot) {
     spawn_scan(workers, shared, move |shared, pause| {
-        ApplyInput::SnapshotWritten(catching(|| write_durably(snapshot, &shared.state, pause)).map(Box::new))
+        ApplyInput::SnapshotWritten(catch_failure(|| write_durably(snapshot, &shared.state, pause)).map(Box::new))
     });
 }
 
 /// Measures a state, and reports the outcome to the applier.
 pub(super) fn measure_state(workers: &Arc<Workers>, shared: &Arc<ReplicaShared>, state: StoreSnapshot) {
-    spawn_scan(workers, shared, move |_, pause| ApplyInput::StateMeasured(catching(|| state.measure(pause))));
+    spawn_scan(workers, shared, move |_, pause| ApplyInput::StateMeasured(catch_failure(|| state.measure(pause))));
 }
 
 /// Syncs a state, and reports the outcome to the applier. The write pool would make it wait for long scans.
 pub(super) fn sync_state(runtime: &Handle, shared: &Arc<ReplicaShared>, sync: StateSync) {
     let shared = shared.clone();
     drop(spawn_blocking_on(runtime, move || {
-        shared.tell_apply(ApplyInput::StateSynced(catching(|| sync.run())));
+        shared.tell_apply(ApplyInput::StateSynced(catch_failure(|| sync.run())));
     }));
 }
 
 /// Runs `work`, and converts an error or a panic into its message.
-fn catching<T, E: ToString>(work: impl FnOnce() -> Result<T, E>) -> Result<T, String> {
+fn catch_failure<T, E: ToString>(work: impl FnOnce() -> Result<T, E>) -> Result<T, String> {
     let outcome = catch_unwind(AssertUnwindSafe(work)).map_err(|panic| panic_message(panic.as_ref()))?;
     outcome.map_err(|error| error.to_string())
 }
@@ -83,26 +83,26 @@ fn spawn_scan(
     let (pools, tenant) = (&workers.write, shared.info.name.tenant());
     let (load, workers, shared) = (shared.meter.load(), workers.clone(), shared.clone());
     pools.spawn(tenant, load, move || {
-        let begun = Instant::now();
-        shared.tell_apply(scan(&shared, &mut pausing(&workers, &shared)));
-        let gives_way = shared.meter.load().gives_way();
+        let started = Instant::now();
+        shared.tell_apply(scan(&shared, &mut throttle_callback(&workers, &shared)));
+        let is_throttled = shared.meter.load().gives_way();
         drop((workers, shared));
-        if gives_way {
-            thread::sleep((begun.elapsed() * SNAPSHOT_PAUSE_TIMES).min(SNAPSHOT_PAUSE_MAX));
+        if is_throttled {
+            thread::sleep((started.elapsed() * SNAPSHOT_PAUSE_FACTOR).min(SNAPSHOT_PAUSE_MAX));
         }
     });
 }
 
 /// Returns a callback that sleeps as needed after each chunk of this replica's snapshot.
-fn pausing(workers: &Workers, shared: &ReplicaShared) -> impl FnMut(u64) {
-    let (mut pace, mut begun) = (Pace::default(), Instant::now());
+fn throttle_callback(workers: &Workers, shared: &ReplicaShared) -> impl FnMut(u64) {
+    let (mut throttle, mut started) = (SnapshotThrottle::default(), Instant::now());
     move |bytes| {
-        let pause = pace.pause(begun.elapsed(), bytes, shared.progress().bytes_since);
+        let pause = throttle.delay_after_chunk(started.elapsed(), bytes, shared.progress().bytes_since);
         // Do not sleep while other snapshots wait for this thread, because their groups' logs keep growing.
         if !pause.is_zero() && workers.write.waiting() == 0 {
             thread::sleep(pause);
         }
-        begun = Instant::now();
+        started = Instant::now();
     }
 }
 
@@ -111,9 +111,9 @@ fn pausing(workers: &Workers, shared: &ReplicaShared) -> impl FnMut(u64) {
 pub(crate) fn write_durably(
     snapshot: StoreSnapshot,
     state: &GroupState,
-    behind_piece: impl FnMut(u64),
+    after_chunk: impl FnMut(u64),
 ) -> Result<SnapshotInfo, String> {
-    let info = snapshot.write_in_pieces(behind_piece).map_err(|fault| fault.to_string())?;
+    let info = snapshot.write_in_pieces(after_chunk).map_err(|fault| fault.to_string())?;
     let index = info.header.point.index;
     match state.flush().map_err(|error| error.to_string())? {
         Some(durable) if durable.index >= index => Ok(info),
@@ -127,12 +127,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_large_snapshot_of_a_busy_group_pauses_and_only_while_it_outgrows_the_log() {
-        let (mut pace, took, large) = (Pace::default(), Duration::from_millis(2), 4 * UNPACED_BYTES);
-        assert_eq!(pace.pause(took, UNPACED_BYTES, 1), Duration::ZERO, "small");
-        assert_eq!(pace.pause(took, large, 2), took * PIECE_PAUSE_TIMES);
-        assert_eq!(pace.pause(took, large, 2), Duration::ZERO, "idle");
-        assert_eq!(pace.pause(Duration::from_secs(1), large, 3), PIECE_PAUSE_MAX);
-        assert_eq!(pace.pause(took, large, UNPACED_BYTES), Duration::ZERO, "the log grows as fast as the snapshot");
+    fn snapshot_is_slowed_only_if_large_busy_and_outgrowing_the_log() {
+        let (mut throttle, elapsed, large) = (SnapshotThrottle::default(), Duration::from_millis(2), 4 * UNTHROTTLED_BYTES);
+        assert_eq!(throttle.delay_after_chunk(elapsed, UNTHROTTLED_BYTES, 1), Duration::ZERO, "small");
+        assert_eq!(throttle.delay_after_chunk(elapsed, large, 2), elapsed * CHUNK_PAUSE_FACTOR);
+        assert_eq!(throttle.delay_after_chunk(elapsed, large, 2), Duration::ZERO, "idle");
+        assert_eq!(throttle.delay_after_chunk(Duration::from_secs(1), large, 3), CHUNK_PAUSE_MAX);
+        assert_eq!(throttle.delay_after_chunk(elapsed, large, UNTHROTTLED_BYTES), Duration::ZERO, "the log grows as fast as the snapshot");
     }
 }

@@ -66,7 +66,7 @@ pub enum ExportPart {
 type ReadState = Box<dyn FnMut() -> Result<Option<Bytes>, HostFault> + Send>;
 
 /// A point-in-time state, and the log position up to which the export adds entries after it.
-struct Base {
+struct ExportBase {
     header: SnapshotHeader,
     state: Option<ReadState>,
     bytes_estimate: u64,
@@ -146,7 +146,7 @@ impl Backups {
 }
 
 /// Returns a point-in-time view of a store machine's applied state.
-async fn store_base(replica: &LocalReplica, deadline: Deadline) -> Result<Base, RequestError> {
+async fn store_base(replica: &LocalReplica, deadline: Deadline) -> Result<ExportBase, RequestError> {
     let (reply, state) = oneshot::channel();
     replica.apply(ApplyInput::StateAsked(Caller::State(reply)));
     let Ok(Ok(state)) = timeout(deadline.remaining(), state).await else {
@@ -155,7 +155,7 @@ async fn store_base(replica: &LocalReplica, deadline: Deadline) -> Result<Base, 
     let header = state.header().clone();
     let mut pairs = PairReader::new(state.into_stream());
     let progress = replica.shared.progress();
-    Ok(Base {
+    Ok(ExportBase {
         end: (&header.point).into(),
         header,
         state: Some(Box::new(move || pairs.next_piece())),
@@ -164,19 +164,19 @@ async fn store_base(replica: &LocalReplica, deadline: Deadline) -> Result<Base, 
 }
 
 /// Returns a memory machine's newest snapshot, or the start of its log if it has none. Blocks.
-fn memory_base(shared: &ReplicaShared, record: &Group) -> Result<Base, RequestError> {
+fn memory_base(shared: &ReplicaShared, record: &Group) -> Result<ExportBase, RequestError> {
     let Progress { applied, snapshot, state_version, .. } = shared.progress().clone();
     let end = LogPosition::from(&*applied);
     match snapshot {
         Some(snapshot) if snapshot.header.point.index <= applied.index => {
             let opened = Snapshots::open(&*shared.snapshots, snapshot.header.point.index);
-            let (header, mut reader) = opened.map_err(|fault| unreadable(record.id, &fault))?;
+            let (header, mut reader) = opened.map_err(|fault| unreadable_error(record.id, &fault))?;
             let state: ReadState = Box::new(move || {
                 let mut chunk = Vec::with_capacity(CHUNK_BYTES_MAX);
                 reader.by_ref().take(CHUNK_BYTES_MAX as u64).read_to_end(&mut chunk)?;
                 Ok((!chunk.is_empty()).then(|| chunk.into()))
             });
-            Ok(Base { header, state: Some(state), bytes_estimate: snapshot.bytes, end })
+            Ok(ExportBase { header, state: Some(state), bytes_estimate: snapshot.bytes, end })
         }
         // An upgrade always saves a snapshot, so the state version is that of the initial plugin.
         None if applied.active.is_none() => {
@@ -192,13 +192,13 @@ fn memory_base(shared: &ReplicaShared, record: &Group) -> Result<Base, RequestEr
                 state_version,
                 tail: None,
             };
-            Ok(Base { header, state: None, bytes_estimate: 0, end })
+            Ok(ExportBase { header, state: None, bytes_estimate: 0, end })
         }
         _ => Err(not_ready(record.id, "its replica is switching to a new snapshot")),
     }
 }
 
-impl Base {
+impl ExportBase {
     /// Returns the plugin of the state, and the plugins of any upgrades that the exported entries may
     /// contain.
     fn plugins(&self, record: &Group) -> Vec<PluginIdentity> {
@@ -216,30 +216,30 @@ impl Base {
         let Self { header, mut state, end, .. } = self;
         let mut indexes = header.point.index + 1..=end.cursor.index;
         let header = iter::once_with(move || encode_header(&header)).flatten().flat_map(chunks);
-        let (group, mut piece) = (log.group, chunks(Bytes::new()));
+        let (group, mut pending_chunks) = (log.group, chunks(Bytes::new()));
         let mut next = move || loop {
-            if let Some(chunk) = piece.next() {
+            if let Some(chunk) = pending_chunks.next() {
                 return Ok(Some(ExportPart::State(chunk)));
             }
             let Some(read) = &mut state else {
-                let batch = log.next_batch(&mut indexes).map_err(|gap| interrupted(group, gap))?;
+                let batch = log.next_batch(&mut indexes).map_err(|gap| interrupted_error(group, gap))?;
                 return Ok(batch.map(ExportPart::Entries));
             };
-            match read().map_err(|fault| unreadable(group, &fault))? {
-                Some(bytes) => piece = chunks(bytes),
+            match read().map_err(|fault| unreadable_error(group, &fault))? {
+                Some(bytes) => pending_chunks = chunks(bytes),
                 None => state = None,
             }
-            log.check_replica().map_err(|gap| interrupted(group, gap))?;
+            log.check_replica().map_err(|gap| interrupted_error(group, gap))?;
         };
         header.map(|chunk| Ok(ExportPart::Header(chunk))).chain(iter::from_fn(move || next().transpose()))
     }
 }
 
-fn unreadable(group: GroupId, fault: &HostFault) -> RequestError {
+fn unreadable_error(group: GroupId, fault: &HostFault) -> RequestError {
     not_ready(group, format!("its state could not be read for the export: {fault}"))
 }
 
-fn interrupted(group: GroupId, gap: Gap) -> RequestError {
+fn interrupted_error(group: GroupId, gap: Gap) -> RequestError {
     let why = match gap {
         Gap::Compacted => {
             "its log was compacted during the export; if this recurs, raise `log_hold_bytes_max`"

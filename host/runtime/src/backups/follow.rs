@@ -51,7 +51,7 @@ impl Backups {
         follower: Option<Arc<str>>,
         cursors: Vec<FollowCursor>,
     ) -> Parts<(GroupId, FollowPart)> {
-        let poll = Poll {
+        let poll = CursorPoll {
             router: self.router.clone(),
             store: self.store.clone(),
             holds: self.holds.clone(),
@@ -65,7 +65,7 @@ impl Backups {
     }
 }
 
-struct Poll {
+struct CursorPoll {
     router: Arc<Router>,
     store: Arc<RaftStore>,
     holds: Arc<Holds>,
@@ -73,18 +73,18 @@ struct Poll {
     tenant: Option<TenantName>,
     follower: Option<Arc<str>>,
     cursors: vec::IntoIter<FollowCursor>,
-    unfinished: Option<Answer>,
+    unfinished: Option<CursorResponse>,
 }
 
 /// The unsent part of the response for one cursor.
-struct Answer {
+struct CursorResponse {
     log: LogReader,
     indexes: Option<RangeInclusive<u64>>,
     end: FollowPart,
 }
 
-impl Poll {
-    fn answer(&self, FollowCursor { group, stored, wants_entries }: FollowCursor) -> Result<Answer, Gap> {
+impl CursorPoll {
+    fn respond(&self, FollowCursor { group, stored, wants_entries }: FollowCursor) -> Result<CursorResponse, Gap> {
         let record = self.catalog.group(group).ok_or(Gap::NoReplica)?;
         if self.tenant.as_ref().is_some_and(|tenant| tenant.as_str() != record.name.tenant()) {
             return Err(Gap::NoReplica);
@@ -114,14 +114,14 @@ impl Poll {
         if let (Some(follower), Some(stored)) = (&self.follower, stored) {
             self.holds.hold(group, Holder::Follower(follower.clone()), stored.index);
         }
-        let lead = shared.lead();
-        let is_leader = lead.role == Role::Leader && lead.term == position.cursor.term;
+        let leadership = shared.lead();
+        let is_leader = leadership.role == Role::Leader && leadership.term == position.cursor.term;
         let is_current = is_running
             && position.cursor.epoch >= record.epoch.max(stored.map_or(0, |stored| stored.epoch))
-            && lead.leader.is_some()
+            && leadership.leader.is_some()
             && !shared.events.is_stalled()
             && keeps_up(&log, &position, extent.last_index);
-        Ok(Answer { log, indexes, end: FollowPart::Applied { position, is_current, is_leader } })
+        Ok(CursorResponse { log, indexes, end: FollowPart::Applied { position, is_current, is_leader } })
     }
 }
 
@@ -131,27 +131,27 @@ fn keeps_up(log: &LogReader, applied: &LogPosition, last_index: u64) -> bool {
         || last_time_ms().is_some_and(|time_ms| time_ms.saturating_sub(applied.time_ms) <= APPLY_LAG_MS_MAX)
 }
 
-impl Iterator for Poll {
+impl Iterator for CursorPoll {
     type Item = (GroupId, FollowPart);
 
     fn next(&mut self) -> Option<Self::Item> {
-        let mut answer = match self.unfinished.take() {
-            Some(answer) => answer,
+        let mut response = match self.unfinished.take() {
+            Some(response) => response,
             None => {
                 let cursor = self.cursors.next()?;
-                match self.answer(cursor) {
-                    Ok(answer) => answer,
+                match self.respond(cursor) {
+                    Ok(response) => response,
                     Err(gap) => return Some((cursor.group, FollowPart::Gap(gap))),
                 }
             }
         };
-        let group = answer.log.group;
-        let part = match answer.indexes.as_mut().map_or(Ok(None), |indexes| answer.log.next_batch(indexes)) {
+        let group = response.log.group;
+        let part = match response.indexes.as_mut().map_or(Ok(None), |indexes| response.log.next_batch(indexes)) {
             Ok(Some(batch)) => {
-                self.unfinished = Some(answer);
+                self.unfinished = Some(response);
                 FollowPart::Entries(batch)
             }
-            Ok(None) => answer.end,
+            Ok(None) => response.end,
             Err(gap) => FollowPart::Gap(gap),
         };
         Some((group, part))

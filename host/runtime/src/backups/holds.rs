@@ -37,10 +37,10 @@ impl Holds {
             if lock(&self.table).is_empty() {
                 continue;
             }
-            self.change(|table| table.expire(clock::monotonic()));
+            self.update(|table| table.expire(clock::monotonic()));
             let Ok(held) = self.inbox.held_logs().await else { return };
             let bytes_max = config.current().log_hold_bytes_max;
-            let groups = self.change(|table| table.limit(held, bytes_max));
+            let groups = self.update(|table| table.limit(held, bytes_max));
             if groups > 0 {
                 tracing::warn!(
                     groups,
@@ -53,7 +53,7 @@ impl Holds {
 
     /// Sets or renews a hold on the entries after the index `after`.
     pub(super) fn hold(&self, group: GroupId, holder: Holder, after: u64) {
-        self.change(|table| table.hold(clock::monotonic(), group, holder, after));
+        self.update(|table| table.hold(clock::monotonic(), group, holder, after));
     }
 
     /// Holds the whole log, so that the entries after whichever snapshot the export chooses remain available.
@@ -65,7 +65,7 @@ impl Holds {
 
     /// Updates the hold table, and sends the resulting inputs to the Raft workers. Returns the number of
     /// groups whose hold changed.
-    fn change<I: IntoIterator<Item = Input>>(&self, change: impl FnOnce(&mut LogHolds) -> I) -> usize {
+    fn update<I: IntoIterator<Item = Input>>(&self, change: impl FnOnce(&mut LogHolds) -> I) -> usize {
         // The lock keeps the inputs in order. They precede any later snapshot, so the Raft worker need not be
         // woken.
         let mut table = lock(&self.table);
@@ -94,12 +94,12 @@ impl ExportHold {
     /// from there.
     pub(super) fn pass_to(self, follower: Arc<str>, after: u64) {
         self.holds
-            .change(|table| table.extend(clock::monotonic(), self.group, Holder::Follower(follower), after));
+            .update(|table| table.extend(clock::monotonic(), self.group, Holder::Follower(follower), after));
     }
 }
 
 impl Drop for ExportHold {
     fn drop(&mut self) {
-        self.holds.change(|table| table.release(self.group, &self.holder));
+        self.holds.update(|table| table.release(self.group, &self.holder));
     }
 }

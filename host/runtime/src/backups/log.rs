@@ -56,12 +56,12 @@ impl LogReader {
     }
 
     pub(super) fn extent(&self, applied: Cursor) -> Result<ReplicaLog, Gap> {
-        let (truncated, last) = self.checked(self.store.extent(self.group))?;
+        let (truncated, last) = self.check_read(self.store.extent(self.group))?;
         Ok(ReplicaLog { truncated, applied, last_index: last.index })
     }
 
     pub(super) fn entry(&self, index: u64) -> Result<LogEntry, Gap> {
-        self.checked(self.store.entries(self.group, index, index, 0))?.pop().ok_or(Gap::NoReplica)
+        self.check_read(self.store.entries(self.group, index, index, 0))?.pop().ok_or(Gap::NoReplica)
     }
 
     /// Reads a batch of entries from the start of `indexes`, and advances the range past them. Returns `None`
@@ -72,14 +72,14 @@ impl LogReader {
             return Ok(None);
         }
         let last = end.min(first + BATCH_ENTRIES_MAX - 1);
-        let entries = self.checked(self.store.entries(self.group, first, last, BATCH_BYTES_MAX))?;
+        let entries = self.check_read(self.store.entries(self.group, first, last, BATCH_BYTES_MAX))?;
         *indexes = first + entries.len() as u64..=end;
         let orders = entries.iter().filter(|entry| EntryBody::is_order(&entry.data));
-        let plugins = orders.filter_map(|entry| self.activated_by(entry)).collect();
+        let plugins = orders.filter_map(|entry| self.plugin_activated_by(entry)).collect();
         Ok(Some(EntryBatch { entries, plugins }))
     }
 
-    fn activated_by(&self, entry: &LogEntry) -> Option<PluginIdentity> {
+    fn plugin_activated_by(&self, entry: &LogEntry) -> Option<PluginIdentity> {
         let Ok(EntryBody::Order { order, .. }) = EntryBody::decode(&entry.data) else { return None };
         let digest = order.activation()?.plugin;
         Some(match self.router.cluster.catalog_state().group(self.group) {
@@ -88,7 +88,7 @@ impl LogReader {
         })
     }
 
-    fn checked<T>(&self, read: Result<T, StorageError>) -> Result<T, Gap> {
+    fn check_read<T>(&self, read: Result<T, StorageError>) -> Result<T, Gap> {
         self.check_replica()?;
         read.map_err(|error| match error {
             StorageError::Compacted { .. } => Gap::Compacted,

@@ -101,18 +101,18 @@ impl Backups {
     }
 
     /// Counts an export, and returns whether its audit record names the group rather than only the tenant.
-    pub fn audit_names_export(&self, who: Who) -> bool {
-        lock(&self.audit).names_export(clock::monotonic(), token_of(who))
+    pub fn audit_names_export(&self, caller: Who) -> bool {
+        lock(&self.audit).names_export(clock::monotonic(), token_of(caller))
     }
 
     /// Counts a poll for log entries, and returns whether it gets an audit record.
-    pub fn audit_records_follow(&self, who: Who) -> bool {
-        lock(&self.audit).records_follow(clock::monotonic(), token_of(who))
+    pub fn audit_records_follow(&self, caller: Who) -> bool {
+        lock(&self.audit).records_follow(clock::monotonic(), token_of(caller))
     }
 }
 
-fn token_of(who: Who) -> Option<TokenId> {
-    match who {
+fn token_of(caller: Who) -> Option<TokenId> {
+    match caller {
         Who::Token(token) => Some(token),
         Who::Anyone | Who::Local => None,
     }

@@ -1,7 +1,7 @@
 //! Submits catalog changes: forwards them to the catalog's leader, retries while there is none, and waits
 //! until they are applied locally.
 
-use super::{Catalog, answer};
+use super::{Catalog, response};
 use crate::{Deadline, LeaderHint, RequestError, clock, replicas::Registry, requester::current_requester};
 use bytes::Bytes;
 use quorate_catalog::{At, CatalogCommand, CatalogError, CatalogReply, Change, Denied, Requester, Who};
@@ -13,14 +13,14 @@ use quorate_types::{GroupId, Level, NodeId, Position};
 use std::time::Duration;
 
 /// The backoff before a retry when the catalog's leader is unknown.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 /// The failure of one attempt to submit a change.
-enum Attempt {
+enum AttemptError {
     /// The change was definitely not applied, and can be retried. Holds a hint for the current leader.
-    Again(Option<NodeId>),
+    Retry(Option<NodeId>),
     /// The change must not be retried.
-    Failed(RequestError),
+    Fatal(RequestError),
 }
 
 impl Catalog {
@@ -43,32 +43,32 @@ impl Catalog {
         if self.cluster.catalog_state().group_name_in(&change).is_some_and(|name| name.range_id().is_some()) {
             self.require_ranges(deadline).await?;
         }
-        let command = self.command(change).encode();
-        let mut named = None;
+        let command = self.command_for(change).encode();
+        let mut hinted_leader = None;
         // Connected peers include the replacements of configured nodes.
         let connected = || self.cluster.reachable().into_iter().filter(|node| *node != self.cluster.node());
-        let round = || self.cluster.listed().into_iter().chain(connected());
-        let mut others = std::iter::repeat_with(round).flatten();
+        let known_peers = || self.cluster.configured_nodes().into_iter().chain(connected());
+        let mut fallback_nodes = std::iter::repeat_with(known_peers).flatten();
         loop {
-            let leader = named.take().or_else(|| self.leader());
+            let leader = hinted_leader.take().or_else(|| self.leader());
             // A joining node learns of no leader until it has joined, so it tries its known peers in turn.
-            let leader = leader.or_else(|| if self.is_joining() { others.next() } else { None });
+            let leader = leader.or_else(|| if self.is_joining() { fallback_nodes.next() } else { None });
             let attempt = match leader {
                 Some(node) if node == self.cluster.node() => {
-                    self.change_here(command.clone(), deadline).await
+                    self.propose_locally(command.clone(), deadline).await
                 }
-                Some(node) => self.change_there(node, command.clone(), deadline).await,
-                None => Err(Attempt::Again(None)),
+                Some(node) => self.forward_change(node, command.clone(), deadline).await,
+                None => Err(AttemptError::Retry(None)),
             };
             match attempt {
                 Ok((index, outcome)) => {
                     wait_applied(&self.registry, index, deadline).await;
                     return CatalogReply::from_outcome(&outcome).map_err(catalog_error);
                 }
-                Err(Attempt::Failed(error)) => return Err(error),
-                Err(Attempt::Again(other)) => named = other.filter(|node| leader != Some(*node)),
+                Err(AttemptError::Fatal(error)) => return Err(error),
+                Err(AttemptError::Retry(other)) => hinted_leader = other.filter(|node| leader != Some(*node)),
             }
-            if deadline.remaining() <= RETRY_PAUSE {
+            if deadline.remaining() <= RETRY_BACKOFF {
                 let why = "no catalog leader was found";
                 return Err(RequestError::NoQuorum {
                     group: GroupId::CATALOG,
@@ -76,10 +76,10 @@ impl Catalog {
                     waited: deadline.waited(),
                 });
             }
-            if named.is_none() {
+            if hinted_leader.is_none() {
                 tokio::select! {
                     () = self.stopping.cancelled() => return Err(RequestError::ShuttingDown),
-                    () = tokio::time::sleep(RETRY_PAUSE) => {}
+                    () = tokio::time::sleep(RETRY_BACKOFF) => {}
                 }
             }
         }
@@ -91,7 +91,7 @@ impl Catalog {
         change: Change,
         deadline: Deadline,
     ) -> Result<CatalogReply, RequestError> {
-        let command = self.command(change).encode();
+        let command = self.command_for(change).encode();
         let submitted = self.requests.propose(GroupId::CATALOG, command.into(), deadline).await?;
         wait_applied(&self.registry, submitted.position.index, deadline).await;
         CatalogReply::from_outcome(&submitted.outcome).map_err(catalog_error)
@@ -100,26 +100,26 @@ impl Catalog {
     /// Fails if the catalog would currently refuse the change. Call this before preparations that a later
     /// refusal would not undo.
     pub(crate) async fn check(&self, change: &Change, deadline: Deadline) -> Result<(), RequestError> {
-        let asked = self.command(change.clone());
-        if self.tried(&asked).is_ok() {
+        let command = self.command_for(change.clone());
+        if self.dry_run(&command).is_ok() {
             return Ok(());
         }
         // The local catalog may be stale, for example if quota has been freed since.
         self.requests.barrier(GroupId::CATALOG, deadline).await?;
-        self.tried(&asked).map(drop).map_err(catalog_error)
+        self.dry_run(&command).map(drop).map_err(catalog_error)
     }
 
     /// Applies a command to a copy of the local catalog state, and returns the result. Changes nothing.
-    pub(crate) fn tried(&self, command: &CatalogCommand) -> Result<CatalogReply, CatalogError> {
+    pub(crate) fn dry_run(&self, command: &CatalogCommand) -> Result<CatalogReply, CatalogError> {
         self.cluster.catalog_state().as_ref().clone().apply(Position::default(), command)
     }
 
     /// Wraps a change in a command that carries the identity of the current task's requester.
-    pub(crate) fn command(&self, change: Change) -> CatalogCommand {
+    pub(crate) fn command_for(&self, change: Change) -> CatalogCommand {
         let (state, node) = (self.cluster.catalog_state(), self.cluster.node());
         // Older nodes would mistake an unauthenticated requester for a node's local user.
-        let is_read = |who: Who| who != Who::Anyone || state.level() >= Level::NOTED;
-        let requester = current_requester().filter(|requester| is_read(requester.who()));
+        let is_supported = |who: Who| who != Who::Anyone || state.level() >= Level::NOTED;
+        let requester = current_requester().filter(|requester| is_supported(requester.who()));
         let actor = match requester.as_ref().map(Requester::who) {
             None => format!("node {node}"),
             Some(Who::Local) => format!("the user of node {node}"),
@@ -132,7 +132,7 @@ impl Catalog {
     }
 
     /// Checks the requester's permissions for a change against the catalog leader's current state.
-    fn check_right(&self, command: &Bytes) -> Result<(), RequestError> {
+    fn authorize(&self, command: &Bytes) -> Result<(), RequestError> {
         // The catalog itself refuses a command that cannot be decoded.
         let Ok(command) = CatalogCommand::decode(command) else { return Ok(()) };
         let at = At { time_ms: clock::now().wall_ms, ..At::default() };
@@ -141,36 +141,36 @@ impl Catalog {
 
     /// Returns the catalog's leader, as far as this node knows.
     pub(crate) fn leader(&self) -> Option<NodeId> {
-        let lead = self.registry.get(GroupId::CATALOG)?.shared.lead();
-        match lead.role {
+        let leadership = self.registry.get(GroupId::CATALOG)?.shared.lead();
+        match leadership.role {
             Role::Leader => Some(self.cluster.node()),
-            _ => lead.leader.map(|leader| leader.node),
+            _ => leadership.leader.map(|leader| leader.node),
         }
     }
 
-    async fn change_here(&self, command: Bytes, deadline: Deadline) -> Result<(u64, Outcome), Attempt> {
-        self.check_right(&command).map_err(Attempt::Failed)?;
+    async fn propose_locally(&self, command: Bytes, deadline: Deadline) -> Result<(u64, Outcome), AttemptError> {
+        self.authorize(&command).map_err(AttemptError::Fatal)?;
         match self.requests.propose(GroupId::CATALOG, command.into(), deadline).await {
             Ok(submitted) => Ok((submitted.position.index, submitted.outcome)),
-            Err(RequestError::NotLeader { leader, .. }) => Err(Attempt::Again(leader.map(|hint| hint.node))),
+            Err(RequestError::NotLeader { leader, .. }) => Err(AttemptError::Retry(leader.map(|hint| hint.node))),
             Err(RequestError::GroupNotReady { .. } | RequestError::Overloaded { .. }) => {
-                Err(Attempt::Again(None))
+                Err(AttemptError::Retry(None))
             }
-            Err(error) => Err(Attempt::Failed(error)),
+            Err(error) => Err(AttemptError::Fatal(error)),
         }
     }
 
-    async fn change_there(
+    async fn forward_change(
         &self,
         node: NodeId,
         command: Bytes,
         deadline: Deadline,
-    ) -> Result<(u64, Outcome), Attempt> {
+    ) -> Result<(u64, Outcome), AttemptError> {
         let peers = &self.cluster.peers;
-        let unknown = |why| Attempt::Failed(RequestError::OutcomeUnknown { group: GroupId::CATALOG, why });
+        let unknown = |why| AttemptError::Fatal(RequestError::OutcomeUnknown { group: GroupId::CATALOG, why });
         match peers.change_catalog(node, command, deadline.remaining()).await {
             Ok(CatalogAnswer::Changed(answer)) => {
-                answer::decode(answer).ok_or_else(|| unknown("the catalog leader sent an invalid response"))
+                response::decode(answer).ok_or_else(|| unknown("the catalog leader sent an invalid response"))
             }
             Ok(CatalogAnswer::NotLeader { leader }) => {
                 if let Some((node, address)) = &leader
@@ -179,44 +179,44 @@ impl Catalog {
                 {
                     tracing::warn!(%node, %error, "invalid address for the catalog leader");
                 }
-                Err(Attempt::Again(leader.map(|leader| leader.0)))
+                Err(AttemptError::Retry(leader.map(|leader| leader.0)))
             }
             Ok(CatalogAnswer::Refused { outcome_unknown: true, .. }) => {
                 Err(unknown("the catalog leader lost leadership before the change was applied"))
             }
             Ok(CatalogAnswer::Refused { reason, .. }) if reason == reason::TOKEN_MISSING => {
-                Err(Attempt::Failed(Denied::TokenMissing.into()))
+                Err(AttemptError::Fatal(Denied::TokenMissing.into()))
             }
             Ok(CatalogAnswer::Refused { reason, .. })
                 if [reason::TOKEN_INVALID, reason::PERMISSION_DENIED].contains(&reason.as_str()) =>
             {
                 let why = "the catalog leader no longer accepts it";
-                Err(Attempt::Failed(Denied::TokenInvalid { why }.into()))
+                Err(AttemptError::Fatal(Denied::TokenInvalid { why }.into()))
             }
             Ok(CatalogAnswer::Refused { reason, message, .. }) => {
                 tracing::debug!(%node, reason, message, "catalog change refused; retrying");
-                Err(Attempt::Again(None))
+                Err(AttemptError::Retry(None))
             }
-            Err(CallError::Closed) => Err(Attempt::Failed(RequestError::ShuttingDown)),
+            Err(CallError::Closed) => Err(AttemptError::Fatal(RequestError::ShuttingDown)),
             Err(error) if error.outcome_unknown() => {
                 Err(unknown("the connection to the catalog leader was lost before it responded"))
             }
-            Err(_) => Err(Attempt::Again(None)),
+            Err(_) => Err(AttemptError::Retry(None)),
         }
     }
 
     /// Proposes a change that another node has forwarded, if this node leads the catalog.
-    pub(crate) async fn change_for_peer(&self, command: Bytes, deadline: Deadline) -> CatalogAnswer {
+    pub(crate) async fn handle_forwarded_change(&self, command: Bytes, deadline: Deadline) -> CatalogAnswer {
         let refused = |error: &RequestError, outcome_unknown| CatalogAnswer::Refused {
             reason: error.reason().to_owned(),
             message: error.to_string(),
             outcome_unknown,
         };
-        if let Err(error) = self.check_right(&command) {
+        if let Err(error) = self.authorize(&command) {
             return refused(&error, false);
         }
         match self.requests.propose(GroupId::CATALOG, command.into(), deadline).await {
-            Ok(submitted) => match answer::encode(submitted.position.index, &submitted.outcome) {
+            Ok(submitted) => match response::encode(submitted.position.index, &submitted.outcome) {
                 Some(answer) => CatalogAnswer::Changed(answer),
                 None => refused(&RequestError::Internal { why: "the catalog trapped".to_owned() }, false),
             },
@@ -294,8 +294,8 @@ fn catalog_error(error: CatalogError) -> RequestError {
         | CatalogError::NodeRemoved { .. }
         | CatalogError::Malformed { .. }
         | CatalogError::AddressTaken { .. } => RequestError::CatalogRefused { why },
-        CatalogError::Full { what, max } => RequestError::CatalogRefused {
-            why: format!("the limit of {max} {what} has been reached: remove some first"),
+        CatalogError::Full { what: resource, max } => RequestError::CatalogRefused {
+            why: format!("the limit of {max} {resource} has been reached: remove some first"),
         },
     }
 }

@@ -27,21 +27,21 @@ impl Catalog {
 
     /// Waits until the catalog records that all nodes support `level`. `feature` names what requires it, for
     /// the error message.
-    pub(crate) async fn all_read(
+    pub(crate) async fn wait_for_level(
         &self,
         level: Level,
-        what: &str,
+        feature: &str,
         deadline: Deadline,
     ) -> Result<(), RequestError> {
-        let patience = deadline.at_most(LEVEL_WAIT_MAX);
+        let wait_deadline = deadline.at_most(LEVEL_WAIT_MAX);
         while self.cluster.catalog_state().level() < level {
-            if !patience.allows_another_look().await {
-                let reads = self.cluster.reads();
-                let lags = |node: &NodeId| reads.get(node).is_none_or(|reads| *reads < level);
-                let nodes = self.cluster.known_nodes().into_iter().filter(lags);
+            if !wait_deadline.allows_another_look().await {
+                let readable_levels = self.cluster.reads();
+                let is_outdated = |node: &NodeId| readable_levels.get(node).is_none_or(|readable_levels| *readable_levels < level);
+                let nodes = self.cluster.known_nodes().into_iter().filter(is_outdated);
                 let nodes: Vec<String> = nodes.map(|node| node.to_string()).collect();
                 let why = format!(
-                    "all nodes must run a release that supports {what}: upgrade or start node {}",
+                    "all nodes must run a release that supports {feature}: upgrade or start node {}",
                     nodes.join(", ")
                 );
                 return Err(RequestError::CatalogRefused { why });

@@ -1,11 +1,11 @@
 //! The node's interface to the catalog: lookups, changes through its leader, and the status of its Raft
 //! group.
 
-mod answer;
+mod response;
 mod changes;
 mod group_status;
 mod level;
-mod own_group;
+mod raft_group;
 
 use crate::{
     Deadline, RequestError,
@@ -54,7 +54,7 @@ impl Catalog {
     }
 
     /// Returns the ID of the group with this name, which may be the catalog's own group.
-    pub(crate) async fn find_any(
+    pub(crate) async fn find_group_id(
         &self,
         name: &GroupName,
         deadline: Deadline,
@@ -68,9 +68,9 @@ impl Catalog {
     pub(crate) async fn find<T>(
         &self,
         deadline: Deadline,
-        look: impl Fn(&CatalogState) -> Option<T>,
+        lookup: impl Fn(&CatalogState) -> Option<T>,
     ) -> Result<Option<T>, RequestError> {
-        if let Some(found) = look(&self.cluster.catalog_state()) {
+        if let Some(found) = lookup(&self.cluster.catalog_state()) {
             return Ok(Some(found));
         }
         self.requests.barrier(GroupId::CATALOG, deadline).await?;
@@ -79,7 +79,7 @@ impl Catalog {
         if let Some(caller @ Caller { who: Who::Token(_), .. }) = current_caller() {
             state.grant(&caller, &At::default())?;
         }
-        Ok(look(&state))
+        Ok(lookup(&state))
     }
 
     /// Submits a change to a group, and returns the updated group.
@@ -96,17 +96,17 @@ impl Catalog {
 
     /// Returns the view of a group, including its leader as far as this node knows.
     pub(crate) fn group_view(&self, group: &Group) -> GroupView {
-        self.view_among(group, &self.cluster.reachable())
+        self.build_group_view(group, &self.cluster.reachable())
     }
 
     /// Returns the views of several groups.
     pub(crate) fn group_views<'a>(&self, groups: impl Iterator<Item = &'a Group>) -> Vec<GroupView> {
         // Computed once, because it takes the locks of all lanes to other nodes.
         let reachable = self.cluster.reachable();
-        groups.map(|group| self.view_among(group, &reachable)).collect()
+        groups.map(|group| self.build_group_view(group, &reachable)).collect()
     }
 
-    fn view_among(&self, group: &Group, reachable: &BTreeSet<NodeId>) -> GroupView {
+    fn build_group_view(&self, group: &Group, reachable: &BTreeSet<NodeId>) -> GroupView {
         let state = self.cluster.catalog_state();
         let status = GroupStatus::new(self);
         let sharded = state.sharded(group.id).filter(|_| group.is_sharded()).cloned();

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 /// How long the alarm lasts after a process with a copied data directory was refused. The process stops
 /// connecting once it learns of the refusal.
-const COPY_TOLD: Duration = Duration::from_secs(600);
+const DUPLICATE_ALARM_DURATION: Duration = Duration::from_secs(600);
 
 impl Cluster {
     /// Returns the alarms about `node`.
     pub(crate) fn alarms_of(&self, node: NodeId) -> Vec<String> {
-        let copy = self.runs_twice(node).then(|| {
+        let copy = self.has_duplicate_process(node).then(|| {
             "a second process runs on a copy of its data directory and is being refused: find its address \
              in the logs of the nodes that refuse it, stop it, and never start it again"
                 .to_owned()
@@ -21,8 +21,8 @@ impl Cluster {
     }
 
     /// Whether this node has recently refused a process that runs on a copy of `node`'s data directory.
-    pub(crate) fn runs_twice(&self, node: NodeId) -> bool {
-        self.runs().has_copy(node, clock::monotonic().saturating_sub(COPY_TOLD))
+    pub(crate) fn has_duplicate_process(&self, node: NodeId) -> bool {
+        self.runs().has_copy(node, clock::monotonic().saturating_sub(DUPLICATE_ALARM_DURATION))
     }
 
     /// Returns the alarms of all nodes that host one of these members.

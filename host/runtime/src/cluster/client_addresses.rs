@@ -22,7 +22,7 @@ impl ClientAddresses {
 
     /// Records the client address that a node advertises with each call. An empty address means that clients
     /// use its peer address.
-    pub(crate) fn note(&self, node: NodeId, address: &str) {
+    pub(crate) fn record(&self, node: NodeId, address: &str) {
         let mut known = self.lock();
         if known.get(&node).map_or("", String::as_str) == address {
             return;

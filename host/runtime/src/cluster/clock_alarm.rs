@@ -6,16 +6,16 @@ use quorate_types::NodeId;
 /// Returns the alarm about `node`'s clock, or `None` if the clock is in sync.
 pub(super) fn alarm(report: &ClockReport, node: NodeId) -> Option<String> {
     let ahead_ms = *report.offsets_ms.get(&node)?;
-    let (seconds, rest) = (ahead_ms.unsigned_abs() / 1_000, ahead_ms.unsigned_abs() % 1_000);
-    let way = if ahead_ms > 0 { "ahead of" } else { "behind" };
+    let (seconds, millis) = (ahead_ms.unsigned_abs() / 1_000, ahead_ms.unsigned_abs() % 1_000);
+    let direction = if ahead_ms > 0 { "ahead of" } else { "behind" };
     Some(if report.is_undecided {
         format!(
-            "its wall clock is {seconds}.{rest:03} s {way} another node's, and no majority of the nodes' \
+            "its wall clock is {seconds}.{millis:03} s {direction} another node's, and no majority of the nodes' \
              clocks agrees: synchronize all clocks with NTP"
         )
     } else {
         format!(
-            "its wall clock is {seconds}.{rest:03} s {way} the majority of nodes, so it leads a group only \
+            "its wall clock is {seconds}.{millis:03} s {direction} the majority of nodes, so it leads a group only \
              if no other node can: synchronize the clock with NTP"
         )
     })
@@ -39,9 +39,9 @@ mod tests {
     use std::collections::BTreeMap;
 
     #[test]
-    fn an_alarm_says_how_wrong_a_clock_is_and_what_comes_of_it() {
-        let off_ms = BTreeMap::from([(NodeId(2), 3_600_007), (NodeId(3), -700)]);
-        let report = ClockReport { is_undecided: false, offsets_ms: off_ms };
+    fn alarm_states_clock_offset_and_consequence() {
+        let offsets_ms = BTreeMap::from([(NodeId(2), 3_600_007), (NodeId(3), -700)]);
+        let report = ClockReport { is_undecided: false, offsets_ms };
         let text = alarm(&report, NodeId(2)).expect("an alarm");
         assert!(text.contains("3600.007 s ahead of the majority of nodes"), "{text}");
         assert!(alarm(&report, NodeId(3)).expect("an alarm").contains("0.700 s behind"));

@@ -13,12 +13,12 @@ impl Cluster {
     pub(crate) async fn newest_execution(&self, deadline: Deadline) -> ExecutionVersion {
         // Wait for a new cluster to raise its level. Otherwise the version of its first groups would depend
         // on timing.
-        let is_about_to_rise = || {
+        let is_level_about_to_rise = || {
             let is_new = self.id().is_some() && self.catalog_state().cluster().is_none();
             is_new && self.known_nodes().iter().all(|node| self.is_connected(*node))
         };
-        let patience = deadline.at_most(BOOTSTRAP_WAIT_MAX);
-        while is_about_to_rise() && patience.allows_another_look().await {}
+        let wait_deadline = deadline.at_most(BOOTSTRAP_WAIT_MAX);
+        while is_level_about_to_rise() && wait_deadline.allows_another_look().await {}
         if self.catalog_state().level() >= Level::EXECUTION {
             ExecutionVersion::LATEST
         } else {

@@ -4,13 +4,13 @@ mod alarms;
 mod client_addresses;
 mod clock_alarm;
 mod execution;
-mod standing;
-mod troubles;
+mod join_state;
+mod peer_problems;
 
 pub(crate) use client_addresses::ClientAddresses;
 pub(crate) use clock_alarm::log_clocks;
-pub(crate) use standing::Standing;
-pub(crate) use troubles::HeardTroubles;
+pub(crate) use join_state::JoinState;
+pub(crate) use peer_problems::PeerProblems;
 
 use crate::{LeaderHint, NodeConfig, RequestError, clock};
 use quorate_catalog::{CatalogHandle, CatalogState};
@@ -45,7 +45,7 @@ pub(crate) struct Cluster {
     /// The latest comparison of the nodes' wall clocks.
     pub(crate) clocks: Arc<watch::Sender<ClockReport>>,
     /// The problems that other nodes have reported about themselves.
-    pub(crate) heard: HeardTroubles,
+    pub(crate) heard: PeerProblems,
     /// The client addresses that other nodes have advertised.
     pub(crate) client_addresses: ClientAddresses,
     /// The accepted incarnation of each peer, used to detect processes that run on a copied data directory.
@@ -58,7 +58,7 @@ pub(crate) struct Cluster {
     /// cluster that has an ID.
     pub(crate) member_of: Arc<OnceLock<ClusterIdentity>>,
     /// Whether this node has joined a cluster.
-    pub(crate) standing: watch::Sender<Standing>,
+    pub(crate) standing: watch::Sender<JoinState>,
 }
 
 crate::thread_safety::threads_share!(Cluster {

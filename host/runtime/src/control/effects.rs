@@ -2,7 +2,7 @@
 
 use super::{
     notices,
-    task::{ANSWER_TIMEOUT, ControlTask},
+    task::{REQUEST_TIMEOUT, ControlTask},
 };
 use crate::{Deadline, blocking::run_blocking, clock, waiters::Waiter};
 use quorate_catalog::Change;
@@ -16,22 +16,22 @@ use std::{collections::BTreeMap, time::Instant};
 use tokio::{sync::oneshot, time::timeout};
 
 impl ControlTask {
-    pub(super) fn carry_out(&self, effect: ControlEffect) {
+    pub(super) fn execute(&self, effect: ControlEffect) {
         let (task, tasks) = (self.clone(), &self.tasks);
-        let (hosting, plugins) = (self.hosting.clone(), self.plugins.clone());
+        let (hosting, plugins) = (self.replica_manager.clone(), self.plugins.clone());
         match effect {
             ControlEffect::Change { id, change } => {
                 tasks.spawn(async move { task.change_catalog(id, change).await });
             }
-            ControlEffect::Request { group, request } => self.request(group, request),
-            ControlEffect::ProposeMembers { group, number, members, replacing } => {
-                tasks.spawn(async move { task.propose_members(group, number, members, replacing).await });
+            ControlEffect::Request { group, request } => self.send_raft_request(group, request),
+            ControlEffect::ProposeMembers { group, number: change_number, members, replacing } => {
+                tasks.spawn(async move { task.propose_members(group, change_number, members, replacing).await });
             }
             ControlEffect::KeepCluster(id) => {
-                tasks.spawn(async move { task.keep_cluster(id).await });
+                tasks.spawn(async move { task.persist_cluster_id(id).await });
             }
             ControlEffect::KeepLevel(level) => {
-                tasks.spawn(async move { task.keep_level(level).await });
+                tasks.spawn(async move { task.persist_level(level).await });
             }
             ControlEffect::Open { group, replica, plugin } => {
                 tasks.spawn(async move { hosting.open(group, replica, plugin).await });
@@ -49,14 +49,14 @@ impl ControlTask {
                 tasks.spawn(self.stopping.clone().run_until_cancelled_owned(compiling));
             }
             ControlEffect::RemovePlugins(unneeded) => {
-                let decided = Instant::now();
-                let removing = async move { plugins.remove(unneeded, decided).await };
+                let decided_at = Instant::now();
+                let removing = async move { plugins.remove(unneeded, decided_at).await };
                 tasks.spawn(self.stopping.clone().run_until_cancelled_owned(removing));
             }
             ControlEffect::Release(plugin) => plugins.release(plugin),
             ControlEffect::Provide { group, plugin } => plugins.provide(group, plugin),
-            ControlEffect::KeepEvidence { group, replica, why } => {
-                tasks.spawn(async move { hosting.keep_evidence(group, replica, why).await });
+            ControlEffect::KeepEvidence { group, replica, why: reason } => {
+                tasks.spawn(async move { hosting.preserve_evidence(group, replica, reason).await });
             }
             // `ControlTask::reconcile` handles these effects itself.
             ControlEffect::Refresh { .. } | ControlEffect::Create { .. } | ControlEffect::Notice(_) => {}
@@ -64,29 +64,29 @@ impl ControlTask {
     }
 
     /// Sends a request to Raft without waiting for its result.
-    fn request(&self, group: GroupId, request: Request) {
+    fn send_raft_request(&self, group: GroupId, request: Request) {
         self.inbox.feedback([Input::request(group, self.waiters.number(), request)]);
     }
 
     async fn change_catalog(&self, id: ChangeId, change: Change) {
-        let changed = self.catalog.change(change, Deadline::after(ANSWER_TIMEOUT)).await;
-        notices::log_change(&self.cluster.catalog_state(), id, changed.as_ref().err());
-        self.control.tell(ControlInput::Changed { change: id, is_made: changed.is_ok() });
+        let result = self.catalog.change(change, Deadline::after(REQUEST_TIMEOUT)).await;
+        notices::log_change(&self.cluster.catalog_state(), id, result.as_ref().err());
+        self.control.tell(ControlInput::Changed { change: id, is_made: result.is_ok() });
     }
 
-    async fn keep_cluster(&self, id: ClusterId) {
-        let kept = self.joining.keep_cluster(ClusterIdentity { id, founders: BTreeMap::new() }).await;
-        match &kept {
+    async fn persist_cluster_id(&self, id: ClusterId) {
+        let result = self.joining.persist_cluster_identity(ClusterIdentity { id, founders: BTreeMap::new() }).await;
+        match &result {
             Ok(()) => tracing::info!(%id, "cluster ID stored"),
             Err(why) => tracing::warn!(%id, why, "failed to store the cluster ID"),
         }
-        self.control.tell(ControlInput::ClusterKept { is_kept: kept.is_ok() });
+        self.control.tell(ControlInput::ClusterKept { is_kept: result.is_ok() });
     }
 
-    async fn keep_level(&self, level: Level) {
-        let folder = self.joining.opener.folder.clone();
-        let kept = run_blocking(move || folder.finalize(level)).await;
-        match &kept {
+    async fn persist_level(&self, level: Level) {
+        let directory = self.joining.opener.directory.clone();
+        let result = run_blocking(move || directory.finalize(level)).await;
+        match &result {
             Ok(()) => {
                 tracing::info!(%level, "data directory finalized; earlier releases can no longer open it");
             }
@@ -94,7 +94,7 @@ impl ControlTask {
                 tracing::warn!(%level, why, "failed to record the finalization in the data directory");
             }
         }
-        self.control.tell(ControlInput::ClusterKept { is_kept: kept.is_ok() });
+        self.control.tell(ControlInput::ClusterKept { is_kept: result.is_ok() });
     }
 
     /// Proposes one step of a membership change. If Raft refuses it, the reason is recorded for status
@@ -102,7 +102,7 @@ impl ControlTask {
     async fn propose_members(
         &self,
         group: GroupId,
-        number: u64,
+        change_number: u64,
         members: Vec<Member>,
         replacing: Option<NodeId>,
     ) {
@@ -110,13 +110,13 @@ impl ControlTask {
         let waiting = self.waiters.wait(Waiter::Answer(reply));
         let request = Request::ChangeMembers { members, promote_when_caught_up: false, replacing };
         self.inbox.feedback([Input::request(group, waiting.request(), request)]);
-        let refused = match timeout(ANSWER_TIMEOUT, answer).await {
+        let refused = match timeout(REQUEST_TIMEOUT, answer).await {
             Ok(Ok(Err(Unanswered::Refused(refusal)))) => Some(refusal.to_string()),
-            Ok(Ok(Err(Unanswered::Unknown { why }))) => Some(why.to_owned()),
+            Ok(Ok(Err(Unanswered::Unknown { why: cause }))) => Some(cause.to_owned()),
             _ => None,
         };
         // No need to wake the controller: its next pass sees the step's outcome in the group's membership.
-        let answered = ControlInput::MembersAnswered { group, number, refused };
+        let answered = ControlInput::MembersAnswered { group, number: change_number, refused };
         self.control.lock().take(clock::now().monotonic, answered);
     }
 }

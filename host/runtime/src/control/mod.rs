@@ -1,11 +1,11 @@
 //! Runs the node's controller, which reconciles the node with the catalog, and executes its effects.
 
 mod effects;
-mod hosting;
+mod replica_manager;
 mod notices;
 mod plugins;
 mod task;
 
-pub(crate) use hosting::Hosting;
+pub(crate) use replica_manager::ReplicaManager;
 pub(crate) use plugins::HeldPlugins;
 pub(crate) use task::ControlTask;

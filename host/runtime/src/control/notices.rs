@@ -8,28 +8,28 @@ use quorate_types::{GroupId, GroupName};
 pub(super) fn log(catalog: &CatalogState, notice: &Notice) {
     match notice {
         Notice::Broken { group, replica, why, renewal, renew } => {
-            let group = name(catalog, *group);
+            let group = group_name(catalog, *group);
             tracing::warn!(%group, %replica, ?renewal, renew, why, "replica is unusable");
         }
         Notice::BreaksAgain { group, replica } => {
-            let group = name(catalog, *group);
+            let group = group_name(catalog, *group);
             tracing::error!(
                 %group, %replica,
                 "replicas of this group fail repeatedly on this node; check the node's disk and memory"
             );
         }
         Notice::ChangesMembers { group, members } => {
-            let group = name(catalog, *group);
+            let group = group_name(catalog, *group);
             let members = members.iter().map(|member| format!("{} {}", member.role, member.node));
             let members = members.collect::<Vec<_>>().join(", ");
             tracing::info!(%group, members, "changing group membership");
         }
         Notice::MembersRefused { group, why } => {
-            let group = name(catalog, *group);
+            let group = group_name(catalog, *group);
             tracing::warn!(%group, why, "membership change refused; retrying");
         }
         Notice::Activates { group, number, target } => {
-            let group = name(catalog, *group);
+            let group = group_name(catalog, *group);
             tracing::info!(%group, plugin = %target, number, "activating a plugin version or settings change");
         }
     }
@@ -40,7 +40,7 @@ pub(super) fn log_change(catalog: &CatalogState, change: ChangeId, error: Option
     match (change, error) {
         (ChangeId::Registration, None) => tracing::info!("registered with the cluster"),
         (ChangeId::Members(group), None) => {
-            tracing::info!(group = %name(catalog, group), "membership change complete");
+            tracing::info!(group = %group_name(catalog, group), "membership change complete");
         }
         (_, None | Some(RequestError::ShuttingDown)) => {}
         (ChangeId::Registration, Some(error @ RequestError::CatalogRefused { .. })) => {
@@ -50,6 +50,6 @@ pub(super) fn log_change(catalog: &CatalogState, change: ChangeId, error: Option
     }
 }
 
-fn name(catalog: &CatalogState, group: GroupId) -> GroupName {
+fn group_name(catalog: &CatalogState, group: GroupId) -> GroupName {
     catalog.group(group).map_or_else(|| catalog_group().name, |group| group.name.clone())
 }

@@ -1,15 +1,15 @@
 //! The reconciliation loop, which runs a pass of the controller whenever its inputs change.
 
-use super::{HeldPlugins, Hosting, notices};
+use super::{HeldPlugins, ReplicaManager, notices};
 use crate::{
     Deadline,
     catalog::Catalog,
     clock,
-    cluster::{Cluster, Standing},
+    cluster::{Cluster, JoinState},
     controller::Control,
     health::StorageHealth,
     inbox::ShardInbox,
-    nodes::Joining,
+    nodes::ClusterJoiner,
     replicas::{LocalReplica, Registry},
     requests::Requests,
     waiters::Waiters,
@@ -28,18 +28,18 @@ use tokio::{task::JoinSet, time::sleep};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// The timeout for one request to the catalog or to Raft.
-pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// After a pass, the loop sleeps for this multiple of the pass's duration, which bounds its CPU usage.
-const LOOK_PAUSE_FACTOR: u32 = 4;
+const PASS_BACKOFF_FACTOR: u32 = 4;
 /// The maximum sleep after a pass.
-const LOOK_PAUSE_MAX: Duration = Duration::from_millis(200);
+const PASS_BACKOFF_MAX: Duration = Duration::from_millis(200);
 
 /// Runs a node's controller. Clones share the same state.
 #[derive(Clone)]
 pub(crate) struct ControlTask {
     pub(crate) cluster: Arc<Cluster>,
-    pub(crate) joining: Arc<Joining>,
+    pub(crate) joining: Arc<ClusterJoiner>,
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) requests: Arc<Requests>,
     pub(crate) store: Arc<RaftStore>,
@@ -48,14 +48,14 @@ pub(crate) struct ControlTask {
     pub(crate) health: Arc<StorageHealth>,
     pub(crate) inbox: Arc<ShardInbox>,
     pub(crate) waiters: Arc<Waiters>,
-    pub(crate) hosting: Arc<Hosting>,
+    pub(crate) replica_manager: Arc<ReplicaManager>,
     pub(crate) plugins: Arc<HeldPlugins>,
     pub(crate) stopping: CancellationToken,
     pub(crate) tasks: TaskTracker,
 }
 
 /// The result of catching up with the catalog's leader and reading the Raft status of the requested groups.
-enum Refreshed {
+enum RefreshResult {
     /// The local catalog is up to date. Holds the Raft status of the requested replicas.
     Fresh(BTreeMap<GroupId, ReplicaStatus>),
     /// The catalog's leader or the Raft workers did not respond.
@@ -65,9 +65,9 @@ enum Refreshed {
 impl ControlTask {
     /// Runs reconciliation passes until the node stops.
     pub(crate) async fn run(self) {
-        let mut standing = self.cluster.standing.subscribe();
-        let entering = standing.wait_for(|standing| *standing == Standing::Inside);
-        if !matches!(self.stopping.run_until_cancelled(entering).await, Some(Ok(_))) {
+        let mut join_state = self.cluster.standing.subscribe();
+        let joined = join_state.wait_for(|join_state| *join_state == JoinState::Joined);
+        if !matches!(self.stopping.run_until_cancelled(joined).await, Some(Ok(_))) {
             return;
         }
         let Some(catalog) = self.registry.get(GroupId::CATALOG) else { return };
@@ -75,37 +75,37 @@ impl ControlTask {
         drop(catalog);
         let (mut refreshes, mut refreshed) = (JoinSet::new(), None);
         loop {
-            let began = Instant::now();
-            let pause = self.look(refreshed, &mut refreshes);
-            let rest = began.elapsed().saturating_mul(LOOK_PAUSE_FACTOR).min(LOOK_PAUSE_MAX);
+            let started = Instant::now();
+            let next_pass_in = self.reconcile(refreshed, &mut refreshes);
+            let backoff = started.elapsed().saturating_mul(PASS_BACKOFF_FACTOR).min(PASS_BACKOFF_MAX);
             tokio::select! {
                 () = self.stopping.cancelled() => return,
-                () = sleep(rest) => {}
+                () = sleep(backoff) => {}
             }
             // Any event that arrived during the sleep ends this wait immediately.
             refreshed = tokio::select! {
                 () = self.stopping.cancelled() => return,
-                Some(refreshed) = refreshes.join_next() => Some(refreshed.unwrap_or(Refreshed::Failed)),
+                Some(refreshed) = refreshes.join_next() => Some(refreshed.unwrap_or(RefreshResult::Failed)),
                 changed = catalog_applied.changed() => if changed.is_ok() { None } else { return },
                 () = self.control.notified() => None,
-                () = sleep(pause) => None,
+                () = sleep(next_pass_in) => None,
             };
         }
     }
 
     /// Runs one pass: gives the controller a view of the groups that need attention, and executes its
     /// effects. Returns the maximum delay before the next pass.
-    fn look(&self, refreshed: Option<Refreshed>, refreshes: &mut JoinSet<Refreshed>) -> Duration {
+    fn reconcile(&self, refreshed: Option<RefreshResult>, refreshes: &mut JoinSet<RefreshResult>) -> Duration {
         // After a permanent storage failure, the node is unavailable until it restarts, so there is nothing
         // to reconcile.
         if !self.health.is_sound() {
             return Duration::MAX;
         }
         let now = clock::now().monotonic;
-        let is_fresh = matches!(refreshed, Some(Refreshed::Fresh(_)));
+        let is_fresh = matches!(refreshed, Some(RefreshResult::Fresh(_)));
         let statuses = match refreshed {
-            Some(Refreshed::Fresh(statuses)) => statuses,
-            Some(Refreshed::Failed) => {
+            Some(RefreshResult::Fresh(statuses)) => statuses,
+            Some(RefreshResult::Failed) => {
                 self.control.lock().take(now, ControlInput::NotRefreshed);
                 BTreeMap::new()
             }
@@ -114,23 +114,23 @@ impl ControlTask {
         let catalog = self.cluster.catalog_state();
         let groups = self.control.agenda(now, &catalog);
         let replicas: Vec<_> = groups.iter().filter_map(|group| self.registry.get(*group)).collect();
-        self.follow(&catalog, &replicas);
+        self.apply_catalog_settings(&catalog, &replicas);
         let view = View {
             wall_ms: clock::now().wall_ms,
             node: self.cluster.node(),
             catalog: &catalog,
             is_fresh,
             groups: &groups,
-            leading: &leading(&replicas),
+            leading: &leading_replicas(&replicas),
             statuses: &statuses,
             plugins: &self.store.plugins().into_iter().map(|plugin| plugin.digest).collect(),
             reachable: &self.cluster.reachable(),
             reads: &self.cluster.reads(),
             cluster: self.cluster.id(),
-            stored_level: self.joining.opener.folder.level(),
+            stored_level: self.joining.opener.directory.level(),
         };
         let mut effects = Vec::new();
-        let pause = self.control.lock().decide(now, &view, &mut effects);
+        let next_pass_in = self.control.lock().decide(now, &view, &mut effects);
         let mut creations = Vec::new();
         for effect in effects {
             match effect {
@@ -139,18 +139,18 @@ impl ControlTask {
                 }
                 ControlEffect::Create { group, replica } => creations.push((group, replica)),
                 ControlEffect::Notice(notice) => notices::log(&catalog, &notice),
-                effect => self.carry_out(effect),
+                effect => self.execute(effect),
             }
         }
         if !creations.is_empty() {
-            let hosting = self.hosting.clone();
-            self.tasks.spawn(async move { hosting.create(creations).await });
+            let replica_manager = self.replica_manager.clone();
+            self.tasks.spawn(async move { replica_manager.create(creations).await });
         }
-        pause
+        next_pass_in
     }
 
     /// Applies the catalog's node addresses and group settings to the transport and the running replicas.
-    fn follow(&self, catalog: &CatalogState, replicas: &[Arc<LocalReplica>]) {
+    fn apply_catalog_settings(&self, catalog: &CatalogState, replicas: &[Arc<LocalReplica>]) {
         let known = self.cluster.peers.status().into_iter().map(|peer| peer.node);
         known.filter(|node| catalog.was_removed(*node)).for_each(|node| self.cluster.peers.remove(node));
         for node in catalog.nodes() {
@@ -171,18 +171,18 @@ impl ControlTask {
     }
 
     /// Catches up with the catalog's leader, and then reads the Raft status of `groups`.
-    async fn refresh(self, groups: BTreeSet<GroupId>) -> Refreshed {
-        if self.requests.barrier(GroupId::CATALOG, Deadline::after(ANSWER_TIMEOUT)).await.is_err() {
-            return Refreshed::Failed;
+    async fn refresh(self, groups: BTreeSet<GroupId>) -> RefreshResult {
+        if self.requests.barrier(GroupId::CATALOG, Deadline::after(REQUEST_TIMEOUT)).await.is_err() {
+            return RefreshResult::Failed;
         }
         if groups.is_empty() {
-            return Refreshed::Fresh(BTreeMap::new());
+            return RefreshResult::Fresh(BTreeMap::new());
         }
-        self.requests.statuses_of(groups).await.map_or(Refreshed::Failed, Refreshed::Fresh)
+        self.requests.statuses_of(groups).await.map_or(RefreshResult::Failed, RefreshResult::Fresh)
     }
 }
 
-fn leading(replicas: &[Arc<LocalReplica>]) -> Vec<LeadingReplica> {
+fn leading_replicas(replicas: &[Arc<LocalReplica>]) -> Vec<LeadingReplica> {
     let facts = replicas.iter().filter(|replica| replica.shared.leads()).map(|replica| LeadingReplica {
         group: replica.shared.group,
         applied: replica.shared.progress().applied.clone(),

@@ -245,7 +245,7 @@ impl Groups {
     /// If the group does not exist, or the catalog cannot be reached to confirm that.
     pub async fn describe(&self, name: &GroupName, deadline: Deadline) -> Result<GroupView, RequestError> {
         if *name == catalog_group().name {
-            let view = self.catalog.own_view()?;
+            let view = self.catalog.raft_group_view()?;
             let statuses = self.requests.statuses_of([GroupId::CATALOG]).await?;
             return Ok(GroupView { local: self.views.of_catalog(&statuses), ..view });
         }

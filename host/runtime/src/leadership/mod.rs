@@ -23,7 +23,7 @@ use tokio::{sync::oneshot, time::timeout};
 
 /// The time limit for a transfer, in election timeouts. Raft abandons a transfer after one, and the request
 /// may first wait in the Raft inbox.
-const ELECTIONS_MAX: u32 = 2;
+const TRANSFER_ELECTION_TIMEOUTS: u32 = 2;
 
 /// Handles API requests for leadership transfers and leader priorities.
 #[derive(Clone)]
@@ -52,7 +52,7 @@ impl Leadership {
         to: Option<NodeId>,
         deadline: Deadline,
     ) -> Result<LeadershipMoved, RequestError> {
-        let group = self.catalog.find_any(name, deadline).await?;
+        let group = self.catalog.find_group_id(name, deadline).await?;
         let replica = self.router.leading_replica(group)?;
         self.cluster.reporter().note_manual_transfer(clock::monotonic(), group);
         self.transfer_from(&replica, name, to, deadline).await
@@ -66,10 +66,10 @@ impl Leadership {
         let replica = self.router.leading_replica(transfer.group)?;
         let name = &replica.shared.info.name;
         if replica.shared.lead().term != transfer.term {
-            return Err(still_leads(name, "the transfer was planned in an earlier term"));
+            return Err(transfer_failed(name, "the transfer was planned in an earlier term"));
         }
         // Allow one more election timeout for the target to respond.
-        let deadline = Deadline::after(self.config.election_timeout * (ELECTIONS_MAX + 1));
+        let deadline = Deadline::after(self.config.election_timeout * (TRANSFER_ELECTION_TIMEOUTS + 1));
         self.transfer_from(&replica, name, Some(transfer.to), deadline).await
     }
 
@@ -81,12 +81,12 @@ impl Leadership {
         deadline: Deadline,
     ) -> Result<LeadershipMoved, RequestError> {
         let group = replica.shared.group;
-        let lead = replica.shared.lead();
+        let leadership = replica.shared.lead();
         let from = self.cluster.node();
         if to == Some(from) {
-            return Ok(LeadershipMoved { from, to: from, term: lead.term });
+            return Ok(LeadershipMoved { from, to: from, term: leadership.term });
         }
-        let successor = self.successor(group, name, to, deadline).await?;
+        let successor = self.find_successor(group, name, to, deadline).await?;
         let (reply, answer) = oneshot::channel();
         let waiting = self.waiters.wait(Waiter::Transfer(reply));
         self.inbox.feedback([Input::request(
@@ -94,18 +94,18 @@ impl Leadership {
             waiting.request(),
             Request::TransferLeader { to: Some(successor.replica) },
         )]);
-        let taken_over = deadline.at_most(self.config.election_timeout * ELECTIONS_MAX);
-        let answer = timeout(taken_over.remaining(), answer).await;
-        let moved = self.moved(group, replica, lead.term);
+        let transfer_deadline = deadline.at_most(self.config.election_timeout * TRANSFER_ELECTION_TIMEOUTS);
+        let answer = timeout(transfer_deadline.remaining(), answer).await;
+        let moved = self.observed_transfer(group, replica, leadership.term);
         match (answer, moved) {
             (Ok(Ok(Ok(leader))), Some(moved)) => Ok(LeadershipMoved { to: leader.node, ..moved }),
             // The request named no target, so any new leader counts as success.
             (_, Some(moved)) if to.is_none() => Ok(moved),
             (Ok(Ok(Err(Unanswered::Refused(Refusal::NotTransferred { cause })))), None) => {
-                Err(still_leads(name, cause))
+                Err(transfer_failed(name, cause))
             }
             (_, Some(moved)) => {
-                Err(still_leads(name, format!("node {} became the leader instead", moved.to)))
+                Err(transfer_failed(name, format!("node {} became the leader instead", moved.to)))
             }
             (Ok(Ok(Err(unanswered))), None) => Err(self.router.unanswered(group, 0, unanswered)),
             (Ok(Ok(Ok(_))), None) => Err(RequestError::Internal {
@@ -116,9 +116,9 @@ impl Leadership {
                 let why = format!(
                     "node {} did not become the leader within {:.1?}",
                     successor.node,
-                    taken_over.waited()
+                    transfer_deadline.waited()
                 );
-                Err(still_leads(name, why))
+                Err(transfer_failed(name, why))
             }
         }
     }
@@ -126,31 +126,31 @@ impl Leadership {
     /// Chooses the transfer target. A leader that was just elected, or whose group has just woken, learns its
     /// followers' progress only from the next heartbeats, so this waits briefly for followers on reachable
     /// nodes.
-    async fn successor(
+    async fn find_successor(
         &self,
         group: GroupId,
         name: &GroupName,
         to: Option<NodeId>,
         deadline: Deadline,
     ) -> Result<Member, RequestError> {
-        let patience = deadline.at_most(self.config.election_timeout);
+        let wait_deadline = deadline.at_most(self.config.election_timeout);
         loop {
             let mut statuses = self.requests.statuses_of([group]).await?;
             let status =
-                statuses.remove(&group).ok_or_else(|| still_leads(name, "the replica was closed"))?;
+                statuses.remove(&group).ok_or_else(|| transfer_failed(name, "the replica was closed"))?;
             let reachable = self.cluster.reachable();
-            let will_be_heard = status.progress.iter().any(|progress| {
+            let expects_progress = status.progress.iter().any(|progress| {
                 (!progress.recently_active || progress.is_apply_lagging)
                     && reachable.contains(&progress.member.node)
             });
             let members = member_facts(&status, &reachable, 0);
-            let is_right = |facts: &&MemberFacts| !self.cluster.clocks.borrow().is_wrong(facts.member.node);
-            let right: Vec<MemberFacts> = members.iter().filter(is_right).copied().collect();
+            let has_good_clock = |facts: &&MemberFacts| !self.cluster.clocks.borrow().is_wrong(facts.member.node);
+            let with_good_clock: Vec<MemberFacts> = members.iter().filter(has_good_clock).copied().collect();
             // A node with a skewed wall clock is chosen only if no other can lead, or if the request names
             // it. In the latter case it leads only temporarily.
-            let successor = successor(name, status.replica, &right, to)
-                .or_else(|_| successor(name, status.replica, &members, to));
-            if successor.is_ok() || !will_be_heard || patience.remaining() <= self.config.heartbeat_interval {
+            let successor = choose_successor(name, status.replica, &with_good_clock, to)
+                .or_else(|_| choose_successor(name, status.replica, &members, to));
+            if successor.is_ok() || !expects_progress || wait_deadline.remaining() <= self.config.heartbeat_interval {
                 return successor;
             }
             self.keep_awake(group);
@@ -166,20 +166,20 @@ impl Leadership {
     }
 
     /// Returns the new leader, once this node knows that another node leads in a term after `term`.
-    fn moved(&self, group: GroupId, replica: &LocalReplica, term: u64) -> Option<LeadershipMoved> {
+    fn observed_transfer(&self, group: GroupId, replica: &LocalReplica, term: u64) -> Option<LeadershipMoved> {
         // The replica may have been reopened in the meantime.
-        let lead = self.registry.get(group).map_or_else(|| replica.shared.lead(), |now| now.shared.lead());
-        let leader = lead.leader.filter(|leader| lead.term > term && leader.node != self.cluster.node())?;
-        Some(LeadershipMoved { from: self.cluster.node(), to: leader.node, term: lead.term })
+        let leadership = self.registry.get(group).map_or_else(|| replica.shared.lead(), |current| current.shared.lead());
+        let leader = leadership.leader.filter(|leader| leadership.term > term && leader.node != self.cluster.node())?;
+        Some(LeadershipMoved { from: self.cluster.node(), to: leader.node, term: leadership.term })
     }
 }
 
-fn still_leads(name: &GroupName, why: impl Into<String>) -> RequestError {
+fn transfer_failed(name: &GroupName, why: impl Into<String>) -> RequestError {
     RequestError::TransferFailed { name: name.clone(), why: why.into() }
 }
 
 /// Returns the voter on node `to`, or the best candidate if no node is named.
-fn successor(
+fn choose_successor(
     name: &GroupName,
     leader: ReplicaId,
     members: &[MemberFacts],
@@ -191,23 +191,23 @@ fn successor(
     let ready = |member: Member| {
         if members.iter().any(|facts| facts.member == member && facts.is_apply_lagging) {
             let why = format!("node {} is still applying the log and cannot serve requests yet", member.node);
-            return Err(still_leads(name, why));
+            return Err(transfer_failed(name, why));
         }
         Ok(member)
     };
     let Some(node) = to else {
         return quorate_placement::successor(leader, members)
             .ok_or_else(|| {
-                let none = match others.next() {
+                let cause = match others.next() {
                     None => "the group has no other voter",
                     Some(_) => "no other eligible voter has responded recently",
                 };
-                still_leads(name, none)
+                transfer_failed(name, cause)
             })
             .and_then(ready);
     };
     if members.iter().any(|facts| facts.member.node == node && facts.member.role.is_witness()) {
-        return Err(still_leads(name, format!("node {node} holds a witness, which never leads")));
+        return Err(transfer_failed(name, format!("node {node} holds a witness, which never leads")));
     }
     let wanted = others.find(|facts| facts.member.node == node);
     let wanted = wanted.ok_or_else(|| RequestError::MemberNotFound {
@@ -216,7 +216,7 @@ fn successor(
         why: "holds no voter",
     })?;
     if !wanted.is_live {
-        return Err(still_leads(name, format!("node {node} has not responded recently")));
+        return Err(transfer_failed(name, format!("node {node} has not responded recently")));
     }
     ready(wanted.member)
 }
@@ -237,12 +237,12 @@ mod tests {
             may_lead: *may_lead,
         });
         let (name, facts) = ("acme/a".parse().expect("a name"), facts.collect::<Vec<_>>());
-        let successor = successor(&name, ReplicaId(1), &facts, to.map(NodeId));
+        let successor = choose_successor(&name, ReplicaId(1), &facts, to.map(NodeId));
         successor.map(|member| member.node.0).map_err(|error| error.reason().to_owned())
     }
 
     #[test]
-    fn the_voter_that_lives_and_may_lead_and_has_come_furthest_follows() {
+    fn most_up_to_date_live_eligible_voter_is_chosen() {
         use MemberRole::{Learner, Voter};
         let members = [
             (Voter, 9, true, true),
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transfer_to_a_voter_that_is_still_applying_is_refused() {
+    fn transfer_to_apply_lagging_voter_is_refused() {
         let facts = [1, 2].map(|id| MemberFacts {
             member: Member { replica: ReplicaId(id), node: NodeId(id), role: MemberRole::Voter },
             is_live: true,
@@ -271,7 +271,7 @@ mod tests {
             may_lead: true,
         });
         for to in [None, Some(NodeId(2))] {
-            let refused = successor(&"acme/a".parse().expect("a name"), ReplicaId(1), &facts, to)
+            let refused = choose_successor(&"acme/a".parse().expect("a name"), ReplicaId(1), &facts, to)
                 .expect_err("node 2 lags");
             assert!(refused.to_string().contains("node 2 is still applying"), "{refused}");
         }

@@ -21,7 +21,7 @@ impl Leadership {
         priority: u32,
         deadline: Deadline,
     ) -> Result<(), RequestError> {
-        let group = self.catalog.find_any(name, deadline).await?;
+        let group = self.catalog.find_group_id(name, deadline).await?;
         let replica = self.router.leading_replica(group)?;
         let configuration = replica.shared.progress().applied.configuration.clone();
         let member = configuration.members.iter().find(|member| member.node == node);

@@ -1,6 +1,6 @@
 //! Handles membership changes, and the recovery of groups that have lost their quorum.
 
-mod own;
+mod catalog_voters;
 mod recovery;
 
 use crate::{
@@ -18,7 +18,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 /// How long a membership change waits for unreachable voters, because their node or this one may have just
 /// started.
-const VOTERS_WAIT: Duration = Duration::from_secs(3);
+const UNREACHABLE_VOTERS_WAIT: Duration = Duration::from_secs(3);
 
 /// Handles API requests for membership changes and recovery.
 pub struct Members {
@@ -43,7 +43,7 @@ impl Members {
         deadline: Deadline,
     ) -> Result<GroupView, RequestError> {
         if *name == catalog_group().name {
-            return self.change_own_members(edit, deadline).await;
+            return self.change_catalog_voters(edit, deadline).await;
         }
         self.catalog.find_group(name, deadline).await?;
         let change = Change::ChangeMembers { name: name.clone(), edit };
@@ -56,8 +56,8 @@ impl Members {
     /// Returns the group's voter nodes after this change, or `None` if the catalog will refuse it with its
     /// own error.
     fn voters_after(&self, change: &Change) -> Option<BTreeSet<NodeId>> {
-        let command = self.catalog.command(change.clone());
-        let Ok(CatalogReply::Group(group)) = self.catalog.tried(&command) else { return None };
+        let command = self.catalog.command_for(change.clone());
+        let Ok(CatalogReply::Group(group)) = self.catalog.dry_run(&command) else { return None };
         let voters = group.wanted().iter().filter(|member| member.role.votes());
         Some(voters.map(|member| member.node).collect())
     }
@@ -66,21 +66,21 @@ impl Members {
     /// after the change.
     async fn check_majority(
         &self,
-        voted_in: &str,
+        group_label: &str,
         voters: &BTreeSet<NodeId>,
         deadline: Deadline,
     ) -> Result<(), RequestError> {
-        let patience = deadline.at_most(VOTERS_WAIT);
+        let wait_deadline = deadline.at_most(UNREACHABLE_VOTERS_WAIT);
         loop {
-            let gone = voters.iter().filter(|node| !self.cluster.is_reachable(**node));
-            let gone: Vec<String> = gone.map(NodeId::to_string).collect();
-            let (wanted, available) = (voters.len() / 2 + 1, voters.len() - gone.len());
+            let unreachable = voters.iter().filter(|node| !self.cluster.is_reachable(**node));
+            let unreachable: Vec<String> = unreachable.map(NodeId::to_string).collect();
+            let (wanted, available) = (voters.len() / 2 + 1, voters.len() - unreachable.len());
             if available >= wanted {
                 return Ok(());
             }
-            if !patience.allows_another_look().await {
-                let gone = gone.join(", ");
-                let why = format!("node {gone} is unreachable, so {voted_in} would have no quorum");
+            if !wait_deadline.allows_another_look().await {
+                let unreachable = unreachable.join(", ");
+                let why = format!("node {unreachable} is unreachable, so {group_label} would have no quorum");
                 return Err(RequestError::NotEnoughNodes { wanted, available, why });
             }
         }

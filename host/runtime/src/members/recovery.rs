@@ -24,7 +24,7 @@ impl Members {
         survivors: &[NodeId],
         deadline: Deadline,
     ) -> Result<GroupRecovered, RequestError> {
-        let group = self.catalog.find_any(name, deadline).await?;
+        let group = self.catalog.find_group_id(name, deadline).await?;
         let refused = |why: String| Err(RequestError::RecoveryRefused { name: name.clone(), why });
         if !survivors.contains(&self.cluster.node()) {
             return refused(format!(
@@ -62,7 +62,7 @@ impl Members {
             Err(unanswered) => return Err(self.router.unanswered(group, 0, unanswered)),
         };
         tracing::warn!(group = %name, epoch = configuration.epoch, "group recovered with its surviving replicas");
-        self.wait_recovered(group, configuration.epoch, deadline).await;
+        self.wait_until_recorded(group, configuration.epoch, deadline).await;
         Ok(GroupRecovered { epoch: configuration.epoch, members: configuration.members })
     }
 
@@ -76,7 +76,7 @@ impl Members {
 
     /// Waits until the group's leader has recorded the recovery in the catalog. After a timeout, the catalog
     /// is still updated later.
-    async fn wait_recovered(&self, group: GroupId, epoch: u64, deadline: Deadline) {
+    async fn wait_until_recorded(&self, group: GroupId, epoch: u64, deadline: Deadline) {
         let Some(catalog) = self.registry.get(GroupId::CATALOG) else { return };
         let mut applied = catalog.shared.applied.subscribe();
         drop(catalog);

@@ -16,18 +16,18 @@ use std::{
 
 /// The positions of the user and kernel CPU times in `/proc/self/stat`, counted from the field after the
 /// process name.
-const USER_TIME: usize = 11;
-const KERNEL_TIME: usize = 12;
+const USER_TIME_FIELD: usize = 11;
+const KERNEL_TIME_FIELD: usize = 12;
 
-const MILLISECONDS: f64 = 1e3;
+const MILLIS_PER_SECOND: f64 = 1e3;
 
 /// Returns the CPU time of this process, or `None` if `/proc` does not provide it.
 fn cpu_seconds() -> Option<f64> {
     let stat = fs::read_to_string("/proc/self/stat").ok()?;
     // The process name may contain any character, and ends at the last parenthesis.
     let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-    let ticks = |place: usize| fields.get(place)?.parse::<u64>().ok();
-    Some((ticks(USER_TIME)? + ticks(KERNEL_TIME)?) as f64 / clock_ticks_per_second() as f64)
+    let ticks = |index: usize| fields.get(index)?.parse::<u64>().ok();
+    Some((ticks(USER_TIME_FIELD)? + ticks(KERNEL_TIME_FIELD)?) as f64 / clock_ticks_per_second() as f64)
 }
 
 /// Returns the resident memory of this process, or `None` if `/proc` does not provide it.
@@ -43,7 +43,7 @@ fn open_files() -> Option<u64> {
 }
 
 /// Returns one unlabeled series, or no series if `value` is `None`.
-fn known<V>(value: Option<V>) -> impl Iterator<Item = (Labels, V)> {
+fn optional_series<V>(value: Option<V>) -> impl Iterator<Item = (Labels, V)> {
     value.into_iter().map(|value| (Labels::new(), value))
 }
 
@@ -55,18 +55,18 @@ impl NodeMetrics {
             Family::counters(
                 "process_cpu_seconds_total",
                 "CPU time used by the process, in seconds.",
-                known(cpu_seconds()),
+                optional_series(cpu_seconds()),
             ),
             Family::gauges(
                 "process_resident_memory_bytes",
                 "Resident memory size, in bytes.",
-                known(resident_bytes()),
+                optional_series(resident_bytes()),
             ),
-            Family::gauges("process_open_fds", "Open file descriptors.", known(open_files())),
+            Family::gauges("process_open_fds", "Open file descriptors.", optional_series(open_files())),
             Family::gauges(
                 "process_max_fds",
                 "Maximum number of open file descriptors.",
-                known(getrlimit(Resource::Nofile).current),
+                optional_series(getrlimit(Resource::Nofile).current),
             ),
             Family::gauge(
                 "process_start_time_seconds",
@@ -131,34 +131,34 @@ impl NodeMetrics {
         };
         let ahead_ms =
             self.cluster.clocks.borrow().offsets_ms.get(&self.cluster.node()).copied().unwrap_or_default();
-        let takes_part = self.health.failure().is_none() && self.cluster.outside().is_none();
+        let is_available = self.health.failure().is_none() && self.cluster.not_joined_error().is_none();
         let peers = self.cluster.peers.status();
         vec![
             Family::gauges(
                 "quorate_disk_free_bytes",
                 "Free space on the data directory's disk, in bytes.",
-                known(bytes(|disk| disk.f_bavail)),
+                optional_series(bytes(|disk| disk.f_bavail)),
             ),
             Family::gauges(
                 "quorate_disk_size_bytes",
                 "Size of the data directory's disk, in bytes.",
-                known(bytes(|disk| disk.f_blocks)),
+                optional_series(bytes(|disk| disk.f_blocks)),
             ),
             Family::gauge(
                 "quorate_clock_offset_seconds",
                 "Wall clock offset from the majority of nodes, positive if ahead. 0 if under half a second.",
-                ahead_ms as f64 / MILLISECONDS,
+                ahead_ms as f64 / MILLIS_PER_SECOND,
             ),
             Family::gauge(
                 "quorate_takes_part",
                 "1 if the node has joined its cluster and its disk is not full, stalled or failed, \
                  otherwise 0.",
-                u64::from(takes_part),
+                u64::from(is_available),
             ),
             Family::gauge(
                 "quorate_peers_running_twice",
                 "Peers for which this node has refused a copy of the data directory in the last ten minutes.",
-                peers.iter().filter(|peer| self.cluster.runs_twice(peer.node)).count(),
+                peers.iter().filter(|peer| self.cluster.has_duplicate_process(peer.node)).count(),
             ),
             Family::gauges(
                 "quorate_build_info",
@@ -195,30 +195,30 @@ impl NodeMetrics {
 
     fn peers(&self) -> Vec<Family> {
         let peers = self.cluster.peers.status();
-        let labels = |place: usize| label("peer", peers[place].node.to_string());
-        let each = |value: &dyn Fn(usize) -> u64| -> Vec<(Labels, u64)> {
-            (0..peers.len()).map(|place| (labels(place), value(place))).collect()
+        let labels = |index: usize| label("peer", peers[index].node.to_string());
+        let series = |value: &dyn Fn(usize) -> u64| -> Vec<(Labels, u64)> {
+            (0..peers.len()).map(|index| (labels(index), value(index))).collect()
         };
         vec![
             Family::gauges(
                 "quorate_peer_connected",
                 "1 if this node is connected to the peer, otherwise 0.",
-                each(&|place| u64::from(peers[place].connected())),
+                series(&|index| u64::from(peers[index].connected())),
             ),
             Family::gauges(
                 "quorate_peer_queue_messages",
                 "Messages queued for the peer.",
-                each(&|place| peers[place].lanes.iter().map(|lane| lane.waiting_messages as u64).sum()),
+                series(&|index| peers[index].lanes.iter().map(|lane| lane.waiting_messages as u64).sum()),
             ),
             Family::counters(
                 "quorate_peer_messages_sent_total",
                 "Messages sent to the peer.",
-                each(&|place| peers[place].lanes.iter().map(|lane| lane.sent_messages).sum()),
+                series(&|index| peers[index].lanes.iter().map(|lane| lane.sent_messages).sum()),
             ),
             Family::counters(
                 "quorate_peer_messages_dropped_total",
                 "Messages to the peer that were dropped. They are resent if still needed.",
-                each(&|place| peers[place].lanes.iter().map(|lane| lane.dropped_messages).sum()),
+                series(&|index| peers[index].lanes.iter().map(|lane| lane.dropped_messages).sum()),
             ),
         ]
     }

@@ -4,7 +4,7 @@
 use crate::{
     applying::{OpenError, ReplicaOpener},
     blocking::run_blocking,
-    cluster::{Cluster, Standing},
+    cluster::{Cluster, JoinState},
     health::{StorageFailure, StorageHealth},
     peers::PeerReceiver,
 };
@@ -16,17 +16,17 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 /// The timeout for asking a peer which cluster it belongs to.
-pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The bounds of the backoff between rounds of peer queries.
-const PAUSE_MIN: Duration = Duration::from_millis(25);
-const PAUSE_MAX: Duration = Duration::from_millis(200);
+const BACKOFF_MIN: Duration = Duration::from_millis(25);
+const BACKOFF_MAX: Duration = Duration::from_millis(200);
 /// The interval at which peers are polled for the ID of a cluster that had none when this node joined.
-const NAME_PAUSE: Duration = Duration::from_secs(1);
+const CLUSTER_ID_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How many distinct wait reasons are remembered, so that each is logged only once.
-const TOLD_MAX: usize = 16;
+const LOGGED_REASONS_MAX: usize = 16;
 
 /// Makes this node a member of a cluster, by bootstrapping or joining it.
-pub(crate) struct Joining {
+pub(crate) struct ClusterJoiner {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) opener: Arc<ReplicaOpener>,
     pub(crate) receiver: Arc<PeerReceiver>,
@@ -36,20 +36,20 @@ pub(crate) struct Joining {
     pub(crate) stopping: CancellationToken,
 }
 
-impl Joining {
+impl ClusterJoiner {
     /// Enters the cluster if that needs no peer: the node is already a member, or is the only initial node.
     /// Blocks.
-    pub(crate) fn enter_unasked(&self) -> Result<(), OpenError> {
-        let cluster = self.opener.folder.cluster();
-        if cluster.is_some() || self.opener.folder.raft().replica(GroupId::CATALOG)?.is_some() {
+    pub(crate) fn enter_without_peers(&self) -> Result<(), OpenError> {
+        let cluster = self.opener.directory.cluster();
+        if cluster.is_some() || self.opener.directory.raft().replica(GroupId::CATALOG)?.is_some() {
             return self.enter(cluster.as_ref());
         }
-        if self.cluster.config.founders.iter().any(|founder| founder.0 != self.cluster.node()) {
+        if self.cluster.config.founders.iter().any(|initial_node| initial_node.0 != self.cluster.node()) {
             return Ok(());
         }
-        let founders = [(self.cluster.node(), self.cluster.folder)].into();
-        let id = ClusterId::of(&self.cluster.config.cluster, &founders);
-        self.enter(Some(&ClusterIdentity { id, founders }))
+        let initial_nodes = [(self.cluster.node(), self.cluster.folder)].into();
+        let id = ClusterId::of(&self.cluster.config.cluster, &initial_nodes);
+        self.enter(Some(&ClusterIdentity { id, founders: initial_nodes }))
     }
 
     /// Makes this node a member of `cluster`, and opens its catalog replica. `None` stands for a cluster that
@@ -60,50 +60,50 @@ impl Joining {
         if let Some(cluster) = cluster {
             let _ = self.cluster.member_of.set(cluster.clone());
         }
-        self.cluster.standing.send_replace(Standing::Entering);
+        self.cluster.standing.send_replace(JoinState::OpeningCatalog);
         if let Some(cluster) = cluster {
-            self.opener.folder.join(cluster)?;
+            self.opener.directory.join(cluster)?;
         }
         self.opener.open_catalog(self.cluster.catalog.clone(), cluster)?;
         for (node, address) in &self.cluster.config.founders {
             // The addresses were validated at startup.
             let _ = self.cluster.peers.add_address(*node, address);
         }
-        self.cluster.standing.send_replace(Standing::Inside);
+        self.cluster.standing.send_replace(JoinState::Joined);
         Ok(())
     }
 
     /// Queries the other initial nodes until this node has entered a cluster or is permanently refused.
     pub(crate) async fn run(self: Arc<Self>) {
         let (name, node) = (self.cluster.config.cluster.clone(), self.cluster.node());
-        let mut bootstrap = Bootstrap::new(name, node, self.cluster.folder, self.cluster.listed());
-        let (mut pause, mut told) = (Backoff::new(PAUSE_MIN, PAUSE_MAX), Vec::new());
+        let mut bootstrap = Bootstrap::new(name, node, self.cluster.folder, self.cluster.configured_nodes());
+        let (mut backoff, mut logged) = (Backoff::new(BACKOFF_MIN, BACKOFF_MAX), Vec::new());
         let cluster = loop {
-            let Some(answers) = self.stopping.run_until_cancelled(self.ask_others()).await else { return };
+            let Some(answers) = self.stopping.run_until_cancelled(self.query_peers()).await else { return };
             match bootstrap.hear(&answers) {
                 BootstrapStep::AskAgain => {}
                 BootstrapStep::Wait(wait) => {
-                    self.wait_outside(wait, &mut told);
-                    if self.stopping.run_until_cancelled(sleep(pause.wait())).await.is_none() {
+                    self.record_wait_reason(wait, &mut logged);
+                    if self.stopping.run_until_cancelled(sleep(backoff.wait())).await.is_none() {
                         return;
                     }
                 }
                 BootstrapStep::Belong(cluster) => break cluster,
-                BootstrapStep::FolderLost { by } => return self.refused(by, Admission::OtherFolder).await,
-                BootstrapStep::Removed { by } => return self.refused(by, Admission::Removed).await,
+                BootstrapStep::FolderLost { by } => return self.handle_refusal(by, Admission::OtherFolder).await,
+                BootstrapStep::Removed { by } => return self.handle_refusal(by, Admission::Removed).await,
             }
         };
         let id = cluster.as_ref().map(|cluster| cluster.id);
-        let joining = self.clone();
+        let joiner = self.clone();
         // Preserve the error's type, because a node restarts after a full disk once there is free space.
-        let entered = run_blocking(move || Ok::<_, OpenError>(joining.enter(cluster.as_ref()))).await;
+        let entered = run_blocking(move || Ok::<_, OpenError>(joiner.enter(cluster.as_ref()))).await;
         let entered = entered.map_err(StorageFailure::Failed);
         match entered.and_then(|entered| entered.map_err(StorageFailure::from)) {
             Ok(()) => match id {
                 Some(id) => tracing::info!(%id, "node is a cluster member"),
                 None => {
                     tracing::info!("joining a cluster that has no ID yet");
-                    self.stopping.run_until_cancelled(self.learn_cluster()).await;
+                    self.stopping.run_until_cancelled(self.learn_cluster_id()).await;
                 }
             },
             Err(failure) => {
@@ -113,41 +113,41 @@ impl Joining {
     }
 
     /// Records why the node is still outside the cluster. Each distinct reason is logged once.
-    fn wait_outside(&self, wait: BootstrapWait, told: &mut Vec<BootstrapWait>) {
+    fn record_wait_reason(&self, wait: BootstrapWait, logged: &mut Vec<BootstrapWait>) {
         let why = wait.to_string();
-        if !told.contains(&wait) {
+        if !logged.contains(&wait) {
             // These are normal while the nodes start one after another.
             if matches!(wait, BootstrapWait::Silent(_) | BootstrapWait::NotFounded(_)) {
                 tracing::info!("waiting to bootstrap or join a cluster: {why}");
             } else {
                 tracing::warn!("waiting to bootstrap or join a cluster: {why}");
             }
-            told.truncate(TOLD_MAX - 1);
-            told.insert(0, wait);
+            logged.truncate(LOGGED_REASONS_MAX - 1);
+            logged.insert(0, wait);
         }
         self.cluster.standing.send_if_modified(|standing| {
-            let outside = Standing::Outside(why);
-            let is_news = *standing != outside;
+            let outside = JoinState::NotJoined(why);
+            let has_changed = *standing != outside;
             *standing = outside;
-            is_news
+            has_changed
         });
     }
 
     /// Asks all other initial nodes which cluster they belong to.
-    async fn ask_others(&self) -> Answers {
-        let others = self.cluster.config.founders.iter().filter(|founder| founder.0 != self.cluster.node());
-        let asked = others.map(|(node, address)| self.ask(*node, address));
-        join_all(asked).await.into_iter().flatten().collect()
+    async fn query_peers(&self) -> Answers {
+        let others = self.cluster.config.founders.iter().filter(|initial_node| initial_node.0 != self.cluster.node());
+        let queries = others.map(|(node, address)| self.query_peer(*node, address));
+        join_all(queries).await.into_iter().flatten().collect()
     }
 
     /// Queries one initial node. If it was replaced, the replacement's response is returned in addition to
     /// the failure, so it never counts towards bootstrapping.
-    async fn ask(&self, node: NodeId, address: &str) -> Vec<(NodeId, Result<Met, NotMet>)> {
-        match self.cluster.peers.meet(node, address, ANSWER_TIMEOUT).await {
+    async fn query_peer(&self, node: NodeId, address: &str) -> Vec<(NodeId, Result<Met, NotMet>)> {
+        match self.cluster.peers.meet(node, address, QUERY_TIMEOUT).await {
             Ok(met) => vec![(node, met.ok_or(NotMet::Older))],
             Err(error) => {
                 let mut answers = vec![(node, Err(NotMet::Silent(error.to_string())))];
-                answers.extend(self.ask_replacement(node, address, &error).await);
+                answers.extend(self.query_replacement(node, address, &error).await);
                 answers
             }
         }
@@ -156,20 +156,20 @@ impl Joining {
     /// Polls the peers for the ID of a cluster that had none when this node joined. The cluster may get its
     /// ID before it has registered this node, and then treats the node as an unknown peer until it presents
     /// that ID.
-    pub(crate) async fn learn_cluster(&self) {
+    pub(crate) async fn learn_cluster_id(&self) {
         // A node that has received the catalog learns the ID from there.
-        let is_stranger = || {
+        let needs_cluster_id = || {
             self.cluster.member_of.get().is_none() && self.cluster.catalog_state().nodes().next().is_none()
         };
-        while is_stranger() {
-            sleep(NAME_PAUSE).await;
-            if !is_stranger() {
+        while needs_cluster_id() {
+            sleep(CLUSTER_ID_POLL_INTERVAL).await;
+            if !needs_cluster_id() {
                 return;
             }
-            let answers = self.ask_others().await;
+            let answers = self.query_peers().await;
             let cluster = answers.into_values().find_map(|answer| answer.ok()?.cluster);
             if let Some(cluster) = cluster
-                && let Err(why) = self.keep_cluster(cluster).await
+                && let Err(why) = self.persist_cluster_identity(cluster).await
             {
                 tracing::warn!(why, "failed to store the cluster ID");
             }
@@ -177,9 +177,9 @@ impl Joining {
     }
 
     /// Persists the identity of this node's cluster, and presents it to peers from then on.
-    pub(crate) async fn keep_cluster(&self, cluster: ClusterIdentity) -> Result<(), String> {
-        let (folder, kept) = (self.opener.folder.clone(), cluster.clone());
-        run_blocking(move || folder.join(&kept)).await?;
+    pub(crate) async fn persist_cluster_identity(&self, cluster: ClusterIdentity) -> Result<(), String> {
+        let (directory, identity) = (self.opener.directory.clone(), cluster.clone());
+        run_blocking(move || directory.join(&identity)).await?;
         let _ = self.cluster.member_of.set(cluster);
         Ok(())
     }

@@ -12,14 +12,14 @@ mod troubles;
 
 pub(crate) use catch_up::CatchUp;
 pub use finalization::ClusterVersion;
-pub(crate) use joining::Joining;
+pub(crate) use joining::ClusterJoiner;
 pub(crate) use troubles::TroubleReporter;
 
 use crate::{
     Deadline, NodeConfig, RequestError,
     catalog::Catalog,
     certificates,
-    cluster::{Cluster, Standing},
+    cluster::{Cluster, JoinState},
     controller::Control,
     health::StorageHealth,
     replicas::ReplicaViews,
@@ -68,7 +68,7 @@ impl Nodes {
         loop {
             let is_sound = self.health.is_sound();
             let takes_part =
-                self.health.failure().is_none() && *self.cluster.standing.borrow() == Standing::Inside;
+                self.health.failure().is_none() && *self.cluster.standing.borrow() == JoinState::Joined;
             if told != Some(takes_part) {
                 return takes_part;
             }
@@ -205,7 +205,7 @@ impl Nodes {
 
     /// Returns the reason why this node is unavailable, if it is.
     fn own_failure(&self) -> Option<RequestError> {
-        self.health.check(self.cluster.node()).err().or_else(|| self.cluster.outside())
+        self.health.check(self.cluster.node()).err().or_else(|| self.cluster.not_joined_error())
     }
 
     /// Sets whether a node may receive new replicas, and returns once the catalog has the change. The node

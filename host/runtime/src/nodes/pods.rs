@@ -1,7 +1,7 @@
 //! Handles joining with `node = "ordinal"`, where a pod that lost its volume takes a new ID at its old
 //! address.
 
-use super::{Joining, joining::ANSWER_TIMEOUT};
+use super::{ClusterJoiner, joining::QUERY_TIMEOUT};
 use crate::{blocking::run_blocking, health::StorageFailure};
 use futures::future::join_all;
 use quorate_node::{NotMet, ordinal};
@@ -11,18 +11,18 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
 
 /// The interval between searches for the other pods' current IDs.
-const SEARCH_PAUSE: Duration = Duration::from_millis(500);
+const SEARCH_INTERVAL: Duration = Duration::from_millis(500);
 
-impl Joining {
+impl ClusterJoiner {
     /// Handles a peer's refusal of this node's ID. A pod takes its next ID, and any other node stays
     /// excluded.
-    pub(super) async fn refused(&self, by: NodeId, why: Admission) {
+    pub(super) async fn handle_refusal(&self, by: NodeId, why: Admission) {
         let old = self.cluster.node();
         let Some(new) = ordinal::next_id(old).filter(|_| self.cluster.config.is_ordinal) else {
             return self.receiver.disowned(by, why);
         };
-        let folder = self.opener.folder.clone();
-        let renumbered = run_blocking(move || Ok::<_, String>(folder.renumber(new))).await;
+        let directory = self.opener.directory.clone();
+        let renumbered = run_blocking(move || Ok::<_, String>(directory.renumber(new))).await;
         let renumbered = renumbered.map_err(StorageFailure::Failed);
         if let Err(failure) = renumbered.and_then(|done| done.map_err(|error| StorageFailure::from(&error))) {
             self.health.fail(failure);
@@ -40,14 +40,14 @@ impl Joining {
     }
 
     /// Queries the node that has replaced the initial node `listed`, if `error` shows that there is one.
-    pub(super) async fn ask_replacement(
+    pub(super) async fn query_replacement(
         &self,
         listed: NodeId,
         address: &str,
         error: &CallError,
     ) -> Option<(NodeId, Result<Met, NotMet>)> {
-        let node = replacement(listed, error).filter(|_| self.cluster.config.is_ordinal)?;
-        Some((node, Ok(self.cluster.peers.meet(node, address, ANSWER_TIMEOUT).await.ok()??)))
+        let node = replacement_id(listed, error).filter(|_| self.cluster.config.is_ordinal)?;
+        Some((node, Ok(self.cluster.peers.meet(node, address, QUERY_TIMEOUT).await.ok()??)))
     }
 
     /// Connects to the replacements of the initial nodes until this node is registered. After that, the
@@ -55,22 +55,22 @@ impl Joining {
     pub(crate) async fn find_replacements(self: Arc<Self>) {
         let (cluster, peers) = (&self.cluster, &self.cluster.peers);
         let find = |(listed, address): (NodeId, String)| async move {
-            let error = peers.meet(listed, &address, ANSWER_TIMEOUT).await.err()?;
-            peers.add_address(replacement(listed, &error)?, &address).ok()
+            let error = peers.meet(listed, &address, QUERY_TIMEOUT).await.err()?;
+            peers.add_address(replacement_id(listed, &error)?, &address).ok()
         };
         while cluster.catalog_state().node(cluster.node()).is_none() {
             // A node does not connect to peers before it is a cluster member.
-            if cluster.outside().is_none() {
+            if cluster.not_joined_error().is_none() {
                 let others = cluster.config.founders.iter().filter(|(node, _)| *node != cluster.node());
                 join_all(others.cloned().map(find).collect::<Vec<_>>()).await;
             }
-            sleep(SEARCH_PAUSE).await;
+            sleep(SEARCH_INTERVAL).await;
         }
     }
 }
 
 /// Returns the newer ID of the same pod, if it responded in place of the initial node `listed`.
-fn replacement(listed: NodeId, error: &CallError) -> Option<NodeId> {
+fn replacement_id(listed: NodeId, error: &CallError) -> Option<NodeId> {
     match error {
         CallError::Refused { refused: HelloRefused::WrongNode { node }, .. } => {
             ordinal::is_same_pod(listed, *node).then_some(*node)

@@ -18,19 +18,19 @@ impl Nodes {
     pub fn readiness<'a>(&'a self, config: &'a LiveConfig) -> impl Stream<Item = bool> + Send + 'a {
         stream::unfold((Isolation::default(), None), move |(mut isolation, reported)| async move {
             loop {
-                let takes_part = self.takes_part(None).await;
+                let is_participating = self.takes_part(None).await;
                 let (now, grace) = (clock::monotonic(), config.current().ready_without_leader);
                 isolation.observe(now, self.reaches_catalog_leader());
                 let is_isolated =
                     grace.is_some_and(|grace| isolation.exceeds(now, grace, self.config.election_timeout));
-                let is_ready = takes_part && !is_isolated;
+                let is_ready = is_participating && !is_isolated;
                 if reported != Some(is_ready) {
                     if is_isolated {
                         tracing::warn!("the node is not ready: it cannot reach a catalog leader");
                     }
                     return Some((is_ready, (isolation, Some(is_ready))));
                 }
-                let _ = timeout(POLL_INTERVAL, self.takes_part(Some(takes_part))).await;
+                let _ = timeout(POLL_INTERVAL, self.takes_part(Some(is_participating))).await;
             }
         })
     }
@@ -42,6 +42,6 @@ impl Nodes {
     pub fn reaches_catalog_leader(&self) -> bool {
         let reachable = self.cluster.reachable();
         self.catalog.leader().is_some_and(|leader| reachable.contains(&leader))
-            && !is_majority_gone(&self.catalog.own_configuration().members, &reachable)
+            && !is_majority_gone(&self.catalog.raft_configuration().members, &reachable)
     }
 }

@@ -19,18 +19,18 @@ impl Nodes {
         if state.was_removed(node) {
             return Ok(());
         }
-        let known = state.node(node).ok_or(RequestError::NodeNotFound { node })?;
-        let votes = self.catalog.has_voter_on(node).then(|| catalog_group().name);
-        if let Some(group) = votes.or_else(|| state.group_on(node).map(|group| group.name.clone())) {
+        let record = state.node(node).ok_or(RequestError::NodeNotFound { node })?;
+        let catalog_if_voter = self.catalog.has_voter_on(node).then(|| catalog_group().name);
+        if let Some(group) = catalog_if_voter.or_else(|| state.group_on(node).map(|group| group.name.clone())) {
             return Err(RequestError::NodeInUse { node, group });
         }
         if state.level() < Level::NAMED {
             // The cluster does not wait for a draining node to report its level, so the removal works even if
             // the node is down.
-            if known.status != NodeStatus::Draining {
+            if record.status != NodeStatus::Draining {
                 self.set_status(node, NodeStatus::Draining, deadline).await?;
             }
-            self.catalog.all_read(Level::NAMED, "node removal", deadline).await?;
+            self.catalog.wait_for_level(Level::NAMED, "node removal", deadline).await?;
         }
         match self.catalog.change(Change::RemoveNode { node }, deadline).await? {
             CatalogReply::NodeRemoved(_) => {

@@ -5,7 +5,7 @@ use rustix::fs::statvfs;
 use std::{collections::BTreeSet, fs, os::unix::fs::MetadataExt, path::Path, time::Duration};
 
 /// The delay after a directory scan is this multiple of its CPU time, which limits scans to 0.002 cores.
-const SCAN_PAUSE_FACTOR: u32 = 500;
+const SCAN_DELAY_FACTOR: u32 = 500;
 /// The unit of `st_blocks`.
 const BLOCK_BYTES: u64 = 512;
 
@@ -39,10 +39,10 @@ impl DiskGauge {
 
     fn scan_if_due(&mut self, directory: &Path) -> u64 {
         if clock::monotonic() >= self.next_scan_at {
-            let began = clock::of_thread();
+            let started = clock::thread_cpu_time();
             self.directory_bytes = allocated_bytes(directory);
             self.next_scan_at =
-                clock::monotonic() + clock::of_thread().saturating_sub(began) * SCAN_PAUSE_FACTOR;
+                clock::monotonic() + clock::thread_cpu_time().saturating_sub(started) * SCAN_DELAY_FACTOR;
         }
         self.directory_bytes
     }
@@ -72,7 +72,7 @@ mod tests {
     const MIB: u64 = 1 << 20;
 
     #[test]
-    fn with_a_limit_only_the_directory_counts_and_each_file_once() {
+    fn limit_counts_only_the_directory_and_each_file_once() {
         let directory = tempfile::tempdir().expect("a directory");
         let (root, nested) = (directory.path(), directory.path().join("nested"));
         let mut incompressible = vec![0; 1 << 20];

@@ -111,7 +111,7 @@ impl Placement {
     /// # Errors
     /// If there is no such group, or the catalog is unavailable.
     pub async fn find_group(&self, name: &GroupName, deadline: Deadline) -> Result<GroupId, RequestError> {
-        match self.catalog.find_any(name, deadline).await {
+        match self.catalog.find_group_id(name, deadline).await {
             Err(RequestError::RangeRequired { .. }) => Ok(self.catalog.find_record(name, deadline).await?.id),
             found => found,
         }
@@ -166,7 +166,7 @@ impl Placement {
     ) -> Result<GroupView, RequestError> {
         self.change(change, deadline).await?;
         if *name == quorate_catalog::catalog_group().name {
-            return self.catalog.own_view();
+            return self.catalog.raft_group_view();
         }
         Ok(self.catalog.group_view(&self.catalog.find_record(name, deadline).await?))
     }

@@ -13,9 +13,9 @@ use tokio::{
 };
 
 /// The delay after a step, during which reports and catalog changes accumulate for the next step.
-const STEP_PAUSE: Duration = Duration::from_millis(10);
+const STEP_DELAY: Duration = Duration::from_millis(10);
 /// The delay before a driver that panicked is restarted.
-const RESTART_PAUSE: Duration = Duration::from_secs(10);
+const RESTART_DELAY: Duration = Duration::from_secs(10);
 
 /// A request for a snapshot that is based on fresh reports. It is dropped if this node runs no driver.
 pub(super) type InspectionRequest = oneshot::Sender<Arc<Inspection>>;
@@ -30,7 +30,7 @@ impl Placement {
                 self.stats().driver = None;
                 if let Err(error) = ended {
                     tracing::error!(%error, "placement driver failed; restarting it");
-                    sleep(RESTART_PAUSE).await;
+                    sleep(RESTART_DELAY).await;
                 }
                 continue;
             }
@@ -68,7 +68,7 @@ impl Placement {
             state = stepped;
             due.into_iter().for_each(|effect| effects::execute(self, term, effect, &mut calls));
 
-            sleep(STEP_PAUSE).await;
+            sleep(STEP_DELAY).await;
             tokio::select! {
                 Some(input) = calls.join_next() => state.inputs.push(input?),
                 Ok(()) = applied.changed() => {}
@@ -100,7 +100,7 @@ impl TermState {
             inspections.push((now, request));
         }
 
-        let members = placement.catalog.own_configuration().members;
+        let members = placement.catalog.raft_configuration().members;
         let catalog = placement.catalog.cluster.catalog_state();
         let view = DriverView { catalog: &catalog, catalog_members: &members, wall_ms: time.wall_ms };
         let mut effects = Vec::new();

@@ -72,7 +72,7 @@ impl Examiner {
                 .build()
                 .map_err(|error| format!("failed to start a thread to compile the plugin: {error}"))?;
             let done = threads.install(|| work(engine));
-            meter.load().note_work(threads.broadcast(|_| clock::of_thread()).into_iter().sum());
+            meter.load().note_work(threads.broadcast(|_| clock::thread_cpu_time()).into_iter().sum());
             tokio::spawn(async move {
                 sleep(REMEMBERED_FOR).await;
                 drop(meter);
@@ -101,7 +101,7 @@ mod tests {
         for computes in [0, 200, 0].map(Duration::from_millis) {
             let compile = move |_: &Engine| {
                 rayon::broadcast(|_| {
-                    while clock::of_thread() < computes {}
+                    while clock::thread_cpu_time() < computes {}
                     niceness()
                 })
             };

@@ -18,56 +18,56 @@ use std::{
 };
 
 /// A turn that runs for this long counts as long-running, and the pool starts a spare thread for it.
-const LONG: Duration = Duration::from_millis(10);
+const LONG_TURN_THRESHOLD: Duration = Duration::from_millis(10);
 /// The CPU time that a long turn may use before its thread's priority is lowered. Wall time does not count,
 /// because a lower priority would only prolong a turn that waits for a core or the disk.
-const COMPUTES_LONG: Duration = Duration::from_millis(10);
+const LONG_TURN_CPU_MAX: Duration = Duration::from_millis(10);
 /// The interval between checks while the pool is idle: no turn is long, no mailbox waits, and a thread is
 /// free.
-const LOOK_PAUSE_MAX: Duration = Duration::from_millis(100);
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// How long the monitor keeps checking frequently after a long turn, because more are likely to follow.
-const EXPECTED_MAX: Duration = Duration::from_secs(2);
+const FREQUENT_CHECK_PERIOD: Duration = Duration::from_secs(2);
 /// The maximum number of threads in addition to the pool's permanent threads.
 const SPARE_THREADS_MAX: usize = 62;
 
 /// The state of each thread of a pool.
 #[derive(Default)]
-pub(super) struct Slots {
-    threads: Vec<Option<Thread>>,
+pub(super) struct ThreadSlots {
+    threads: Vec<Option<ThreadSlot>>,
     /// The number of long turns in progress.
-    long: usize,
+    long_turn_count: usize,
 }
 
-struct Thread {
+struct ThreadSlot {
     /// The OS thread ID and the thread's CPU clock, if the platform provides them.
     id: Option<(Pid, ThreadClock)>,
     turn: Option<CurrentTurn>,
     priority: Priority,
     /// The thread's CPU time that has been added to tenants' loads so far. Wall time would be wrong, because
     /// a tenant that is starved of CPU is not busy.
-    counted: Duration,
+    recorded_cpu_time: Duration,
 }
 
-impl Thread {
-    fn count(&mut self, computed: Duration) {
+impl ThreadSlot {
+    fn record_cpu_time(&mut self, cpu_time: Duration) {
         // The monitor may already have recorded a later reading of the clock.
-        let more = computed.saturating_sub(self.counted);
-        self.counted += more;
+        let delta = cpu_time.saturating_sub(self.recorded_cpu_time);
+        self.recorded_cpu_time += delta;
         if let Some(turn) = &self.turn {
-            turn.load.note_work(more);
+            turn.load.note_work(delta);
         }
     }
 
     /// Records the CPU time of a long turn, and lowers the thread's priority if that time is high or the
     /// tenant is throttled.
-    fn look_at_long_turn(&mut self) {
+    fn check_long_turn(&mut self) {
         let Some((id, clock)) = self.id else { return };
-        let computed = clock.read();
-        self.count(computed);
+        let cpu_time = clock.read();
+        self.record_cpu_time(cpu_time);
         let Some(turn) = &mut self.turn else { return };
         let wanted = if turn.load.gives_way() {
             Priority::Lowest
-        } else if computed.saturating_sub(*turn.computed.get_or_insert(computed)) >= COMPUTES_LONG {
+        } else if cpu_time.saturating_sub(*turn.cpu_time_when_long.get_or_insert(cpu_time)) >= LONG_TURN_CPU_MAX {
             Priority::Lower
         } else {
             return;
@@ -82,27 +82,27 @@ impl Thread {
 struct CurrentTurn {
     tenant: usize,
     load: Arc<Load>,
-    begun: Instant,
+    started: Instant,
     /// The time up to which the tenant has been charged for this turn.
-    charged: Instant,
+    charged_until: Instant,
     is_long: bool,
     /// The thread's CPU time when the turn was first found to be long.
-    computed: Option<Duration>,
+    cpu_time_when_long: Option<Duration>,
 }
 
 impl CurrentTurn {
     /// Returns the wall time since the last charge, in nanoseconds, and marks it as charged.
-    fn charge(&mut self) -> u64 {
-        let before = std::mem::replace(&mut self.charged, Instant::now());
-        u64::try_from((self.charged - before).as_nanos()).unwrap_or(u64::MAX)
+    fn take_charge(&mut self) -> u64 {
+        let before = std::mem::replace(&mut self.charged_until, Instant::now());
+        u64::try_from((self.charged_until - before).as_nanos()).unwrap_or(u64::MAX)
     }
 }
 
-impl Slots {
+impl ThreadSlots {
     /// Registers the calling thread, and returns its slot index.
-    pub(super) fn enter(&mut self, id: Option<Pid>, priority: Priority) -> usize {
+    pub(super) fn register(&mut self, id: Option<Pid>, priority: Priority) -> usize {
         let thread =
-            Some(Thread { id: id.zip(ThreadClock::own()), turn: None, priority, counted: Duration::ZERO });
+            Some(ThreadSlot { id: id.zip(ThreadClock::current()), turn: None, priority, recorded_cpu_time: Duration::ZERO });
         match self.threads.iter().position(Option::is_none) {
             Some(free) => {
                 self.threads[free] = thread;
@@ -115,64 +115,64 @@ impl Slots {
         }
     }
 
-    pub(super) fn leave(&mut self, place: usize) {
-        self.threads[place] = None;
+    pub(super) fn unregister(&mut self, slot: usize) {
+        self.threads[slot] = None;
     }
 
-    pub(super) fn long(&self) -> usize {
-        self.long
+    pub(super) fn long_turn_count(&self) -> usize {
+        self.long_turn_count
     }
 
     /// Returns the number of turns that a tenant has in progress.
-    pub(super) fn turns_of(&self, tenant: usize) -> usize {
+    pub(super) fn active_turns(&self, tenant: usize) -> usize {
         let turns = self.threads.iter().flatten().filter_map(|thread| thread.turn.as_ref());
         turns.filter(|turn| turn.tenant == tenant).count()
     }
 
-    pub(super) fn begin(&mut self, place: usize, tenant: usize, load: Arc<Load>, begun: Instant) {
-        if let Some(thread) = &mut self.threads[place] {
+    pub(super) fn begin_turn(&mut self, slot: usize, tenant: usize, load: Arc<Load>, started: Instant) {
+        if let Some(thread) = &mut self.threads[slot] {
             thread.turn =
-                Some(CurrentTurn { tenant, load, begun, charged: begun, is_long: false, computed: None });
+                Some(CurrentTurn { tenant, load, started, charged_until: started, is_long: false, cpu_time_when_long: None });
         }
     }
 
     /// Ends the turn of a thread whose total CPU time is `cpu_time`. Returns the time still to be charged to
     /// the tenant, in nanoseconds, and the thread's priority, which it cannot raise again.
-    pub(super) fn end(&mut self, place: usize, computed: Duration) -> (u64, Priority) {
-        let Some(thread) = &mut self.threads[place] else { return (0, Priority::Usual) };
-        thread.count(computed);
+    pub(super) fn end_turn(&mut self, slot: usize, cpu_time: Duration) -> (u64, Priority) {
+        let Some(thread) = &mut self.threads[slot] else { return (0, Priority::Usual) };
+        thread.record_cpu_time(cpu_time);
         let Some(mut turn) = thread.turn.take() else { return (0, thread.priority) };
-        self.long -= usize::from(turn.is_long);
-        (turn.charge(), thread.priority)
+        self.long_turn_count -= usize::from(turn.is_long);
+        (turn.take_charge(), thread.priority)
     }
 
     /// Detects long turns, and charges their tenants. Returns whether any turn is long.
-    fn look(&mut self, mut charge: impl FnMut(usize, u64)) -> bool {
+    fn check_long_turns(&mut self, mut charge: impl FnMut(usize, u64)) -> bool {
         for thread in self.threads.iter_mut().flatten() {
             let Some(turn) = &mut thread.turn else { continue };
-            let took = turn.begun.elapsed();
-            if took >= LONG && !turn.is_long {
+            let elapsed = turn.started.elapsed();
+            if elapsed >= LONG_TURN_THRESHOLD && !turn.is_long {
                 turn.is_long = true;
-                self.long += 1;
+                self.long_turn_count += 1;
             }
             if turn.is_long {
-                charge(turn.tenant, turn.charge());
-                thread.look_at_long_turn();
+                charge(turn.tenant, turn.take_charge());
+                thread.check_long_turn();
             }
         }
-        self.long > 0
+        self.long_turn_count > 0
     }
 }
 
 /// Lets the monitor thread sleep longer while a thread is free, no mailbox waits, and no turn is long.
 #[derive(Default)]
-pub(super) struct LongTurns {
+pub(super) struct MonitorSignal {
     asleep: AtomicBool,
     woken: Mutex<bool>,
     wake: Condvar,
 }
 
-impl LongTurns {
+impl MonitorSignal {
     pub(super) fn is_asleep(&self) -> bool {
         self.asleep.load(Ordering::Relaxed)
     }
@@ -186,7 +186,7 @@ impl LongTurns {
     fn sleep(&self) {
         let woken = lock(&self.woken);
         self.asleep.store(true, Ordering::Relaxed);
-        let woken = self.wake.wait_timeout_while(woken, LOOK_PAUSE_MAX, |woken| !*woken);
+        let woken = self.wake.wait_timeout_while(woken, IDLE_CHECK_INTERVAL, |woken| !*woken);
         *woken.unwrap_or_else(PoisonError::into_inner).0 = false;
         self.asleep.store(false, Ordering::Relaxed);
     }
@@ -194,45 +194,45 @@ impl LongTurns {
 
 /// Starts a spare thread for each long turn, and charges its tenant. Runs until all threads have exited, so
 /// that a long turn does not delay other tenants' remaining work during shutdown either.
-pub(super) fn watch(shared: &Arc<Shared>) {
-    let (mut is_told, mut lasted) = (false, None::<Instant>);
+pub(super) fn run_monitor(shared: &Arc<Shared>) {
+    let (mut has_warned, mut last_long_turn) = (false, None::<Instant>);
     loop {
-        let mut ready = lock(&shared.ready);
-        if ready.stopped && ready.threads == 0 {
+        let mut state = lock(&shared.ready);
+        if state.stopped && state.threads == 0 {
             return;
         }
-        let Ready { mailboxes, slots, .. } = &mut *ready;
-        if slots.look(|tenant, cost| mailboxes.charge(tenant, cost)) {
-            lasted = Some(Instant::now());
+        let Ready { mailboxes, slots, .. } = &mut *state;
+        if slots.check_long_turns(|tenant, cost| mailboxes.charge(tenant, cost)) {
+            last_long_turn = Some(Instant::now());
         }
         // After these charges, a tenant that was held back may be eligible to run.
-        let sleeper = ready.take_sleeper(shared.turns_max);
-        let ends = ready.stopped && ready.mailboxes.is_empty();
-        let lacks = !ends && ready.threads < shared.threads() + ready.slots.long().min(SPARE_THREADS_MAX);
-        let is_free = ready.has_free_thread();
-        drop(ready);
+        let sleeper = state.take_sleeper(shared.turns_max);
+        let is_drained = state.stopped && state.mailboxes.is_empty();
+        let needs_thread = !is_drained && state.threads < shared.threads() + state.slots.long_turn_count().min(SPARE_THREADS_MAX);
+        let has_free_thread = state.has_free_thread();
+        drop(state);
         if let Some(sleeper) = sleeper {
             sleeper.notify_one();
         }
-        if lacks
+        if needs_thread
             && let Err(error) = start_thread(shared)
-            && !std::mem::replace(&mut is_told, true)
+            && !std::mem::replace(&mut has_warned, true)
         {
             tracing::warn!(
                 %error, pool = shared.name,
                 "failed to start a spare thread during long-running plugin calls"
             );
         }
-        if is_free && lasted.is_none_or(|lasted| lasted.elapsed() >= EXPECTED_MAX) {
+        if has_free_thread && last_long_turn.is_none_or(|last_long_turn| last_long_turn.elapsed() >= FREQUENT_CHECK_PERIOD) {
             shared.long_turns.sleep();
         }
         // Limits how often the monitor can be woken.
-        thread::sleep(LONG);
+        thread::sleep(LONG_TURN_THRESHOLD);
     }
 }
 
 /// Returns the OS ID of the calling thread, or `None` on platforms without per-thread priorities.
-pub(super) fn current_thread() -> Option<Pid> {
+pub(super) fn current_thread_id() -> Option<Pid> {
     let path = fs::read_link("/proc/thread-self").ok()?;
     Pid::from_raw(path.file_name()?.to_str()?.parse().ok()?)
 }

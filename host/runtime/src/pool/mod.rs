@@ -19,7 +19,7 @@ use crate::{
     counters::CpuAccount,
     thread_priority::{Priority, lower_priority, take_short_turns_at_first},
 };
-use long_turns::{LongTurns, Slots, current_thread};
+use long_turns::{MonitorSignal, ThreadSlots, current_thread_id};
 use quorate_node::quotas::Load;
 use quorate_types::shares::{FairQueue, WEIGHT_DEFAULT};
 use std::{
@@ -63,7 +63,7 @@ struct Ready {
     sleeping: Vec<Arc<Condvar>>,
     /// The number of threads that are running or starting.
     threads: usize,
-    slots: Slots,
+    slots: ThreadSlots,
     stopped: bool,
 }
 
@@ -84,7 +84,7 @@ impl Ready {
     fn take_sleeper(&mut self, turns_max: usize) -> Option<Arc<Condvar>> {
         let slots = &self.slots;
         let is_wanted = !self.sleeping.is_empty()
-            && self.mailboxes.peek(|tenant| slots.turns_of(tenant) < turns_max).is_some();
+            && self.mailboxes.peek(|tenant| slots.active_turns(tenant) < turns_max).is_some();
         self.sleeping.pop_if(|_| is_wanted)
     }
 
@@ -108,7 +108,7 @@ struct Shared {
     ready: Mutex<Ready>,
     /// Notified when a thread exits.
     ended: Condvar,
-    long_turns: LongTurns,
+    long_turns: MonitorSignal,
 }
 
 /// A tenant's handle to the run queue of a pool.
@@ -147,19 +147,19 @@ impl Shared {
 
     /// Runs mailboxes until the pool stops, or this thread is no longer needed.
     fn work(&self) {
-        let thread = current_thread();
+        let thread = current_thread_id();
         if self.priority == Priority::Usual {
             take_short_turns_at_first();
         } else if thread.is_some() {
             lower_priority(thread, self.priority);
         }
         let filled = Arc::new(Condvar::new());
-        let mut accounted = clock::of_thread();
+        let mut accounted = clock::thread_cpu_time();
         let mut ready = lock(&self.ready);
-        let slot = ready.slots.enter(thread, self.priority);
+        let slot = ready.slots.register(thread, self.priority);
         loop {
             let Ready { mailboxes, slots, .. } = &mut *ready;
-            let next = mailboxes.pop(|tenant| slots.turns_of(tenant) < self.turns_max);
+            let next = mailboxes.pop(|tenant| slots.active_turns(tenant) < self.turns_max);
             let Some((tenant, mailbox)) = next else {
                 if ready.stopped && ready.mailboxes.is_empty() {
                     break;
@@ -169,13 +169,13 @@ impl Shared {
                 let (woken, timeout) = waited.unwrap_or_else(PoisonError::into_inner);
                 ready = woken;
                 ready.sleeping.retain(|sleeper| !Arc::ptr_eq(sleeper, &filled));
-                if timeout.timed_out() && ready.threads > self.threads() + ready.slots.long() {
+                if timeout.timed_out() && ready.threads > self.threads() + ready.slots.long_turn_count() {
                     break;
                 }
                 continue;
             };
             let begun = Instant::now();
-            slots.begin(slot, tenant, mailbox.load(), begun);
+            slots.begin_turn(slot, tenant, mailbox.load(), begun);
             let wakes_watch = !ready.has_free_thread() && self.long_turns.is_asleep();
             // No thread was woken for mailboxes that arrived while their tenant was at its turn limit.
             let sleeper = ready.take_sleeper(self.turns_max);
@@ -189,13 +189,13 @@ impl Shared {
             let account = mailbox.account();
             // Runs without the lock, because dropping the last reference to a mailbox drops a whole replica.
             let mailbox = mailbox.turn(begun, self.priority);
-            let computed = clock::of_thread();
+            let computed = clock::thread_cpu_time();
             if let Some(account) = account {
                 account.charge(computed.saturating_sub(accounted));
             }
             accounted = computed;
             ready = lock(&self.ready);
-            let (cost, priority) = ready.slots.end(slot, computed);
+            let (cost, priority) = ready.slots.end_turn(slot, computed);
             ready.mailboxes.charge(tenant, cost);
             if let Some(mailbox) = mailbox {
                 ready.mailboxes.push(tenant, mailbox);
@@ -204,7 +204,7 @@ impl Shared {
                 break;
             }
         }
-        ready.slots.leave(slot);
+        ready.slots.unregister(slot);
         ready.threads -= 1;
         // Another thread must take over the work that this thread was woken for or leaves behind.
         if ready.stopped {
@@ -233,14 +233,14 @@ impl Pool {
             priority,
             ready: Mutex::new(Ready { mailboxes: FairQueue::with_credit(), ..Ready::default() }),
             ended: Condvar::new(),
-            long_turns: LongTurns::default(),
+            long_turns: MonitorSignal::default(),
         });
         for _ in 0..shared.threads() {
             start_thread(&shared)?;
         }
         let watched = shared.clone();
         let watch = thread::Builder::new().name(format!("{name}-watch"));
-        let watch = watch.spawn(move || long_turns::watch(&watched))?;
+        let watch = watch.spawn(move || long_turns::run_monitor(&watched))?;
         Ok(Self { shared, watch: Mutex::new(Some(watch)) })
     }
 

@@ -2,7 +2,7 @@
 
 use crate::{
     Deadline, RequestError,
-    cluster::{Cluster, Standing},
+    cluster::{Cluster, JoinState},
     controller::Control,
     health::StorageHealth,
     replicas::{LocalReplica, LocalWitness, Registry},
@@ -49,7 +49,7 @@ impl Router {
     /// Waits until this node is a cluster member and its catalog replica is open.
     pub(crate) async fn entered(&self, deadline: Deadline) -> Result<(), RequestError> {
         let mut standing = self.cluster.standing.subscribe();
-        let decided = standing.wait_for(|standing| *standing == Standing::Inside || !self.health.is_sound());
+        let decided = standing.wait_for(|standing| *standing == JoinState::Joined || !self.health.is_sound());
         let is_decided = tokio::select! {
             biased;
             () = self.stopping.cancelled() => return Err(RequestError::ShuttingDown),
@@ -64,7 +64,7 @@ impl Router {
             group: GroupId::CATALOG,
             why: "its replica is being opened".to_owned(),
         };
-        Err(self.cluster.outside().unwrap_or_else(opening))
+        Err(self.cluster.not_joined_error().unwrap_or_else(opening))
     }
 
     /// Returns the group's local replica, if it is the leader.

@@ -195,7 +195,7 @@ impl Tenants {
             Level::NOTED => "changing a token's role",
             _ => "per-node tenant quotas",
         };
-        self.catalog.all_read(level, what, deadline).await?;
+        self.catalog.wait_for_level(level, what, deadline).await?;
         self.catalog.change(Change::Access(change), deadline).await
     }
 }

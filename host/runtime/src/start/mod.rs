@@ -12,7 +12,7 @@ mod shared;
 use crate::{
     LiveConfig, NodeConfig, NodeHandle,
     applying::OpenError,
-    attesting::{ATTESTATIONS_WAITING_MAX, attest},
+    attestations::{ATTESTATIONS_QUEUED_MAX, send_attestations},
     certificates,
     controller::Control,
     counters::Metrics,
@@ -38,7 +38,7 @@ use quorate_storage::StorageError;
 use quorate_tls::Certificates;
 use quorate_transport::{AddressError, PeerServer, Peers, check_address};
 use settings::{peer_identity, peers_config, shard_config, start_engine};
-use shared::{Shared, cluster, controller};
+use shared::{SharedHandles, new_cluster, new_controller};
 use std::{io, sync::Arc, thread::JoinHandle, time::Duration};
 use tokio::{
     sync::mpsc,
@@ -92,9 +92,9 @@ impl From<OpenError> for StartError {
 
 /// A running node. Dropping it without [`shut_down`](Self::shut_down) leaks its threads.
 pub struct RunningNode {
-    shared: Shared,
+    shared: SharedHandles,
     parts: Parts,
-    shards: Vec<JoinHandle<()>>,
+    raft_workers: Vec<JoinHandle<()>>,
     log_writer: JoinHandle<()>,
 }
 
@@ -128,17 +128,17 @@ impl RunningNode {
             .await
             .map_err(|error| StartError::Config { why: format!("the startup task failed: {error}") })??;
         let shared = &node.shared;
-        let Shared { registry, engine, cluster, stopping, tasks, .. } = shared;
-        let joining = node.parts.joining.clone();
+        let SharedHandles { registry, engine, cluster, stopping, tasks, .. } = shared;
+        let joiner = node.parts.joiner.clone();
         if cluster.config.is_ordinal {
-            tasks.spawn(stopping.clone().run_until_cancelled_owned(joining.clone().find_replacements()));
+            tasks.spawn(stopping.clone().run_until_cancelled_owned(joiner.clone().find_replacements()));
         }
-        if cluster.outside().is_some() {
-            tasks.spawn(joining.run());
+        if cluster.not_joined_error().is_some() {
+            tasks.spawn(joiner.run());
         } else if cluster.id().is_none() {
             let stopping = stopping.clone();
             tasks.spawn(async move {
-                stopping.run_until_cancelled(joining.learn_cluster()).await;
+                stopping.run_until_cancelled(joiner.learn_cluster_id()).await;
             });
         }
         let reporter = TroubleReporter {
@@ -153,7 +153,7 @@ impl RunningNode {
         tasks.spawn(node.parts.control.clone().run());
         tasks.spawn(node.parts.node.rights.clone().keep_fresh(stopping.clone()));
         if let Some(certificates) = node.parts.node.certificates.clone() {
-            tasks.spawn(certificates::keep_fresh(certificates, stopping.clone()));
+            tasks.spawn(certificates::reload_periodically(certificates, stopping.clone()));
         }
         tasks.spawn(node.parts.node.quotas.clone().keep(stopping.clone()));
         tasks.spawn(node.parts.node.quotas.clone().have_busy_tenants_give_way(stopping.clone()));
@@ -162,11 +162,11 @@ impl RunningNode {
         let holds = node.parts.node.backups.holds.clone().enforce_limits(shared.live_config.clone());
         tasks.spawn(stopping.clone().run_until_cancelled_owned(holds));
         let placement = &node.parts.node.placement;
-        let measuring = placement.reports.clone().measure(shared.live_config.clone());
-        tasks.spawn(stopping.clone().run_until_cancelled_owned(measuring));
-        let driving = placement.clone().run(shared.leading.subscribe());
-        tasks.spawn(stopping.clone().run_until_cancelled_owned(driving));
-        let resharding = node.parts.node.ranges.resharders.clone().run(shared.leading.subscribe());
+        let measurements = placement.reports.clone().measure(shared.live_config.clone());
+        tasks.spawn(stopping.clone().run_until_cancelled_owned(measurements));
+        let placement_driver = placement.clone().run(shared.elected.subscribe());
+        tasks.spawn(stopping.clone().run_until_cancelled_owned(placement_driver));
+        let resharding = node.parts.node.ranges.resharders.clone().run(shared.elected.subscribe());
         tasks.spawn(stopping.clone().run_until_cancelled_owned(resharding));
         tasks.spawn(tick_engine(engine.clone(), stopping.clone()));
         Ok(node)
@@ -186,14 +186,14 @@ impl RunningNode {
         let machine = Machine::detect(config.compiled_folder.as_ref().unwrap_or(&config.data_folder));
         resources::resolve(&mut config, machine);
         let files = OpenFiles::raise();
-        let folder = Arc::new(open_folder(&mut config, files.table_files_max)?);
-        let security = folder.security()?;
+        let directory = Arc::new(open_folder(&mut config, files.table_files_max)?);
+        let security = directory.security()?;
         let certificates = load_certificates(&config)?;
-        let engine = address_space::fit(&mut config, |config| start_engine(config, &folder))?;
+        let engine = address_space::fit(&mut config, |config| start_engine(config, &directory))?;
         resources::log(&config, machine);
         let config = Arc::new(config);
         let partition = Partition::new(config.consensus_threads);
-        let shards = RaftWorker::for_node(shard_config(&config), partition)
+        let raft_workers = RaftWorker::for_node(shard_config(&config), partition)
             .map_err(|error| StartError::Config { why: error.to_string() })?;
 
         let exporter = config.traces_collector.as_ref().map(|address| {
@@ -203,23 +203,23 @@ impl RunningNode {
         });
         let (outgoing, exporter) = exporter.transpose()?.unzip();
         let traces = Traces::new(outgoing, config.traces_begun_per_million);
-        let (attesting, noted) = mpsc::channel(ATTESTATIONS_WAITING_MAX);
-        let control = Control::new(controller(&config, &folder, &engine)?);
+        let (attesting, attestations) = mpsc::channel(ATTESTATIONS_QUEUED_MAX);
+        let control = Control::new(new_controller(&config, &directory, &engine)?);
         let workers = Workers::start(&config).map_err(StartError::Thread)?;
 
         let inbound = Inbound::default();
-        let identity = peer_identity(&config, &folder);
+        let identity = peer_identity(&config, &directory);
         let peers_config = peers_config(&config, certificates.clone());
         // Start without peers, because a node connects to none before it is a cluster member.
         let peers = Peers::start(identity.clone(), peers_config.clone(), [], Arc::new(inbound.clone()))?;
-        let shared = Shared {
-            cluster: Arc::new(cluster(config.clone(), peers.clone(), &identity)),
+        let shared = SharedHandles {
+            cluster: Arc::new(new_cluster(config.clone(), peers.clone(), &identity)),
             peer_server: PeerServer::new(identity, peers_config, Arc::new(inbound.clone())),
             live_config: LiveConfig::new(config.clone()),
             inbox: Arc::new(ShardInbox::new(partition, config.shard_inbox_max, config.metrics_of_requests)),
             waiters: Arc::default(),
             attesting,
-            leading: Arc::default(),
+            elected: Arc::default(),
             control: Arc::new(control),
             health: Arc::default(),
             metrics: Arc::new(Metrics::new(config.metrics_of_requests)),
@@ -235,18 +235,18 @@ impl RunningNode {
             stopping: CancellationToken::new(),
             tasks: TaskTracker::new(),
             engine,
-            folder,
+            directory,
             config,
         };
-        let parts = shared.parts(loader);
-        let (shards, log_writer) = start_threads(&shared, shards).map_err(StartError::Thread)?;
-        parts.joining.enter_unasked()?;
+        let parts = shared.build_parts(loader);
+        let (raft_workers, log_writer) = start_threads(&shared, raft_workers).map_err(StartError::Thread)?;
+        parts.joiner.enter_without_peers()?;
         inbound.connect(&parts.receiver);
         if let Some(exporter) = exporter {
             shared.tasks.spawn(exporter.run(shared.stopping.clone()));
         }
-        shared.tasks.spawn(attest(peers, shared.tasks.clone(), shared.stopping.clone(), noted));
-        Ok(Self { shared, parts, shards, log_writer })
+        shared.tasks.spawn(send_attestations(peers, shared.tasks.clone(), shared.stopping.clone(), attestations));
+        Ok(Self { shared, parts, raft_workers, log_writer })
     }
 
     /// Returns the handle for the API layer.
@@ -257,7 +257,7 @@ impl RunningNode {
 
     /// Completes when the data directory has been given a new node ID. The node must then be started again.
     pub fn renumbered(&self) -> impl Future<Output = ()> + use<> {
-        self.parts.joining.renumbered.clone().cancelled_owned()
+        self.parts.joiner.renumbered.clone().cancelled_owned()
     }
 
     /// Returns the gRPC service for peers, which must be served at the node's address.
@@ -281,7 +281,7 @@ impl RunningNode {
 
     /// Stops the node without notifying its plugins or its peers.
     pub(crate) async fn halt(self) {
-        let Self { shared, shards, log_writer, .. } = self;
+        let Self { shared, raft_workers, log_writer, .. } = self;
         shared.stopping.cancel();
         shared.peer_server.shutdown().await;
         shared.cluster.peers.shutdown().await;
@@ -293,8 +293,8 @@ impl RunningNode {
         let workers = shared.workers.clone();
         let drain = tokio::task::spawn_blocking(move || {
             // Join the Raft workers first, because they feed the other threads.
-            for shard in shards {
-                let _ = shard.join();
+            for raft_worker in raft_workers {
+                let _ = raft_worker.join();
             }
             let _ = log_writer.join();
             workers.stop();
@@ -325,9 +325,9 @@ impl RunningNode {
 }
 
 /// Starts a thread for each Raft worker, and the log writer thread.
-fn start_threads(shared: &Shared, shards: Vec<RaftWorker>) -> io::Result<(Vec<JoinHandle<()>>, JoinHandle<()>)> {
-    let Shared { config, folder, cluster, registry, .. } = shared;
-    let store = folder.raft();
+fn start_threads(shared: &SharedHandles, raft_workers: Vec<RaftWorker>) -> io::Result<(Vec<JoinHandle<()>>, JoinHandle<()>)> {
+    let SharedHandles { config, directory, cluster, registry, .. } = shared;
+    let store = directory.raft();
     let (log, log_writer) = log_writer::start(
         store.clone(),
         shared.inbox.clone(),
@@ -335,8 +335,8 @@ fn start_threads(shared: &Shared, shards: Vec<RaftWorker>) -> io::Result<(Vec<Jo
         shared.metrics.clone(),
         registry.clone(),
     )?;
-    let thread = |(index, shard)| ShardThread {
-        shard,
+    let thread = |(index, raft_worker)| ShardThread {
+        shard: raft_worker,
         index,
         tick: config.heartbeat_interval,
         config: shared.live_config.subscribe(),
@@ -344,7 +344,7 @@ fn start_threads(shared: &Shared, shards: Vec<RaftWorker>) -> io::Result<(Vec<Jo
         waiters: shared.waiters.clone(),
         health: shared.health.clone(),
         metrics: shared.metrics.clone(),
-        leading: shared.leading.clone(),
+        leading: shared.elected.clone(),
         clocks: cluster.clocks.clone(),
         registry: registry.clone(),
         log: log.clone(),
@@ -357,7 +357,7 @@ fn start_threads(shared: &Shared, shards: Vec<RaftWorker>) -> io::Result<(Vec<Jo
         },
     };
     let threads: io::Result<Vec<_>> =
-        shards.into_iter().enumerate().map(thread).map(ShardThread::start).collect();
+        raft_workers.into_iter().enumerate().map(thread).map(ShardThread::start).collect();
     Ok((threads.inspect_err(|_| shared.inbox.stop())?, log_writer))
 }
 
@@ -385,7 +385,7 @@ mod tests {
     use std::io::ErrorKind;
 
     #[test]
-    fn a_disk_that_is_full_is_told_from_a_catalog_that_cannot_be_opened() {
+    fn full_disk_is_distinguished_from_other_catalog_errors() {
         let failed = |kind: ErrorKind| {
             let error = StorageError::Io { action: "write", path: "identity".into(), source: kind.into() };
             StartError::from(OpenError::from(error))

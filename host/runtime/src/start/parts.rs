@@ -1,13 +1,13 @@
 //! Builds the components of a node, in dependency order.
 
-use super::shared::Shared;
+use super::shared::SharedHandles;
 use crate::{
     NodeHandle,
     applying::{ApplyHandles, ReplicaOpener},
     backups::{Backups, Holds, TransferPool},
     catalog::Catalog,
     clock,
-    control::{ControlTask, HeldPlugins, Hosting},
+    control::{ControlTask, HeldPlugins, ReplicaManager},
     groups::{ExecutionChoice, Groups, NodeChoice},
     imports::Imports,
     leadership::Leadership,
@@ -15,7 +15,7 @@ use crate::{
     metrics::NodeMetrics,
     monitor::Monitor,
     node::Node,
-    nodes::{CatchUp, Joining, Nodes},
+    nodes::{CatchUp, ClusterJoiner, Nodes},
     peers::PeerReceiver,
     placement::{Placement, Reports},
     plugins::{Examiner, PluginBytes, PluginCache, PluginLoader, PublishedPlugins, StoredPlugins},
@@ -35,16 +35,16 @@ use std::sync::{Arc, atomic::AtomicBool};
 /// The top-level components, which are called from outside or run as tasks.
 pub(super) struct Parts {
     pub(super) node: NodeHandle,
-    pub(super) joining: Arc<Joining>,
+    pub(super) joiner: Arc<ClusterJoiner>,
     pub(super) control: ControlTask,
     pub(super) receiver: Arc<PeerReceiver>,
 }
 
-impl Shared {
+impl SharedHandles {
     /// Builds all components. Plugins are loaded by `loader`, or by the engine if that is `None`.
-    pub(super) fn parts(&self, loader: Option<Arc<dyn PluginLoader>>) -> Parts {
-        let Self { config, folder, engine, cluster, registry, stopping, tasks, .. } = self;
-        let (store, control, health) = (folder.raft(), &self.control, &self.health);
+    pub(super) fn build_parts(&self, loader: Option<Arc<dyn PluginLoader>>) -> Parts {
+        let Self { config, directory, engine, cluster, registry, stopping, tasks, .. } = self;
+        let (store, control, health) = (directory.raft(), &self.control, &self.health);
         let router = Arc::new(Router {
             cluster: cluster.clone(),
             registry: registry.clone(),
@@ -69,21 +69,21 @@ impl Shared {
         });
         let loader = loader.unwrap_or_else(|| Arc::new(engine.clone()));
         let plugins = Arc::new(PluginCache::new(loader, store.clone()));
-        let bytes = Arc::new(PluginBytes {
+        let plugin_exchange = Arc::new(PluginBytes {
             cluster: cluster.clone(),
             stored: Arc::new(StoredPlugins::new(store.clone(), config.develops_plugin)),
             stopping: stopping.clone(),
         });
         let opener = Arc::new(ReplicaOpener {
             config: config.clone(),
-            folder: folder.clone(),
+            directory: directory.clone(),
             live_config: self.live_config.clone(),
             meters: self.meters.clone(),
             handles: Arc::new(ApplyHandles {
-                folder: folder.clone(),
+                directory: directory.clone(),
                 inbox: self.inbox.clone(),
                 waiters: self.waiters.clone(),
-                attesting: self.attesting.clone(),
+                attestations: self.attesting.clone(),
                 control: self.control.clone(),
                 health: self.health.clone(),
                 metrics: self.metrics.clone(),
@@ -93,7 +93,7 @@ impl Shared {
             }),
             registry: registry.clone(),
         });
-        let held = HeldPlugins::new(bytes.clone(), plugins.clone(), registry.clone(), self.control.clone());
+        let held_plugins = HeldPlugins::new(plugin_exchange.clone(), plugins.clone(), registry.clone(), self.control.clone());
         let quotas = TenantQuotas::new(
             catalog.clone(),
             self.live_config.clone(),
@@ -103,7 +103,7 @@ impl Shared {
             self.background.clone(),
         );
         let quotas = Arc::new(quotas);
-        let node = self.node(&router, &requests, &catalog, &plugins, &bytes, &quotas);
+        let node = self.build_node(&router, &requests, &catalog, &plugins, &plugin_exchange, &quotas);
         let receiver = Arc::new(PeerReceiver {
             watches: node.watches.clone(),
             resharders: node.ranges.resharders.clone(),
@@ -111,7 +111,7 @@ impl Shared {
             cluster: cluster.clone(),
             catalog: catalog.clone(),
             quotas: quotas.clone(),
-            plugins: bytes.clone(),
+            plugins: plugin_exchange.clone(),
             engine: engine.clone(),
             registry: registry.clone(),
             control: self.control.clone(),
@@ -120,7 +120,7 @@ impl Shared {
             runtime: self.runtime.clone(),
             background: self.background.clone(),
         });
-        let joining = Arc::new(Joining {
+        let joiner = Arc::new(ClusterJoiner {
             cluster: cluster.clone(),
             opener: opener.clone(),
             receiver: receiver.clone(),
@@ -130,7 +130,7 @@ impl Shared {
         });
         let control = ControlTask {
             cluster: cluster.clone(),
-            joining: joining.clone(),
+            joining: joiner.clone(),
             catalog: catalog.clone(),
             requests: requests.clone(),
             store,
@@ -139,41 +139,41 @@ impl Shared {
             health: self.health.clone(),
             inbox: self.inbox.clone(),
             waiters: self.waiters.clone(),
-            hosting: Arc::new(Hosting::new(
+            replica_manager: Arc::new(ReplicaManager::new(
                 opener,
                 plugins.clone(),
                 self.control.clone(),
                 self.inbox.clone(),
                 stopping.clone(),
             )),
-            plugins: Arc::new(held),
+            plugins: Arc::new(held_plugins),
             stopping: stopping.clone(),
             tasks: tasks.clone(),
         };
-        Parts { node: Arc::new(node), joining, control, receiver }
+        Parts { node: Arc::new(node), joiner, control, receiver }
     }
 
     /// Builds the components that serve API calls.
-    fn node(
+    fn build_node(
         &self,
         router: &Arc<Router>,
         requests: &Arc<Requests>,
         catalog: &Arc<Catalog>,
         plugins: &Arc<PluginCache>,
-        bytes: &Arc<PluginBytes>,
+        plugin_exchange: &Arc<PluginBytes>,
         quotas: &Arc<TenantQuotas>,
     ) -> Node {
-        let Self { config, folder, engine, cluster, registry, stopping, tasks, .. } = self;
+        let Self { config, directory, engine, cluster, registry, stopping, tasks, .. } = self;
         let (control, health) = (&self.control, &self.health);
         let views = Arc::new(ReplicaViews {
             cluster: cluster.clone(),
             registry: registry.clone(),
             control: control.clone(),
-            folder: folder.clone(),
+            folder: directory.clone(),
             health: health.clone(),
         });
-        let refusals = Arc::new(RefusalTrail::new(folder.clone(), self.metrics.clone()));
-        let rights = Rights::new(cluster.clone(), catalog.clone(), folder.clone(), refusals, self.security);
+        let audit_log = Arc::new(RefusalTrail::new(directory.clone(), self.metrics.clone()));
+        let authorizer = Rights::new(cluster.clone(), catalog.clone(), directory.clone(), audit_log, self.security);
         let groups = Arc::new(Groups {
             cluster: cluster.clone(),
             catalog: catalog.clone(),
@@ -188,7 +188,7 @@ impl Shared {
             execution: ExecutionChoice {
                 catalog: catalog.clone(),
                 plugins: plugins.clone(),
-                bytes: bytes.clone(),
+                bytes: plugin_exchange.clone(),
             },
             quotas: quotas.clone(),
             has_caught_up: AtomicBool::new(false),
@@ -215,11 +215,11 @@ impl Shared {
                 inbox: self.inbox.clone(),
                 control: self.control.clone(),
                 quotas: quotas.clone(),
-                folder: folder.clone(),
+                folder: directory.clone(),
                 peers: cluster.peers.clone(),
                 peer_server: self.peer_server.clone(),
             }),
-            rights: Arc::new(rights),
+            rights: Arc::new(authorizer),
             tenants: Tenants { catalog: catalog.clone() },
             certificates: self.certificates.clone(),
             traces: self.traces.clone(),
@@ -243,7 +243,7 @@ impl Shared {
                 groups: groups.clone(),
                 quotas: quotas.clone(),
                 control: control.clone(),
-                folder: folder.clone(),
+                folder: directory.clone(),
                 background: self.background.clone(),
                 uploading: Default::default(),
             },
@@ -253,8 +253,8 @@ impl Shared {
                 holds: Arc::new(Holds::new(self.inbox.clone())),
                 catalog: catalog.clone(),
                 router: router.clone(),
-                store: folder.raft(),
-                plugins: bytes.clone(),
+                store: directory.raft(),
+                plugins: plugin_exchange.clone(),
                 engine_fingerprint: engine.fingerprint().as_str().to_owned(),
                 audit: Default::default(),
             },
@@ -272,7 +272,7 @@ impl Shared {
                 cluster: cluster.clone(),
                 catalog: catalog.clone(),
                 router: router.clone(),
-                bytes: bytes.clone(),
+                bytes: plugin_exchange.clone(),
                 plugins: plugins.clone(),
                 checkpoints: config.checkpoints(),
                 trials: Arc::new(Trials::new()),
@@ -283,7 +283,7 @@ impl Shared {
             plugins: PublishedPlugins {
                 cluster: cluster.clone(),
                 catalog: catalog.clone(),
-                bytes: bytes.clone(),
+                bytes: plugin_exchange.clone(),
                 examiner: Examiner::new(engine, self.meters.clone()),
                 health: health.clone(),
                 tasks: tasks.clone(),

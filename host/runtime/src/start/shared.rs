@@ -3,8 +3,8 @@
 use super::disk::take_stock;
 use crate::{
     LiveConfig, NodeConfig,
-    attesting::Attesting,
-    cluster::{ClientAddresses, Cluster, HeardTroubles, Standing},
+    attestations::AttestationSender,
+    cluster::{ClientAddresses, Cluster, PeerProblems, JoinState},
     controller::Control,
     counters::Metrics,
     health::StorageHealth,
@@ -28,17 +28,17 @@ use tokio::{runtime::Handle, sync::watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// The handles from which the parts are built. Only `start` sees all of them: each part gets those that it uses.
-pub(super) struct Shared {
+pub(super) struct SharedHandles {
     pub(super) config: Arc<NodeConfig>,
-    pub(super) folder: Arc<DataFolder>,
+    pub(super) directory: Arc<DataFolder>,
     pub(super) engine: Engine,
     pub(super) cluster: Arc<Cluster>,
     pub(super) peer_server: PeerServer,
     pub(super) live_config: LiveConfig,
     pub(super) inbox: Arc<ShardInbox>,
     pub(super) waiters: Arc<Waiters>,
-    pub(super) attesting: Attesting,
-    pub(super) leading: Arc<watch::Sender<()>>,
+    pub(super) attesting: AttestationSender,
+    pub(super) elected: Arc<watch::Sender<()>>,
     pub(super) control: Arc<Control>,
     pub(super) health: Arc<StorageHealth>,
     pub(super) metrics: Arc<Metrics>,
@@ -59,38 +59,38 @@ pub(super) struct Shared {
 }
 
 /// Creates the node's controller, with the replicas that are found on disk.
-pub(super) fn controller(
+pub(super) fn new_controller(
     config: &NodeConfig,
-    folder: &DataFolder,
+    directory: &DataFolder,
     engine: &Engine,
 ) -> Result<Controller, StorageError> {
     let identity = NodeIdentity {
         node: config.node,
         address: config.address.clone(),
         engine_fingerprint: engine.fingerprint().as_str().to_owned(),
-        folder: folder.id(),
+        folder: directory.id(),
         cluster: config.cluster.clone(),
         labels: config.labels.clone(),
-        listed: config.founders.iter().map(|founder| founder.0).collect(),
+        listed: config.founders.iter().map(|initial_node| initial_node.0).collect(),
     };
     let policy =
         ControlPolicy { group_memory_bytes_max: engine.group_memory_bytes_max(), ..config.control() };
-    Ok(Controller::new(identity, policy, take_stock(folder)?))
+    Ok(Controller::new(identity, policy, take_stock(directory)?))
 }
 
 /// Creates the initial cluster state of a node that has just started with `identity`.
-pub(super) fn cluster(config: Arc<NodeConfig>, peers: PeersHandle, identity: &PeerIdentity) -> Cluster {
+pub(super) fn new_cluster(config: Arc<NodeConfig>, peers: PeersHandle, identity: &PeerIdentity) -> Cluster {
     Cluster {
         config,
         catalog: CatalogHandle::default(),
         peers,
         clocks: Arc::default(),
-        heard: HeardTroubles::default(),
+        heard: PeerProblems::default(),
         client_addresses: ClientAddresses::default(),
         runs: Default::default(),
         reporter: Reporter::new(identity.run).into(),
         folder: identity.folder,
         member_of: identity.member_of.clone(),
-        standing: watch::Sender::new(Standing::Outside("the node has just started".to_owned())),
+        standing: watch::Sender::new(JoinState::NotJoined("the node has just started".to_owned())),
     }
 }

@@ -8,13 +8,13 @@ use std::collections::BTreeSet;
 
 /// A node's progress in joining a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Standing {
+pub(crate) enum JoinState {
     /// The node belongs to no cluster, for the given reason.
-    Outside(String),
+    NotJoined(String),
     /// The node belongs to a cluster, and is opening its catalog replica.
-    Entering,
+    OpeningCatalog,
     /// The node's catalog replica is open.
-    Inside,
+    Joined,
 }
 
 impl Cluster {
@@ -24,26 +24,26 @@ impl Cluster {
     }
 
     /// Returns the initial nodes that the configuration lists.
-    pub(crate) fn listed(&self) -> BTreeSet<NodeId> {
-        self.config.founders.iter().map(|founder| founder.0).collect()
+    pub(crate) fn configured_nodes(&self) -> BTreeSet<NodeId> {
+        self.config.founders.iter().map(|initial_node| initial_node.0).collect()
     }
 
     /// Builds the response to a possibly unknown peer that asks which cluster this node belongs to.
-    pub(crate) fn meet(&self, greeting: &Greeting) -> Met {
+    pub(crate) fn discovery_response(&self, handshake: &Greeting) -> Met {
         // Read the join state before the identity. The identity is set first, so a member of a cluster with
         // an ID never answers without it.
-        let is_member = !matches!(*self.standing.borrow(), Standing::Outside(_));
+        let is_member = !matches!(*self.standing.borrow(), JoinState::NotJoined(_));
         let cluster = self.member_of.get().cloned();
-        let (node, folder) = (greeting.node, greeting.folder);
-        let knows = acquaintance(&self.catalog_state(), cluster.as_ref(), node, folder);
-        Met { folder: self.folder, listed: self.listed(), is_member, cluster, knows }
+        let (node, directory) = (handshake.node, handshake.folder);
+        let caller_status = acquaintance(&self.catalog_state(), cluster.as_ref(), node, directory);
+        Met { folder: self.folder, listed: self.configured_nodes(), is_member, cluster, knows: caller_status }
     }
 
     /// Returns the `NOT_FOUNDED` error, with its cause, if this node belongs to no cluster.
-    pub(crate) fn outside(&self) -> Option<RequestError> {
+    pub(crate) fn not_joined_error(&self) -> Option<RequestError> {
         match &*self.standing.borrow() {
-            Standing::Outside(why) => Some(RequestError::NotFounded { node: self.node(), why: why.clone() }),
-            Standing::Entering | Standing::Inside => None,
+            JoinState::NotJoined(why) => Some(RequestError::NotFounded { node: self.node(), why: why.clone() }),
+            JoinState::OpeningCatalog | JoinState::Joined => None,
         }
     }
 }

@@ -25,30 +25,30 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 /// The maximum number of replicas opened concurrently. Each may compile a plugin and load a state.
-const OPENINGS_MAX: usize = 2;
+const CONCURRENT_OPENS_MAX: usize = 2;
 
-fn host_fault(doing: &'static str, why: &dyn Display) -> NotOpened {
-    NotOpened::Later(ReplicaFault::Host { doing, fault: HostFault::because(why.to_string()) })
+fn host_fault(operation: &'static str, why: &dyn Display) -> NotOpened {
+    NotOpened::Later(ReplicaFault::Host { doing: operation, fault: HostFault::because(why.to_string()) })
 }
 
 /// Flattens the result of a blocking task that opened a replica.
-fn opened(opened: Result<Result<(), OpenError>, JoinError>) -> Result<(), NotOpened> {
-    Ok(opened.map_err(|error| host_fault("opening the replica", &error))??)
+fn flatten_open_result(joined: Result<Result<(), OpenError>, JoinError>) -> Result<(), NotOpened> {
+    Ok(joined.map_err(|error| host_fault("opening the replica", &error))??)
 }
 
 /// Creates, opens and removes replicas, and reports the results to the controller.
-pub(crate) struct Hosting {
-    folder: Arc<DataFolder>,
+pub(crate) struct ReplicaManager {
+    directory: Arc<DataFolder>,
     opener: Arc<ReplicaOpener>,
     plugins: Arc<PluginCache>,
     registry: Arc<Registry>,
     control: Arc<Control>,
     inbox: Arc<ShardInbox>,
     stopping: CancellationToken,
-    openings: Semaphore,
+    open_permits: Semaphore,
 }
 
-impl Hosting {
+impl ReplicaManager {
     pub(crate) fn new(
         opener: Arc<ReplicaOpener>,
         plugins: Arc<PluginCache>,
@@ -56,9 +56,9 @@ impl Hosting {
         inbox: Arc<ShardInbox>,
         stopping: CancellationToken,
     ) -> Self {
-        let (folder, registry) = (opener.folder.clone(), opener.registry.clone());
-        let openings = Semaphore::new(OPENINGS_MAX);
-        Self { folder, opener, plugins, registry, control, inbox, stopping, openings }
+        let (directory, registry) = (opener.directory.clone(), opener.registry.clone());
+        let open_permits = Semaphore::new(CONCURRENT_OPENS_MAX);
+        Self { directory, opener, plugins, registry, control, inbox, stopping, open_permits }
     }
 
     /// Creates replicas with one synced write. A refused replica does not affect the others.
@@ -68,7 +68,7 @@ impl Hosting {
             let plugin = (!group.is_witness(*replica)).then_some(group.digest);
             batch.create(NewReplica { plugin, ..NewReplica::from_start(new_log(group, *replica)) });
         }
-        let store = self.folder.raft();
+        let store = self.directory.raft();
         let written = run_blocking(move || store.write_by_group(batch)).await;
         for (group, replica) in replicas {
             let created = match &written {
@@ -85,7 +85,7 @@ impl Hosting {
 
     pub(super) async fn open(&self, group: Group, replica: ReplicaId, plugin: Option<CodeId>) {
         // The semaphore is never closed.
-        let Ok(_permit) = self.openings.acquire().await else { return };
+        let Ok(_permit) = self.open_permits.acquire().await else { return };
         if self.stopping.is_cancelled() {
             return;
         }
@@ -96,7 +96,7 @@ impl Hosting {
             }
             None => {
                 let opener = self.opener.clone();
-                opened(spawn_blocking(move || opener.open_witness(&group)).await)
+                flatten_open_result(spawn_blocking(move || opener.open_witness(&group)).await)
             }
         };
         match &opened {
@@ -129,7 +129,7 @@ impl Hosting {
             range: group.initial_range(),
         };
         let opener = self.opener.clone();
-        opened(spawn_blocking(move || opener.open(spec)).await)
+        flatten_open_result(spawn_blocking(move || opener.open(spec)).await)
     }
 
     /// Removes a replica permanently: closes it in Raft, replaces its log with a tombstone, and then deletes
@@ -149,8 +149,8 @@ impl Hosting {
         }
         let removed = match removed {
             Ok(()) => {
-                let folder = self.folder.clone();
-                run_blocking(move || folder.destroy(group)).await
+                let directory = self.directory.clone();
+                run_blocking(move || directory.destroy(group)).await
             }
             Err(error) => Err(error.to_string()),
         };
@@ -162,9 +162,9 @@ impl Hosting {
     }
 
     /// Preserves the data of an unusable replica for diagnosis.
-    pub(super) async fn keep_evidence(&self, group: GroupId, replica: ReplicaId, why: String) {
-        let folder = self.folder.clone();
-        match run_blocking(move || folder.keep_evidence(group, replica, &why)).await {
+    pub(super) async fn preserve_evidence(&self, group: GroupId, replica: ReplicaId, why: String) {
+        let directory = self.directory.clone();
+        match run_blocking(move || directory.keep_evidence(group, replica, &why)).await {
             Ok(path) => {
                 tracing::warn!(%group, %replica, path = %path.display(), "preserved the replica's data");
             }

@@ -17,7 +17,7 @@ const CATALOG_PLUGIN: &str = "quorate/catalog@1";
 
 impl Catalog {
     /// Returns the Raft configuration of the catalog's group, as applied on this node.
-    pub(crate) fn own_configuration(&self) -> Configuration {
+    pub(crate) fn raft_configuration(&self) -> Configuration {
         let catalog = self.registry.get(GroupId::CATALOG);
         catalog.map(|catalog| catalog.shared.progress().applied.configuration.clone()).unwrap_or_default()
     }
@@ -25,26 +25,26 @@ impl Catalog {
     /// Whether this node is still joining the cluster: its catalog replica has not received a configuration
     /// yet.
     pub(crate) fn is_joining(&self) -> bool {
-        self.own_configuration().members.is_empty()
+        self.raft_configuration().members.is_empty()
     }
 
     /// Whether `node` is a voter in the catalog's group.
     pub(crate) fn has_voter_on(&self, node: NodeId) -> bool {
-        self.own_configuration().has_voter_on(node)
+        self.raft_configuration().has_voter_on(node)
     }
 
     /// Returns the catalog's own group as a `GroupView`.
-    pub(crate) fn own_view(&self) -> Result<GroupView, RequestError> {
+    pub(crate) fn raft_group_view(&self) -> Result<GroupView, RequestError> {
         let internal = |why: &str| RequestError::Internal { why: why.to_owned() };
         // Read the Raft configuration before the catalog state. A change that completes in between then
         // appears as in progress, never as a change back to the previous members.
-        let now = self.own_configuration();
+        let current = self.raft_configuration();
         let state = self.cluster.catalog_state();
         let info = catalog_group();
-        let wanted = state.own_wanted(&now.members);
-        let is_settled = !now.is_joint() && same_members(&now.members, &wanted);
+        let wanted = state.own_wanted(&current.members);
+        let is_settled = !current.is_joint() && same_members(&current.members, &wanted);
         let status = GroupStatus::new(self);
-        let leader = status.leader_of(GroupId::CATALOG, &now.members, &self.cluster.reachable());
+        let leader = status.leader_of(GroupId::CATALOG, &current.members, &self.cluster.reachable());
         Ok(GroupView {
             sharded: None,
             id: info.id,
@@ -59,14 +59,14 @@ impl Catalog {
             upgrades: Vec::new(),
             upgrades_asked: 0,
             alarms: Vec::new(),
-            node_alarms: self.cluster.alarms_of_members(&now.members),
+            node_alarms: self.cluster.alarms_of_members(&current.members),
             is_paused: false,
             phase: quorate_catalog::Phase::Active,
             origin: None,
             epoch: state.epoch(),
             created_ms: 0,
             snapshot_failure: status.snapshot_failure(GroupId::CATALOG),
-            members: now.members,
+            members: current.members,
             placement: GroupPlacement {
                 is_pinned: state.own_members().is_pinned,
                 ..GroupPlacement::default()

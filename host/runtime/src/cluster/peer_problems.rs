@@ -10,31 +10,31 @@ use std::{
 };
 
 /// A report expires unless the node repeats it within this time.
-const HEARD_MAX: Duration = Duration::from_secs(20);
+const REPORT_TTL: Duration = Duration::from_secs(20);
 
 /// The latest problem report of each peer.
 #[derive(Debug, Default)]
-pub(crate) struct HeardTroubles(Mutex<BTreeMap<NodeId, Heard>>);
+pub(crate) struct PeerProblems(Mutex<BTreeMap<NodeId, ProblemReport>>);
 
 #[derive(Debug)]
-struct Heard {
-    at: Duration,
-    troubles: Troubles,
+struct ProblemReport {
+    received_at: Duration,
+    problems: Troubles,
 }
 
-impl HeardTroubles {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Heard>> {
+impl PeerProblems {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, ProblemReport>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn hear(&self, from: NodeId, troubles: Troubles) {
-        self.lock().insert(from, Heard { at: clock::monotonic(), troubles });
+    pub(crate) fn record(&self, from: NodeId, problems: Troubles) {
+        self.lock().insert(from, ProblemReport { received_at: clock::monotonic(), problems });
     }
 
     /// Returns why another node is unavailable, if it has reported a failure.
     pub(crate) fn failure_of(&self, node: NodeId) -> Option<RequestError> {
-        let heard = self.lock();
-        let failure = heard.get(&node).filter(|heard| heard.lasts())?.troubles.failure.clone()?;
+        let reports = self.lock();
+        let failure = reports.get(&node).filter(|reports| reports.is_current())?.problems.failure.clone()?;
         let failure = match failure {
             NodeFailure::DiskFull(why) => StorageFailure::Full(why),
             NodeFailure::DiskFailed(why) => StorageFailure::Failed(why),
@@ -45,10 +45,10 @@ impl HeardTroubles {
 
     /// Returns why a group's leader cannot take snapshots, if it has reported a failure.
     pub(crate) fn snapshot_failure(&self, group: GroupId) -> Option<SnapshotFailureView> {
-        let heard = self.lock();
-        let mut heard = heard.iter().filter(|(_, heard)| heard.lasts());
-        heard.find_map(|(node, heard)| {
-            let failure = heard.troubles.snapshots.iter().find(|failure| failure.group == group)?;
+        let reports = self.lock();
+        let mut reports = reports.iter().filter(|(_, reports)| reports.is_current());
+        reports.find_map(|(node, reports)| {
+            let failure = reports.problems.snapshots.iter().find(|failure| failure.group == group)?;
             Some(SnapshotFailureView {
                 node: *node,
                 replica: failure.replica,
@@ -59,9 +59,9 @@ impl HeardTroubles {
     }
 }
 
-impl Heard {
-    fn lasts(&self) -> bool {
-        clock::monotonic().saturating_sub(self.at) < HEARD_MAX
+impl ProblemReport {
+    fn is_current(&self) -> bool {
+        clock::monotonic().saturating_sub(self.received_at) < REPORT_TTL
     }
 }
 
@@ -72,8 +72,8 @@ mod tests {
     use quorate_types::ReplicaId;
 
     #[test]
-    fn what_a_node_tells_takes_the_place_of_what_it_told_before() {
-        let heard = HeardTroubles::default();
+    fn new_report_replaces_the_previous_one() {
+        let reports = PeerProblems::default();
         let snapshot = SnapshotFailure {
             group: GroupId(7),
             replica: ReplicaId(8),
@@ -81,11 +81,11 @@ mod tests {
             since_ms: 9,
         };
         let failure = Some(NodeFailure::DiskFull("full".to_owned()));
-        heard.hear(NodeId(3), Troubles { failure, snapshots: vec![snapshot] });
-        assert_eq!(heard.failure_of(NodeId(3)).map(|error| error.reason()), Some("STORAGE_FULL"));
-        assert!(heard.failure_of(NodeId(2)).is_none());
-        assert!(heard.snapshot_failure(GroupId(7)).is_some_and(|failure| failure.node == NodeId(3)));
-        heard.hear(NodeId(3), Troubles::default());
-        assert!(heard.failure_of(NodeId(3)).is_none() && heard.snapshot_failure(GroupId(7)).is_none());
+        reports.record(NodeId(3), Troubles { failure, snapshots: vec![snapshot] });
+        assert_eq!(reports.failure_of(NodeId(3)).map(|error| error.reason()), Some("STORAGE_FULL"));
+        assert!(reports.failure_of(NodeId(2)).is_none());
+        assert!(reports.snapshot_failure(GroupId(7)).is_some_and(|failure| failure.node == NodeId(3)));
+        reports.record(NodeId(3), Troubles::default());
+        assert!(reports.failure_of(NodeId(3)).is_none() && reports.snapshot_failure(GroupId(7)).is_none());
     }
 }

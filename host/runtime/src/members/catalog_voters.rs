@@ -13,7 +13,7 @@ fn invalid<T>(why: impl Into<String>) -> Result<T, RequestError> {
 
 impl Members {
     /// Requests a change of the catalog's voters.
-    pub(super) async fn change_own_members(
+    pub(super) async fn change_catalog_voters(
         &self,
         edit: MembersEdit,
         deadline: Deadline,
@@ -22,20 +22,20 @@ impl Members {
         self.requests.barrier(GroupId::CATALOG, deadline).await?;
         // Read the Raft configuration before the catalog state. Otherwise a change that completes in between
         // would cause this one to be refused as outdated.
-        let now = self.catalog.own_configuration();
+        let current = self.catalog.raft_configuration();
         let state = self.cluster.catalog_state();
         let before: BTreeSet<NodeId> = state
-            .own_wanted(&now.members)
+            .own_wanted(&current.members)
             .iter()
             .filter(|member| member.role.votes())
             .map(|member| member.node)
             .collect();
-        let after = own_voters(&before, edit)?;
+        let after = edit_voters(&before, edit)?;
         let voters = after.iter().copied().collect();
         let change = Change::ChangeOwnVoters { voters, changes: state.own_members().changes };
         // Skip the quorum check if the catalog would refuse the change anyway, such as for an unknown node,
         // because its error is more specific.
-        if self.catalog.tried(&self.catalog.command(change.clone())).is_ok() {
+        if self.catalog.dry_run(&self.catalog.command_for(change.clone())).is_ok() {
             self.check_majority("the catalog", &after, deadline).await?;
         }
         if after != before {
@@ -44,12 +44,12 @@ impl Members {
                 return Err(RequestError::unexpected_reply());
             };
         }
-        self.catalog.own_view()
+        self.catalog.raft_group_view()
     }
 }
 
 /// Returns the catalog's voters after applying `edit` to `before`.
-fn own_voters(before: &BTreeSet<NodeId>, edit: MembersEdit) -> Result<BTreeSet<NodeId>, RequestError> {
+fn edit_voters(before: &BTreeSet<NodeId>, edit: MembersEdit) -> Result<BTreeSet<NodeId>, RequestError> {
     let only_voters = |all: Vec<(NodeId, MemberRole)>| {
         let others = all.iter().find(|(_, role)| *role != MemberRole::Voter);
         if let Some((node, role)) = others {
@@ -64,10 +64,10 @@ fn own_voters(before: &BTreeSet<NodeId>, edit: MembersEdit) -> Result<BTreeSet<N
         // The list contains only voters, because all other nodes replicate the catalog automatically.
         MembersEdit::All(all) => only_voters(all)?.into_iter().collect(),
         MembersEdit::Some { add, remove, promote } => {
-            if let Some(stranger) = remove.iter().find(|node| !before.contains(node)) {
+            if let Some(non_voter) = remove.iter().find(|node| !before.contains(node)) {
                 return Err(RequestError::MemberNotFound {
                     name: catalog_group().name,
-                    node: *stranger,
+                    node: *non_voter,
                     why: "holds no voter",
                 });
             }
@@ -89,7 +89,7 @@ mod tests {
         numbers.iter().copied().map(NodeId).collect()
     }
 
-    fn some(add: &[u64], remove: &[u64], promote: &[u64]) -> MembersEdit {
+    fn partial_edit(add: &[u64], remove: &[u64], promote: &[u64]) -> MembersEdit {
         let ids = |numbers: &[u64]| numbers.iter().copied().map(NodeId).collect();
         MembersEdit::Some {
             add: add.iter().map(|node| (NodeId(*node), MemberRole::Voter)).collect(),
@@ -101,18 +101,18 @@ mod tests {
     #[test]
     fn voters_are_added_and_removed_together() {
         let before = nodes(&[1, 2, 3]);
-        assert_eq!(own_voters(&before, some(&[4], &[1], &[])).expect("a valid edit"), nodes(&[2, 3, 4]));
-        assert_eq!(own_voters(&before, some(&[], &[], &[5])).expect("a valid edit"), nodes(&[1, 2, 3, 5]));
+        assert_eq!(edit_voters(&before, partial_edit(&[4], &[1], &[])).expect("a valid edit"), nodes(&[2, 3, 4]));
+        assert_eq!(edit_voters(&before, partial_edit(&[], &[], &[5])).expect("a valid edit"), nodes(&[1, 2, 3, 5]));
         let set = MembersEdit::All(vec![(NodeId(2), MemberRole::Voter)]);
-        assert_eq!(own_voters(&before, set).expect("a valid edit"), nodes(&[2]));
+        assert_eq!(edit_voters(&before, set).expect("a valid edit"), nodes(&[2]));
     }
 
     #[test]
-    fn what_the_catalog_cannot_have_is_refused() {
+    fn invalid_catalog_voter_edits_are_refused() {
         let before = nodes(&[1]);
-        assert!(own_voters(&before, some(&[], &[1], &[])).is_err());
-        assert!(own_voters(&before, some(&[], &[9], &[])).is_err());
+        assert!(edit_voters(&before, partial_edit(&[], &[1], &[])).is_err());
+        assert!(edit_voters(&before, partial_edit(&[], &[9], &[])).is_err());
         let set = MembersEdit::All(vec![(NodeId(1), MemberRole::Voter), (NodeId(2), MemberRole::Witness)]);
-        assert!(own_voters(&before, set).is_err());
+        assert!(edit_voters(&before, set).is_err());
     }
 }

@@ -8,31 +8,31 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// The capacity of the attestation queue. Excess attestations are dropped, and the next digest comparison
 /// detects the same divergence.
-pub(crate) const ATTESTATIONS_WAITING_MAX: usize = 4_096;
+pub(crate) const ATTESTATIONS_QUEUED_MAX: usize = 4_096;
 /// How long attestations are batched before they are sent.
-const COLLECT: Duration = Duration::from_millis(50);
+const BATCH_DELAY: Duration = Duration::from_millis(50);
 /// The timeout for sending one batch to a peer.
 const SEND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The channel on which apply workers queue attestations, each with its destination node.
-pub(crate) type Attesting = mpsc::Sender<(NodeId, Attestation)>;
+pub(crate) type AttestationSender = mpsc::Sender<(NodeId, Attestation)>;
 
 /// Sends queued attestations until the node stops.
-pub(crate) async fn attest(
+pub(crate) async fn send_attestations(
     peers: PeersHandle,
     tasks: TaskTracker,
     stopping: CancellationToken,
-    mut noted: mpsc::Receiver<(NodeId, Attestation)>,
+    mut queue: mpsc::Receiver<(NodeId, Attestation)>,
 ) {
     loop {
         let first = tokio::select! {
             () = stopping.cancelled() => return,
-            first = noted.recv() => first,
+            first = queue.recv() => first,
         };
         let Some((node, attestation)) = first else { return };
         let mut by_node = BTreeMap::from([(node, vec![attestation])]);
-        tokio::time::sleep(COLLECT).await;
-        while let Ok((node, attestation)) = noted.try_recv() {
+        tokio::time::sleep(BATCH_DELAY).await;
+        while let Ok((node, attestation)) = queue.try_recv() {
             by_node.entry(node).or_default().push(attestation);
         }
         for (node, attestations) in by_node {
