@@ -108,7 +108,7 @@ fn start(call: &Call, request: &mut v1::ForkGroupRequest) -> Result<(), ApiError
     let (sender, outcome) = watch::channel(None);
     // A runtime of its own keeps the hashing and the file access on a background thread.
     call.api.node.imports.spawn_fork(move |engine| {
-        let scratch = Some(api.node.config.current().data_folder.clone());
+        let scratch = Some(api.node.config.current().data_directory.clone());
         let replay = ReplayOptions { scratch, engine: Some(engine), code_cache: None };
         let copy = copy(
             &api,

@@ -35,7 +35,7 @@ const ROOT: u32 = 0;
 
 /// Serves the socket's clients one at a time. Returns only if the socket cannot be bound.
 pub(super) async fn serve(node: NodeHandle) {
-    let path = node.config.current().data_folder.join(LOCAL_SOCKET);
+    let path = node.config.current().data_directory.join(LOCAL_SOCKET);
     // Remove the socket that an earlier process may have left.
     let _ = fs::remove_file(&path);
     let bound = UnixListener::bind(&path).and_then(|listener| Ok((listener, fs::metadata(&path)?.uid())));

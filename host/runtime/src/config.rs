@@ -27,7 +27,7 @@ const MIB: u64 = 1024 * 1024;
 
 /// How many election timeouts a starting node waits for the catalog before it serves the groups that it
 /// already knows.
-const CATALOG_ELECTIONS_MAX: u32 = 4;
+const CATALOG_WAIT_ELECTION_TIMEOUTS: u32 = 4;
 /// How often a development node deletes unused plugins.
 const DEVELOPMENT_REMOVAL_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -78,15 +78,15 @@ macro_rules! node_config {
             /// directory has one, or needs one.
             pub is_ordinal: bool,
             /// The directory that holds all of the node's data.
-            pub data_folder: PathBuf,
+            pub data_directory: PathBuf,
             /// A cache directory for compiled plugins, shared with other processes of the same user. With
             /// `None`, the node keeps a private cache in its data directory.
-            pub compiled_folder: Option<PathBuf>,
+            pub compiled_directory: Option<PathBuf>,
             /// The address at which peers and clients reach this node, as `host:port`.
             pub address: String,
             /// The IDs and addresses of the nodes that bootstrap the cluster, including this one. For a
             /// joining node, the nodes that it contacts first.
-            pub founders: Vec<(NodeId, String)>,
+            pub initial_nodes: Vec<(NodeId, String)>,
             /// The address at which clients reach this node over HTTP, as `host:port`. If empty, `address` is
             /// used.
             pub http_address: String,
@@ -102,7 +102,7 @@ macro_rules! node_config {
             pub traces_collector: Option<String>,
             /// The sampling rate for requests that arrive without a trace context: how many per million start
             /// a new trace.
-            pub traces_begun_per_million: u32,
+            pub trace_samples_per_million: u32,
             /// The node's configured labels, such as its zone.
             pub labels: Labels,
             /// The placement driver's mode in a new cluster.
@@ -133,9 +133,9 @@ macro_rules! node_config {
                 accepts_auto: has_flag!(auto in $($flag)?),
                 is_reloadable: has_flag!(reloadable in $($flag)?),
                 allowed: &[$($range, $($other..=$other)?)?],
-                get: |config| <$type as Setting>::written(&config.$field).into(),
+                get: |config| <$type as Setting>::to_raw(&config.$field).into(),
                 set: |config, value| {
-                    config.$field = <$type as Setting>::of(value.try_into()?);
+                    config.$field = <$type as Setting>::from_raw(value.try_into()?);
                     Ok(())
                 },
             },)+)+];
@@ -145,25 +145,25 @@ macro_rules! node_config {
             pub fn new(
                 cluster: &str,
                 node: NodeId,
-                data_folder: PathBuf,
-                founders: Vec<(NodeId, String)>,
+                data_directory: PathBuf,
+                initial_nodes: Vec<(NodeId, String)>,
             ) -> Self {
-                let own = founders.iter().find(|founder| founder.0 == node);
+                let own = initial_nodes.iter().find(|founder| founder.0 == node);
                 Self {
                     cluster: cluster.to_owned(),
                     node,
                     is_ordinal: false,
-                    data_folder,
-                    compiled_folder: None,
+                    data_directory,
+                    compiled_directory: None,
                     address: own.map(|founder| founder.1.clone()).unwrap_or_default(),
-                    founders,
+                    initial_nodes,
                     http_address: String::new(),
                     http_hosts: Vec::new(),
                     http_origins: Vec::new(),
                     http_trusted_proxies: Vec::new(),
                     tls: None,
                     traces_collector: None,
-                    traces_begun_per_million: 0,
+                    trace_samples_per_million: 0,
                     labels: Labels::default(),
                     initial_placement_mode: PlacementMode::Act,
                     disk_capacity_bytes: None,
@@ -172,7 +172,7 @@ macro_rules! node_config {
                     develops_plugin: false,
                     auto: BTreeSet::new(),
                     plugin_instances_fixed: false,
-                    $($($field: <$type as Setting>::of(default_value!($default)),)+)+
+                    $($($field: <$type as Setting>::from_raw(default_value!($default)),)+)+
                 }
             }
         }
@@ -298,7 +298,7 @@ node_config! {
 
 impl NodeConfig {
     /// Returns the policy that determines when snapshots are due.
-    pub(super) fn checkpoints(&self) -> CheckpointPolicy {
+    pub(super) fn checkpoint_policy(&self) -> CheckpointPolicy {
         CheckpointPolicy {
             entries_max: self.snapshot_entries,
             timed_entries_min: self.snapshot_interval_entries_min,
@@ -307,13 +307,13 @@ impl NodeConfig {
     }
 
     /// Returns the policy for the node's controller.
-    pub(super) fn control(&self) -> ControlPolicy {
+    pub(super) fn control_policy(&self) -> ControlPolicy {
         let default = ControlPolicy::default();
         let removal_interval =
             if self.develops_plugin { DEVELOPMENT_REMOVAL_INTERVAL } else { default.removal_interval };
         ControlPolicy {
             removal_interval,
-            catalog_patience: self.election_timeout * CATALOG_ELECTIONS_MAX,
+            catalog_patience: self.election_timeout * CATALOG_WAIT_ELECTION_TIMEOUTS,
             rebuild_replicas: self.rebuild_replicas,
             finalizes_upgrades: self.finalizes_upgrades,
             initial_placement_mode: self.initial_placement_mode,

@@ -13,24 +13,24 @@ use std::{
 use tokio::sync::Notify;
 
 /// A thread-safe handle for sending inputs to the node's controller and querying it.
-pub(crate) struct Control {
+pub(crate) struct ControllerHandle {
     controller: Mutex<Controller>,
     /// The groups whose local leader has made progress that the controller must examine. Has its own lock, so
     /// that apply workers never wait for a pass of the controller.
-    advanced: Mutex<BTreeSet<GroupId>>,
-    news: Notify,
+    advanced_groups: Mutex<BTreeSet<GroupId>>,
+    wakeup: Notify,
 }
 
-crate::thread_safety::threads_share!(Control { controller, advanced, news });
+crate::thread_safety::threads_share!(ControllerHandle { controller, advanced_groups, wakeup });
 
-impl Control {
+impl ControllerHandle {
     pub(crate) fn new(controller: Controller) -> Self {
-        Self { controller: Mutex::new(controller), advanced: Mutex::default(), news: Notify::new() }
+        Self { controller: Mutex::new(controller), advanced_groups: Mutex::default(), wakeup: Notify::new() }
     }
 
     /// Waits until [`wake`](Self::wake) is called.
     pub(crate) async fn notified(&self) {
-        self.news.notified().await;
+        self.wakeup.notified().await;
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, Controller> {
@@ -38,28 +38,28 @@ impl Control {
     }
 
     /// Passes an input to the controller, and schedules a pass.
-    pub(crate) fn tell(&self, input: ControlInput) {
+    pub(crate) fn send(&self, input: ControlInput) {
         self.lock().take(clock::now().monotonic, input);
-        self.look();
+        self.wake();
     }
 
     /// Queues [`ControlInput::LeaderAdvanced`], and wakes the controller.
     pub(crate) fn leader_advanced(&self, group: GroupId) {
-        self.advanced.lock().unwrap_or_else(PoisonError::into_inner).insert(group);
-        self.look();
+        self.advanced_groups.lock().unwrap_or_else(PoisonError::into_inner).insert(group);
+        self.wake();
     }
 
     /// Returns the groups that the next pass must examine.
-    pub(crate) fn agenda(&self, now: Duration, catalog: &CatalogState) -> BTreeSet<GroupId> {
-        let advanced = mem::take(&mut *self.advanced.lock().unwrap_or_else(PoisonError::into_inner));
+    pub(crate) fn groups_to_reconcile(&self, now: Duration, catalog: &CatalogState) -> BTreeSet<GroupId> {
+        let advanced = mem::take(&mut *self.advanced_groups.lock().unwrap_or_else(PoisonError::into_inner));
         let mut controller = self.lock();
         advanced.into_iter().for_each(|group| controller.take(now, ControlInput::LeaderAdvanced(group)));
         controller.agenda(now, catalog)
     }
 
     /// Schedules a reconciliation pass.
-    pub(crate) fn look(&self) {
-        self.news.notify_one();
+    pub(crate) fn wake(&self) {
+        self.wakeup.notify_one();
     }
 
     /// Returns the state of a local replica that is not running.
@@ -70,7 +70,7 @@ impl Control {
     /// Returns why a local replica is not running, for an error message.
     pub(crate) fn why_not_running(&self, group: GroupId) -> String {
         match self.replica_state(group) {
-            ReplicaState::Starting { why } | ReplicaState::Failed { why } => why,
+            ReplicaState::Starting { why: reason } | ReplicaState::Failed { why: reason } => reason,
             ReplicaState::Running => "the replica has just started".to_owned(),
         }
     }

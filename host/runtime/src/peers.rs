@@ -4,7 +4,7 @@ use crate::{
     Deadline, RequestError,
     catalog::Catalog,
     cluster::Cluster,
-    controller::Control,
+    controller::ControllerHandle,
     health::{StorageFailure, StorageHealth},
     inbox::ShardInbox,
     placement::Reports,
@@ -45,7 +45,7 @@ pub(crate) struct PeerReceiver {
     pub(crate) watches: Watches,
     pub(crate) engine: Engine,
     pub(crate) registry: Arc<Registry>,
-    pub(crate) control: Arc<Control>,
+    pub(crate) control: Arc<ControllerHandle>,
     pub(crate) health: Arc<StorageHealth>,
     pub(crate) inbox: Arc<ShardInbox>,
     pub(crate) runtime: Handle,
@@ -140,7 +140,7 @@ impl PeerReceiver {
             self.runtime.spawn(async move { peers.shutdown().await });
         }
         // Wake the tasks that wait for this node to join a cluster, because it never will.
-        self.cluster.standing.send_modify(|_| {});
+        self.cluster.join_state.send_modify(|_| {});
     }
 
     /// Describes this node's cluster to a peer. Returns `None` while the response could be misleading.
@@ -181,12 +181,12 @@ impl PeerInbound for Inbound {
     }
 
     fn admits(&self, greeting: &Greeting) -> Admission {
-        self.receiver().map_or(Admission::Welcome, |receiver| receiver.cluster.admits(greeting))
+        self.receiver().map_or(Admission::Welcome, |receiver| receiver.cluster.admit_peer(greeting))
     }
 
     fn left(&self, greeting: &Greeting) {
         if let Some(receiver) = self.receiver() {
-            receiver.cluster.runs().leave(greeting);
+            receiver.cluster.incarnations().leave(greeting);
         }
     }
 
@@ -268,7 +268,7 @@ impl PeerInbound for Inbound {
 
     fn troubled(&self, from: NodeId, troubles: Troubles) {
         if let Some(receiver) = self.receiver() {
-            receiver.cluster.heard.record(from, troubles);
+            receiver.cluster.peer_problems.record(from, troubles);
         }
     }
 

@@ -1,6 +1,6 @@
 //! Applies a changed configuration to a running node, all or nothing.
 
-use crate::{LiveConfig, NodeConfig, controller::Control, inbox::ShardInbox, quotas::TenantQuotas};
+use crate::{LiveConfig, NodeConfig, controller::ControllerHandle, inbox::ShardInbox, quotas::TenantQuotas};
 use quorate_storage::DataFolder;
 use quorate_transport::{PeerServer, PeersHandle};
 use std::{
@@ -52,13 +52,13 @@ fn list(changes: &[KeyChange]) -> String {
 }
 
 /// Reads and validates the configuration. It returns the values of all keys, always in the same order.
-type Load = Box<dyn Fn() -> Result<(NodeConfig, Vec<KeyValue>), String> + Send>;
+type ConfigLoader = Box<dyn Fn() -> Result<(NodeConfig, Vec<KeyValue>), String> + Send>;
 
 /// Reloads a node's configuration.
 pub struct Reloader {
     /// The configuration loader, and the values in effect. Locked during a reload, so that reloads do not
     /// interleave.
-    source: Mutex<Option<(Load, Vec<KeyValue>)>>,
+    source: Mutex<Option<(ConfigLoader, Vec<KeyValue>)>>,
     targets: ReloadTargets,
 }
 
@@ -68,9 +68,9 @@ crate::thread_safety::threads_share!(Reloader { source, targets });
 pub(crate) struct ReloadTargets {
     pub(crate) config: LiveConfig,
     pub(crate) inbox: Arc<ShardInbox>,
-    pub(crate) control: Arc<Control>,
+    pub(crate) control: Arc<ControllerHandle>,
     pub(crate) quotas: Arc<TenantQuotas>,
-    pub(crate) folder: Arc<DataFolder>,
+    pub(crate) directory: Arc<DataFolder>,
     pub(crate) peers: PeersHandle,
     pub(crate) peer_server: PeerServer,
 }
@@ -127,11 +127,11 @@ impl ReloadTargets {
     fn apply(&self, loaded: &NodeConfig) {
         let config = self.config.reload(loaded);
         self.inbox.set_requests_max(config.shard_inbox_max);
-        self.control.lock().set_policy(config.control());
+        self.control.lock().set_policy(config.control_policy());
         self.control.lock().set_labels(config.labels.clone());
-        self.control.look();
+        self.control.wake();
         self.quotas.set_node_limits(config.watchers_max, config.uploads_max);
-        self.folder.set_snapshots_kept(config.snapshots_kept);
+        self.directory.set_snapshots_kept(config.snapshots_kept);
         self.peers.set_snapshot_limits(
             config.snapshot_sends_max,
             config.snapshot_bytes_per_second_max,

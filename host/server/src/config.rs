@@ -245,7 +245,7 @@ impl Source<'_> {
                 let why = format!("begun_per_million is {}, but must be 0 to {MILLION}", begun.get_ref());
                 return Err(self.refuse(begun, why));
             }
-            node.traces_begun_per_million = *begun.get_ref();
+            node.trace_samples_per_million = *begun.get_ref();
         }
         Ok(())
     }

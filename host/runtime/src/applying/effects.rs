@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     RequestError,
-    counters::{Called, Tally},
+    counters::{CallKind, CallTally},
     health::StorageFailure,
     pool::panic_message,
     replicas::{ApplyWork, Caller, EVENT_DELIVERY, ReplicaShared},
@@ -76,7 +76,7 @@ impl ApplyWorker {
             ApplyEffect::RemoveSnapshot { index } => remove_snapshot(shared, index),
             ApplyEffect::PrepareCheckpoint(work) => prepare_checkpoint(&handles.runtime, shared, work),
             ApplyEffect::Compile(plugin) => {
-                handles.control.tell(ControlInput::Blocked { group: shared.group, plugin });
+                handles.control.send(ControlInput::Blocked { group: shared.group, plugin });
             }
             ApplyEffect::BufferWrites => shared.state.gather(),
             ApplyEffect::FlushWrites => self.flush_writes(),
@@ -180,10 +180,10 @@ impl ApplyWorker {
         // once.
         let is_counted = self.handles.metrics.of_requests && !self.shared.group.is_catalog();
         if is_counted && self.shared.leads() {
-            let tally = Tally::of(&applied.result.commands);
-            let call_kind = if is_timers { Called::Timer } else { Called::Command };
+            let tally = CallTally::from_calls(&applied.result.commands);
+            let call_kind = if is_timers { CallKind::Timer } else { CallKind::Command };
             self.handles.metrics.note_calls(call_kind, &tally);
-            self.shared.counted.note(&tally);
+            self.shared.counted.record(&tally);
             // Includes duplicates and session keep-alives, because they also go through the log.
             let commands = u64::try_from(applied.result.commands.len()).unwrap_or(u64::MAX);
             self.shared.meter.note(commands, tally.fuel());
@@ -259,6 +259,6 @@ fn discard_replica(handles: &ApplyHandles, shared: Arc<ReplicaShared>, replica: 
         if let Err(fault) = replica.write_evidence() {
             tracing::warn!(group = %shared.info.name, %fault, "failed to preserve the state of a discarded replica");
         }
-        control.tell(ControlInput::GivenUp(broken));
+        control.send(ControlInput::GivenUp(broken));
     }));
 }

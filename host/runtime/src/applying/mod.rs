@@ -18,7 +18,7 @@ use crate::{
     LiveConfig, NodeConfig,
     attestations::AttestationSender,
     clock, config,
-    controller::Control,
+    controller::ControllerHandle,
     counters::{CpuAccount, Metrics},
     health::StorageHealth,
     inbox::ShardInbox,
@@ -47,7 +47,7 @@ pub(crate) struct ApplyHandles {
     pub(crate) inbox: Arc<ShardInbox>,
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) attestations: AttestationSender,
-    pub(crate) control: Arc<Control>,
+    pub(crate) control: Arc<ControllerHandle>,
     pub(crate) health: Arc<StorageHealth>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) traces: Arc<Traces>,
@@ -111,7 +111,7 @@ impl ApplyWorker {
     fn refresh_settings(&mut self) {
         let mut policy = LocalSnapshotPolicy { level: self.handles.directory.level(), ..self.local_snapshots };
         if let Some(config) = config::changed(&mut self.config) {
-            self.applier.set_intervals(config.checkpoints(), config.check_entries);
+            self.applier.set_intervals(config.checkpoint_policy(), config.check_entries);
             (policy.mode, policy.bytes_max) = (config.local_snapshots, config.local_snapshot_bytes_max);
         }
         if mem::replace(&mut self.local_snapshots, policy) != policy {
@@ -182,7 +182,7 @@ impl Worker for ApplyWorker {
         if !self.has_pending_work {
             return false;
         }
-        self.shared.activity.note_applying();
+        self.shared.activity.mark_applying();
         self.has_pending_work = self.applier.advance(clock::now(), &mut self.effects);
         self.execute_effects();
         if !self.has_pending_work {

@@ -3,7 +3,7 @@
 use super::CloseSignal;
 use crate::{
     RequestError,
-    counters::{Called, CpuAccount, Metrics, Tally},
+    counters::{CallKind, CpuAccount, Metrics, CallTally},
     inbox::ShardInbox,
     pool::Worker,
     replicas::{Caller, ReplicaShared},
@@ -111,9 +111,9 @@ impl ObserveWorker {
     }
 
     fn send_results(&self, applied: u64, calls: Vec<Call>, ticket: ReadTicket) {
-        let (shared, tally) = (&self.shared, Tally::of(&calls));
+        let (shared, tally) = (&self.shared, CallTally::from_calls(&calls));
         if self.metrics.of_requests {
-            self.metrics.note_calls(Called::Query, &tally);
+            self.metrics.note_calls(CallKind::Query, &tally);
         }
         shared.meter.note(0, tally.fuel());
         let results = calls.into_iter().map(|call| {
@@ -138,8 +138,8 @@ impl ObserveWorker {
             match effect {
                 ObserveEffect::Called { event, applied, callback } => {
                     self.shared.log.lines(applied, &callback.logs, None);
-                    let tally = Tally::of_callback(callback.failure.as_ref());
-                    self.metrics.note_calls(Called::Callback, &tally);
+                    let tally = CallTally::from_callback(callback.failure.as_ref());
+                    self.metrics.note_calls(CallKind::Callback, &tally);
                     if let Some(trap) = callback.failure {
                         self.shared.log.trap(applied, "callback", &trap);
                         tracing::warn!(group = %self.shared.info.name, ?event, %trap, "callback trapped");

@@ -118,7 +118,7 @@ impl ReplicaOpener {
         let (kind, checkpoint_mode) = (spec.plugin.kind(), spec.checkpoint_mode);
         let log = Arc::new(PluginLog::new(info.clone(), self.live_config.clone()));
         let (replica_id, stores, opened) =
-            open_stored(&self.directory, spec, self.config.checkpoints(), log.clone())?;
+            open_stored(&self.directory, spec, self.config.checkpoint_policy(), log.clone())?;
         let OpenedReplica { replica, inputs, foreign } = opened;
         let (group, applied) = (&info.name, replica.applied().index);
         tracing::debug!(%group, replica = %replica_id, applied, "replica opened");

@@ -2,7 +2,7 @@
 
 use super::Catalog;
 use crate::{
-    cluster::{Cluster, is_majority_gone},
+    cluster::{Cluster, has_lost_quorum},
     replicas::Registry,
     view::SnapshotFailureView,
 };
@@ -23,7 +23,7 @@ impl<'a> GroupStatus<'a> {
     pub(super) fn snapshot_failure(&self, group: GroupId) -> Option<SnapshotFailureView> {
         let local = self.registry.get(group);
         let local = local.and_then(|replica| replica.shared.progress().snapshot_failure.clone());
-        local.or_else(|| self.cluster.heard.snapshot_failure(group))
+        local.or_else(|| self.cluster.peer_problems.snapshot_failure(group))
     }
 
     /// Returns the group's leader. A hibernating leader does not notice a lost quorum, so it is reported only
@@ -38,6 +38,6 @@ impl<'a> GroupStatus<'a> {
         if leader != self.cluster.node() {
             return Some(leader);
         }
-        (!is_majority_gone(members, reachable)).then_some(leader)
+        (!has_lost_quorum(members, reachable)).then_some(leader)
     }
 }

@@ -22,7 +22,7 @@ impl Cluster {
 
     /// Whether this node has recently refused a process that runs on a copy of `node`'s data directory.
     pub(crate) fn has_duplicate_process(&self, node: NodeId) -> bool {
-        self.runs().has_copy(node, clock::monotonic().saturating_sub(DUPLICATE_ALARM_DURATION))
+        self.incarnations().has_copy(node, clock::monotonic().saturating_sub(DUPLICATE_ALARM_DURATION))
     }
 
     /// Returns the alarms of all nodes that host one of these members.

@@ -20,28 +20,28 @@ pub(crate) enum JoinState {
 impl Cluster {
     /// Returns the ID of this node's cluster, if it has one.
     pub(crate) fn id(&self) -> Option<ClusterId> {
-        self.member_of.get().map(|cluster| cluster.id)
+        self.identity.get().map(|cluster| cluster.id)
     }
 
     /// Returns the initial nodes that the configuration lists.
     pub(crate) fn configured_nodes(&self) -> BTreeSet<NodeId> {
-        self.config.founders.iter().map(|initial_node| initial_node.0).collect()
+        self.config.initial_nodes.iter().map(|initial_node| initial_node.0).collect()
     }
 
     /// Builds the response to a possibly unknown peer that asks which cluster this node belongs to.
     pub(crate) fn discovery_response(&self, handshake: &Greeting) -> Met {
         // Read the join state before the identity. The identity is set first, so a member of a cluster with
         // an ID never answers without it.
-        let is_member = !matches!(*self.standing.borrow(), JoinState::NotJoined(_));
-        let cluster = self.member_of.get().cloned();
+        let is_member = !matches!(*self.join_state.borrow(), JoinState::NotJoined(_));
+        let cluster = self.identity.get().cloned();
         let (node, directory) = (handshake.node, handshake.folder);
         let caller_status = acquaintance(&self.catalog_state(), cluster.as_ref(), node, directory);
-        Met { folder: self.folder, listed: self.configured_nodes(), is_member, cluster, knows: caller_status }
+        Met { folder: self.directory, listed: self.configured_nodes(), is_member, cluster, knows: caller_status }
     }
 
     /// Returns the `NOT_FOUNDED` error, with its cause, if this node belongs to no cluster.
     pub(crate) fn not_joined_error(&self) -> Option<RequestError> {
-        match &*self.standing.borrow() {
+        match &*self.join_state.borrow() {
             JoinState::NotJoined(why) => Some(RequestError::NotFounded { node: self.node(), why: why.clone() }),
             JoinState::OpeningCatalog | JoinState::Joined => None,
         }

@@ -30,10 +30,10 @@ use std::{
 use tokio::sync::watch;
 
 /// Whether a group has lost its quorum, because at least half of its voters are unreachable.
-pub(crate) fn is_majority_gone(members: &[Member], reachable: &BTreeSet<NodeId>) -> bool {
+pub(crate) fn has_lost_quorum(members: &[Member], reachable: &BTreeSet<NodeId>) -> bool {
     let voters = members.iter().filter(|member| member.role.votes());
-    let gone = voters.clone().filter(|member| !reachable.contains(&member.node)).count();
-    gone > 0 && 2 * gone >= voters.count()
+    let unreachable = voters.clone().filter(|member| !reachable.contains(&member.node)).count();
+    unreachable > 0 && 2 * unreachable >= voters.count()
 }
 
 /// This node's view of the cluster: its nodes, their addresses, and which of them are reachable.
@@ -45,20 +45,20 @@ pub(crate) struct Cluster {
     /// The latest comparison of the nodes' wall clocks.
     pub(crate) clocks: Arc<watch::Sender<ClockReport>>,
     /// The problems that other nodes have reported about themselves.
-    pub(crate) heard: PeerProblems,
+    pub(crate) peer_problems: PeerProblems,
     /// The client addresses that other nodes have advertised.
     pub(crate) client_addresses: ClientAddresses,
     /// The accepted incarnation of each peer, used to detect processes that run on a copied data directory.
-    pub(crate) runs: Mutex<Runs>,
+    pub(crate) incarnations: Mutex<Runs>,
     /// The state of this node's exchange of reports with the placement driver.
     pub(crate) reporter: Mutex<Reporter>,
     /// The ID of this node's data directory.
-    pub(crate) folder: FolderId,
+    pub(crate) directory: FolderId,
     /// The identity of the cluster, which the node presents to its peers. Set once the node belongs to a
     /// cluster that has an ID.
-    pub(crate) member_of: Arc<OnceLock<ClusterIdentity>>,
+    pub(crate) identity: Arc<OnceLock<ClusterIdentity>>,
     /// Whether this node has joined a cluster.
-    pub(crate) standing: watch::Sender<JoinState>,
+    pub(crate) join_state: watch::Sender<JoinState>,
 }
 
 crate::thread_safety::threads_share!(Cluster {
@@ -66,13 +66,13 @@ crate::thread_safety::threads_share!(Cluster {
     catalog,
     peers,
     clocks,
-    heard,
+    peer_problems,
     client_addresses,
-    runs,
+    incarnations,
     reporter,
-    folder,
-    member_of,
-    standing
+    directory,
+    identity,
+    join_state
 });
 
 impl Cluster {
@@ -91,8 +91,8 @@ impl Cluster {
         if let Some(node) = self.catalog_state().node(node) {
             return Some(node.address.clone());
         }
-        let founder = self.config.founders.iter().find(|founder| founder.0 == node);
-        founder.map(|(_, address)| address.clone())
+        let initial_node = self.config.initial_nodes.iter().find(|initial_node| initial_node.0 == node);
+        initial_node.map(|(_, address)| address.clone())
     }
 
     /// Returns the hint that redirects a client to `leader`, if its address is known.
@@ -114,18 +114,18 @@ impl Cluster {
 
     /// Whether `node` is connected and has not reported a failure.
     pub(crate) fn is_reachable(&self, node: NodeId) -> bool {
-        self.is_connected(node) && self.heard.failure_of(node).is_none()
+        self.is_connected(node) && self.peer_problems.failure_of(node).is_none()
     }
 
     /// Returns the connected nodes that have not reported a failure, including this node.
     pub(crate) fn reachable(&self) -> BTreeSet<NodeId> {
         let peers = self.peers.status();
         let connected = peers.iter().filter(|peer| peer.connected()).map(|peer| peer.node);
-        connected.filter(|node| self.heard.failure_of(*node).is_none()).chain([self.node()]).collect()
+        connected.filter(|node| self.peer_problems.failure_of(*node).is_none()).chain([self.node()]).collect()
     }
 
     /// Returns the highest `Level` that each connected node can read, including this node.
-    pub(crate) fn reads(&self) -> BTreeMap<NodeId, Level> {
+    pub(crate) fn readable_levels(&self) -> BTreeMap<NodeId, Level> {
         let peers = self.peers.status();
         let connected = peers.iter().filter(|peer| peer.connected()).map(|peer| (peer.node, peer.reads));
         connected.chain([(self.node(), Level::READ)]).collect()
@@ -136,7 +136,7 @@ impl Cluster {
     pub(crate) fn known_nodes(&self) -> Vec<NodeId> {
         let state = self.catalog_state();
         let mut nodes: Vec<NodeId> = state.nodes().map(|node| node.id).collect();
-        nodes.extend(self.config.founders.iter().map(|founder| founder.0));
+        nodes.extend(self.config.initial_nodes.iter().map(|initial_node| initial_node.0));
         nodes.sort_unstable();
         nodes.dedup();
         nodes.retain(|node| !state.was_removed(*node));
@@ -144,17 +144,17 @@ impl Cluster {
     }
 
     /// Decides whether to accept a peer that sent this handshake.
-    pub(crate) fn admits(&self, greeting: &Greeting) -> Admission {
-        match quorate_node::admission(&self.catalog_state(), self.member_of.get(), greeting) {
+    pub(crate) fn admit_peer(&self, handshake: &Greeting) -> Admission {
+        match quorate_node::admission(&self.catalog_state(), self.identity.get(), handshake) {
             Admission::Welcome => {
-                self.runs().hear(greeting, clock::monotonic(), self.config.election_timeout)
+                self.incarnations().hear(handshake, clock::monotonic(), self.config.election_timeout)
             }
             refused => refused,
         }
     }
 
-    pub(crate) fn runs(&self) -> MutexGuard<'_, Runs> {
-        self.runs.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn incarnations(&self) -> MutexGuard<'_, Runs> {
+        self.incarnations.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn reporter(&self) -> MutexGuard<'_, Reporter> {
@@ -170,9 +170,9 @@ impl Cluster {
     /// Returns why another node is unavailable, as found during the handshake or reported by that node.
     pub(crate) fn failure_of(&self, node: NodeId) -> Option<RequestError> {
         let peers = self.peers.status();
-        let apart = peers.iter().find(|peer| peer.node == node).and_then(|peer| peer.kept_apart.as_ref());
+        let refusal = peers.iter().find(|peer| peer.node == node).and_then(|peer| peer.kept_apart.as_ref());
         let by = self.node();
-        let found = apart.and_then(|admission| match admission {
+        let detected = refusal.and_then(|admission| match admission {
             // If two processes run as the same node, one of them keeps serving, so the node is still
             // available.
             Admission::Welcome | Admission::Unknown | Admission::OtherRun | Admission::RunsTwice => None,
@@ -181,6 +181,6 @@ impl Cluster {
             Admission::Removed => Some(RequestError::NodeRemoved { node, by }),
             Admission::Behind { .. } => Some(RequestError::NodeOutdated { node }),
         });
-        found.or_else(|| self.heard.failure_of(node))
+        detected.or_else(|| self.peer_problems.failure_of(node))
     }
 }

@@ -30,7 +30,7 @@ impl Key {
     /// # Errors
     /// If the value has the wrong type or is out of range. The message states what is allowed.
     pub fn set(&self, config: &mut NodeConfig, value: Value) -> Result<(), String> {
-        let fits = match value {
+        let is_in_range = match value {
             Value::Number(number) => {
                 self.allowed.is_empty() || self.allowed.iter().any(|range| range.contains(&number))
             }
@@ -38,12 +38,12 @@ impl Key {
                 config.auto.insert(self.name);
                 return Ok(());
             }
-            Value::Switch(_) | Value::Auto | Value::Always | Value::Never => true,
+            Value::Bool(_) | Value::Auto | Value::Always | Value::Never => true,
         };
-        if !fits {
+        if !is_in_range {
             return Err(format!("{} is {value}, and must be {}", self.name, self.range()));
         }
-        (self.set)(config, value).map_err(|what| format!("{} is {value}, and must be {what}", self.name))
+        (self.set)(config, value).map_err(|expected| format!("{} is {value}, and must be {expected}", self.name))
     }
 
     /// Returns the keywords that the key accepts besides values of its default's type, for an error message.
@@ -76,11 +76,11 @@ impl Key {
     /// Formats the allowed numeric ranges, such as `1000 to 60000 or 0`. Empty if the key has none.
     #[must_use]
     pub fn range(&self) -> String {
-        let one = |range: &RangeInclusive<u64>| match (range.start(), range.end()) {
+        let format_range = |range: &RangeInclusive<u64>| match (range.start(), range.end()) {
             (start, end) if start == end => start.to_string(),
             (start, end) => format!("{start} to {end}"),
         };
-        self.allowed.iter().map(one).collect::<Vec<_>>().join(" or ")
+        self.allowed.iter().map(format_range).collect::<Vec<_>>().join(" or ")
     }
 }
 
@@ -89,7 +89,7 @@ impl Key {
 pub enum Value {
     /// A non-negative integer.
     Number(u64),
-    Switch(bool),
+    Bool(bool),
     /// `"auto"`: the node chooses the value. For a numeric key, it derives the value from the machine's
     /// resources at startup.
     Auto,
@@ -102,7 +102,7 @@ pub enum Value {
 impl Value {
     /// Parses a keyword such as `auto`. Returns `None` for any other string.
     #[must_use]
-    pub fn of_word(word: &str) -> Option<Self> {
+    pub fn from_keyword(word: &str) -> Option<Self> {
         match word {
             "auto" => Some(Self::Auto),
             "always" => Some(Self::Always),
@@ -116,7 +116,7 @@ impl fmt::Display for Value {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Number(number) => number.fmt(formatter),
-            Self::Switch(switch) => switch.fmt(formatter),
+            Self::Bool(switch) => switch.fmt(formatter),
             Self::Auto => formatter.write_str("\"auto\""),
             Self::Always => formatter.write_str("\"always\""),
             Self::Never => formatter.write_str("\"never\""),
@@ -132,7 +132,7 @@ impl From<u64> for Value {
 
 impl From<bool> for Value {
     fn from(switch: bool) -> Self {
-        Self::Switch(switch)
+        Self::Bool(switch)
     }
 }
 
@@ -152,7 +152,7 @@ impl TryFrom<Value> for bool {
 
     fn try_from(value: Value) -> Result<Self, Self::Error> {
         match value {
-            Value::Switch(switch) => Ok(switch),
+            Value::Bool(switch) => Ok(switch),
             _ => Err("true or false"),
         }
     }
@@ -176,7 +176,7 @@ impl TryFrom<Value> for LocalSnapshots {
             Value::Auto => Ok(Self::Auto),
             Value::Always => Ok(Self::Always),
             Value::Never => Ok(Self::Never),
-            Value::Number(_) | Value::Switch(_) => Err(r#""auto", "always" or "never""#),
+            Value::Number(_) | Value::Bool(_) => Err(r#""auto", "always" or "never""#),
         }
     }
 }
@@ -184,24 +184,24 @@ impl TryFrom<Value> for LocalSnapshots {
 /// A field type of [`NodeConfig`] that converts to and from its representation in the file.
 pub(super) trait Setting {
     /// The type of the value in the file, such as milliseconds for a `Duration`.
-    type Written;
+    type Raw;
 
-    fn of(written: Self::Written) -> Self;
+    fn from_raw(raw: Self::Raw) -> Self;
 
     /// The inverse of [`from_raw`](Self::from_raw).
-    fn written(&self) -> Self::Written;
+    fn to_raw(&self) -> Self::Raw;
 }
 
 macro_rules! settings {
     ($($type:ty, $written:ident: $from:ty => $value:expr, $field:ident => $back:expr;)+) => {
         $(impl Setting for $type {
-            type Written = $from;
+            type Raw = $from;
 
-            fn of($written: $from) -> Self {
+            fn from_raw($written: $from) -> Self {
                 $value
             }
 
-            fn written(&self) -> $from {
+            fn to_raw(&self) -> $from {
                 let $field = *self;
                 $back
             }
@@ -219,5 +219,5 @@ settings! {
         field => u64::try_from(field.as_millis()).unwrap_or(u64::MAX);
     Option<u64>, number: u64 => (number > 0).then_some(number), field => field.unwrap_or(0);
     Option<Duration>, milliseconds: u64 => (milliseconds > 0).then(|| Duration::from_millis(milliseconds)),
-        field => field.unwrap_or_default().written();
+        field => field.unwrap_or_default().to_raw();
 }

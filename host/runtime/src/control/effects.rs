@@ -71,7 +71,7 @@ impl ControlTask {
     async fn change_catalog(&self, id: ChangeId, change: Change) {
         let result = self.catalog.change(change, Deadline::after(REQUEST_TIMEOUT)).await;
         notices::log_change(&self.cluster.catalog_state(), id, result.as_ref().err());
-        self.control.tell(ControlInput::Changed { change: id, is_made: result.is_ok() });
+        self.control.send(ControlInput::Changed { change: id, is_made: result.is_ok() });
     }
 
     async fn persist_cluster_id(&self, id: ClusterId) {
@@ -80,7 +80,7 @@ impl ControlTask {
             Ok(()) => tracing::info!(%id, "cluster ID stored"),
             Err(why) => tracing::warn!(%id, why, "failed to store the cluster ID"),
         }
-        self.control.tell(ControlInput::ClusterKept { is_kept: result.is_ok() });
+        self.control.send(ControlInput::ClusterKept { is_kept: result.is_ok() });
     }
 
     async fn persist_level(&self, level: Level) {
@@ -94,7 +94,7 @@ impl ControlTask {
                 tracing::warn!(%level, why, "failed to record the finalization in the data directory");
             }
         }
-        self.control.tell(ControlInput::ClusterKept { is_kept: result.is_ok() });
+        self.control.send(ControlInput::ClusterKept { is_kept: result.is_ok() });
     }
 
     /// Proposes one step of a membership change. If Raft refuses it, the reason is recorded for status

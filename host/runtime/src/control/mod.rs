@@ -7,5 +7,5 @@ mod plugins;
 mod task;
 
 pub(crate) use replica_manager::ReplicaManager;
-pub(crate) use plugins::HeldPlugins;
+pub(crate) use plugins::PluginManager;
 pub(crate) use task::ControlTask;

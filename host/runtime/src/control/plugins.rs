@@ -2,7 +2,7 @@
 
 use crate::{
     blocking::run_blocking,
-    controller::Control,
+    controller::ControllerHandle,
     plugins::{PluginBytes, PluginCache, PluginFailure},
     replicas::{ApplyWork, Registry},
 };
@@ -17,21 +17,21 @@ use std::{
 };
 
 /// Fetches and compiles plugins, retains them for replicas, and reports the results to the controller.
-pub(crate) struct HeldPlugins {
+pub(crate) struct PluginManager {
     bytes: Arc<PluginBytes>,
     cache: Arc<PluginCache>,
     registry: Arc<Registry>,
-    control: Arc<Control>,
+    control: Arc<ControllerHandle>,
     /// Compiled plugins that are kept in memory although no replica runs them yet.
     compiled: Mutex<BTreeMap<CodeId, Arc<dyn Plugin>>>,
 }
 
-impl HeldPlugins {
+impl PluginManager {
     pub(crate) fn new(
         bytes: Arc<PluginBytes>,
         cache: Arc<PluginCache>,
         registry: Arc<Registry>,
-        control: Arc<Control>,
+        control: Arc<ControllerHandle>,
     ) -> Self {
         Self { bytes, cache, registry, control, compiled: Mutex::default() }
     }
@@ -41,13 +41,13 @@ impl HeldPlugins {
     }
 
     pub(super) async fn fetch(&self, plugin: PluginDigest, from: Vec<NodeId>) {
-        let is_here = self.bytes.fetch(plugin, &from).await;
-        self.control.tell(ControlInput::Fetched { plugin, is_here });
+        let is_stored = self.bytes.fetch(plugin, &from).await;
+        self.control.send(ControlInput::Fetched { plugin, is_here: is_stored });
     }
 
     /// Compiles a plugin and retains it, so that it need not be compiled again when a replica needs it.
     pub(super) async fn compile(&self, plugin: CodeId) {
-        let compiled = match self.cache.get(plugin).await {
+        let result = match self.cache.get(plugin).await {
             Ok(held) => {
                 self.compiled().insert(plugin, held);
                 Ok(())
@@ -60,26 +60,26 @@ impl HeldPlugins {
                 })
             }
         };
-        self.control.tell(ControlInput::Compiled { plugin, compiled });
+        self.control.send(ControlInput::Compiled { plugin, compiled: result });
     }
 
     /// Deletes from disk the plugins that the catalog did not reference at `decided_at`, except those that
     /// are still in use.
-    pub(super) async fn remove(&self, mut unneeded: BTreeSet<PluginDigest>, at: Instant) {
+    pub(super) async fn remove(&self, mut unneeded: BTreeSet<PluginDigest>, decided_at: Instant) {
         // A group may run a plugin that the catalog does not know, if the catalog lost its latest changes in
         // a recovery.
         unneeded.retain(|plugin| !self.cache.is_in_use(*plugin));
         let (stored, cache) = (self.bytes.stored.clone(), self.cache.clone());
         let removed = run_blocking(move || {
-            let mut is_any_gone = false;
+            let mut has_removed_any = false;
             for plugin in unneeded {
-                if stored.remove_unused(plugin, at)? {
+                if stored.remove_unused(plugin, decided_at)? {
                     tracing::info!(%plugin, "unused plugin removed");
                     cache.forget(plugin);
-                    is_any_gone = true;
+                    has_removed_any = true;
                 }
             }
-            if is_any_gone {
+            if has_removed_any {
                 stored.free_removed();
             }
             Ok::<(), StorageError>(())

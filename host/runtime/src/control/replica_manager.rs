@@ -3,7 +3,7 @@
 use crate::{
     applying::{OpenError, ReplicaOpener},
     blocking::run_blocking,
-    controller::Control,
+    controller::ControllerHandle,
     inbox::{Retirement, ShardInbox},
     plugins::{PluginCache, PluginFailure},
     replicas::{ApplyWork, Registry},
@@ -42,7 +42,7 @@ pub(crate) struct ReplicaManager {
     opener: Arc<ReplicaOpener>,
     plugins: Arc<PluginCache>,
     registry: Arc<Registry>,
-    control: Arc<Control>,
+    control: Arc<ControllerHandle>,
     inbox: Arc<ShardInbox>,
     stopping: CancellationToken,
     open_permits: Semaphore,
@@ -52,7 +52,7 @@ impl ReplicaManager {
     pub(crate) fn new(
         opener: Arc<ReplicaOpener>,
         plugins: Arc<PluginCache>,
-        control: Arc<Control>,
+        control: Arc<ControllerHandle>,
         inbox: Arc<ShardInbox>,
         stopping: CancellationToken,
     ) -> Self {
@@ -79,7 +79,7 @@ impl ReplicaManager {
                 Ok(_) => tracing::info!(group = %group.name, id = %group.id, %replica, "replica created"),
                 Err(why) => tracing::warn!(group = %group.name, %replica, why, "failed to create replica"),
             }
-            self.control.tell(ControlInput::Created { group: group.id, created });
+            self.control.send(ControlInput::Created { group: group.id, created });
         }
     }
 
@@ -106,7 +106,7 @@ impl ReplicaManager {
                 tracing::warn!(group = %name, %replica, %error, "failed to start replica");
             }
         }
-        self.control.tell(ControlInput::Opened { group: id, opened });
+        self.control.send(ControlInput::Opened { group: id, opened });
     }
 
     async fn open_with_plugin(&self, group: Group, code: CodeId) -> Result<(), NotOpened> {
@@ -158,7 +158,7 @@ impl ReplicaManager {
             Ok(()) => tracing::info!(%group, %replica, "replica removed"),
             Err(why) => tracing::warn!(%group, %replica, why, "failed to remove replica"),
         }
-        self.control.tell(ControlInput::Removed { group, removed });
+        self.control.send(ControlInput::Removed { group, removed });
     }
 
     /// Preserves the data of an unusable replica for diagnosis.
@@ -170,6 +170,6 @@ impl ReplicaManager {
             }
             Err(error) => tracing::warn!(%group, %replica, error, "failed to preserve the replica's data"),
         }
-        self.control.tell(ControlInput::EvidenceKept(group));
+        self.control.send(ControlInput::EvidenceKept(group));
     }
 }

@@ -1,12 +1,12 @@
 //! The reconciliation loop, which runs a pass of the controller whenever its inputs change.
 
-use super::{HeldPlugins, ReplicaManager, notices};
+use super::{PluginManager, ReplicaManager, notices};
 use crate::{
     Deadline,
     catalog::Catalog,
     clock,
     cluster::{Cluster, JoinState},
-    controller::Control,
+    controller::ControllerHandle,
     health::StorageHealth,
     inbox::ShardInbox,
     nodes::ClusterJoiner,
@@ -44,12 +44,12 @@ pub(crate) struct ControlTask {
     pub(crate) requests: Arc<Requests>,
     pub(crate) store: Arc<RaftStore>,
     pub(crate) registry: Arc<Registry>,
-    pub(crate) control: Arc<Control>,
+    pub(crate) control: Arc<ControllerHandle>,
     pub(crate) health: Arc<StorageHealth>,
     pub(crate) inbox: Arc<ShardInbox>,
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) replica_manager: Arc<ReplicaManager>,
-    pub(crate) plugins: Arc<HeldPlugins>,
+    pub(crate) plugins: Arc<PluginManager>,
     pub(crate) stopping: CancellationToken,
     pub(crate) tasks: TaskTracker,
 }
@@ -65,7 +65,7 @@ enum RefreshResult {
 impl ControlTask {
     /// Runs reconciliation passes until the node stops.
     pub(crate) async fn run(self) {
-        let mut join_state = self.cluster.standing.subscribe();
+        let mut join_state = self.cluster.join_state.subscribe();
         let joined = join_state.wait_for(|join_state| *join_state == JoinState::Joined);
         if !matches!(self.stopping.run_until_cancelled(joined).await, Some(Ok(_))) {
             return;
@@ -112,7 +112,7 @@ impl ControlTask {
             None => BTreeMap::new(),
         };
         let catalog = self.cluster.catalog_state();
-        let groups = self.control.agenda(now, &catalog);
+        let groups = self.control.groups_to_reconcile(now, &catalog);
         let replicas: Vec<_> = groups.iter().filter_map(|group| self.registry.get(*group)).collect();
         self.apply_catalog_settings(&catalog, &replicas);
         let view = View {
@@ -125,7 +125,7 @@ impl ControlTask {
             statuses: &statuses,
             plugins: &self.store.plugins().into_iter().map(|plugin| plugin.digest).collect(),
             reachable: &self.cluster.reachable(),
-            reads: &self.cluster.reads(),
+            reads: &self.cluster.readable_levels(),
             cluster: self.cluster.id(),
             stored_level: self.joining.opener.directory.level(),
         };

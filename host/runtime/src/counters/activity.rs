@@ -66,7 +66,7 @@ impl Activity {
     }
 
     /// Attributes the apply worker's current turn to commands.
-    pub(crate) fn note_applying(&self) {
+    pub(crate) fn mark_applying(&self) {
         self.is_applying.store(true, Ordering::Relaxed);
     }
 
@@ -111,12 +111,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replica_is_listed_once_per_read_and_only_if_it_worked() {
+    fn replica_is_listed_once_per_read_and_only_if_active() {
         let (active, ms) = (Arc::new(ActiveGroups::default()), Duration::from_millis);
         let activity = Arc::new(Activity::new(GroupId(7), active.clone()));
         assert_eq!(active.take(), None);
         for round in 1..=2 {
-            activity.note_applying();
+            activity.mark_applying();
             CpuAccount::Apply(activity.clone()).charge(ms(1));
             CpuAccount::Apply(activity.clone()).charge(ms(10));
             CpuAccount::Observe(activity.clone()).charge(ms(100));
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn an_overflowing_list_asks_for_a_full_scan() {
+    fn overflowing_active_list_requests_a_full_scan() {
         let active = ActiveGroups::default();
         active.take();
         (0..=ACTIVE_GROUPS_MAX).for_each(|_| active.add(GroupId(1)));

@@ -5,14 +5,14 @@ use quorate_replica::ports::{Call, Outcome, Trap, TrapKind};
 
 /// The kind of a plugin call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Called {
+pub(crate) enum CallKind {
     Command,
     Timer,
     Query,
     Callback,
 }
 
-impl Called {
+impl CallKind {
     pub(crate) const ALL: [Self; 4] = [Self::Command, Self::Timer, Self::Query, Self::Callback];
 
     fn name(self) -> &'static str {
@@ -26,7 +26,7 @@ impl Called {
 }
 
 /// The metric label of each `TrapKind`, in the order of the trap codes, which start at 1.
-const CAUSES: [&str; 8] = [
+const TRAP_CAUSES: [&str; 8] = [
     "out_of_fuel",
     "out_of_memory",
     "stack_overflow",
@@ -37,29 +37,29 @@ const CAUSES: [&str; 8] = [
     "entry_full",
 ];
 
-fn place(kind: TrapKind) -> usize {
+fn trap_index(kind: TrapKind) -> usize {
     usize::from(kind.code()) - 1
 }
 
 /// The outcome counts of a batch of calls, accumulated locally before they are added to the shared counters.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Tally {
+pub(crate) struct CallTally {
     replies: u64,
     rejections: u64,
-    traps: [u64; CAUSES.len()],
+    traps: [u64; TRAP_CAUSES.len()],
     fuel: u64,
 }
 
-impl Tally {
+impl CallTally {
     /// Counts the calls that reached the plugin. Skips duplicates, and calls refused by a frozen group, a
     /// session or a range.
-    pub(crate) fn of<'a>(calls: impl IntoIterator<Item = &'a Call>) -> Self {
+    pub(crate) fn from_calls<'a>(calls: impl IntoIterator<Item = &'a Call>) -> Self {
         let mut tally = Self::default();
         for call in calls.into_iter().filter(|call| call.repeats.is_none()) {
             match &call.outcome {
                 Outcome::Reply(_) => tally.replies += 1,
                 Outcome::Rejection(_) => tally.rejections += 1,
-                Outcome::Trapped(trap) => tally.traps[place(trap.kind)] += 1,
+                Outcome::Trapped(trap) => tally.traps[trap_index(trap.kind)] += 1,
                 // The plugin ran, so its fuel still counts.
                 Outcome::Full | Outcome::Retention(_) => {}
                 Outcome::Frozen | Outcome::Session(_) | Outcome::Range(_) => continue,
@@ -70,10 +70,10 @@ impl Tally {
     }
 
     /// Counts one callback, which may have trapped.
-    pub(crate) fn of_callback(trap: Option<&Trap>) -> Self {
+    pub(crate) fn from_callback(trap: Option<&Trap>) -> Self {
         let mut tally = Self::default();
         match trap {
-            Some(trap) => tally.traps[place(trap.kind)] += 1,
+            Some(trap) => tally.traps[trap_index(trap.kind)] += 1,
             None => tally.replies += 1,
         }
         tally
@@ -91,15 +91,15 @@ impl Tally {
 
 /// The outcome counters for all calls of one kind.
 #[derive(Debug, Default)]
-pub(crate) struct Calls {
+pub(crate) struct CallCounters {
     replies: Counter,
     rejections: Counter,
-    traps: [Counter; CAUSES.len()],
+    traps: [Counter; TRAP_CAUSES.len()],
     fuel: Counter,
 }
 
-impl Calls {
-    pub(crate) fn note(&self, tally: &Tally) {
+impl CallCounters {
+    pub(crate) fn record(&self, tally: &CallTally) {
         self.replies.add(tally.replies);
         self.rejections.add(tally.rejections);
         self.traps.iter().zip(tally.traps).for_each(|(counter, count)| counter.add(count));
@@ -115,17 +115,17 @@ impl Calls {
 }
 
 /// Returns the metrics of plugin calls. `calls` is in the order of [`CallKind::ALL`].
-pub(crate) fn families(calls: &[Calls; Called::ALL.len()]) -> Vec<Family> {
+pub(crate) fn families(calls: &[CallCounters; CallKind::ALL.len()]) -> Vec<Family> {
     let [commands, timers, queries, callbacks] = calls;
-    let each = || Called::ALL.into_iter().zip(calls);
-    let traps = each().flat_map(|(called, calls)| {
+    let by_kind = || CallKind::ALL.into_iter().zip(calls);
+    let traps = by_kind().flat_map(|(kind, calls)| {
         let labels =
-            move |cause: &&str| vec![("call", called.name().to_owned()), ("cause", (*cause).to_owned())];
-        CAUSES.iter().map(labels).zip(calls.traps.iter().map(Counter::get))
+            move |cause: &&str| vec![("call", kind.name().to_owned()), ("cause", (*cause).to_owned())];
+        TRAP_CAUSES.iter().map(labels).zip(calls.traps.iter().map(Counter::get))
     });
-    let has_fuel = |(called, _): &(Called, &Calls)| *called != Called::Callback;
+    let has_fuel = |(kind, _): &(CallKind, &CallCounters)| *kind != CallKind::Callback;
     let fuel =
-        each().filter(has_fuel).map(|(called, calls)| (label("call", called.name()), calls.fuel.get()));
+        by_kind().filter(has_fuel).map(|(kind, calls)| (label("call", kind.name()), calls.fuel.get()));
     vec![
         commands.family("quorate_commands_total", "Commands applied by groups that this node leads."),
         timers.family("quorate_timers_total", "Timers fired in groups that this node leads."),
@@ -148,7 +148,7 @@ pub(crate) struct GroupCounters {
 }
 
 impl GroupCounters {
-    pub(crate) fn note(&self, tally: &Tally) {
+    pub(crate) fn record(&self, tally: &CallTally) {
         self.commands.add(tally.replies + tally.rejections + tally.trapped());
         self.traps.add(tally.trapped());
         self.fuel.add(tally.fuel);
@@ -161,7 +161,7 @@ mod tests {
     use bytes::Bytes;
 
     #[test]
-    fn every_way_to_trap_has_a_name_of_its_own() {
+    fn every_trap_kind_has_its_own_label() {
         let kinds = [
             (TrapKind::OutOfFuel, "out_of_fuel"),
             (TrapKind::OutOfMemory, "out_of_memory"),
@@ -173,23 +173,23 @@ mod tests {
             (TrapKind::EntryFull, "entry_full"),
         ];
         for (kind, name) in kinds {
-            assert_eq!(CAUSES[place(kind)], name);
+            assert_eq!(TRAP_CAUSES[trap_index(kind)], name);
         }
     }
 
     #[test]
-    fn what_was_not_run_is_not_counted() {
+    fn calls_that_did_not_run_are_not_counted() {
         let call = |outcome| Call { fuel: 5, ..Call::of(outcome) };
-        let repeat = Call { repeats: Some(Default::default()), ..call(Outcome::Reply(Bytes::new())) };
+        let duplicate = Call { repeats: Some(Default::default()), ..call(Outcome::Reply(Bytes::new())) };
         let trap = Trap { kind: TrapKind::Instruction, message: String::new() };
         let calls = [
             call(Outcome::Reply(Bytes::new())),
             call(Outcome::Rejection(Bytes::new())),
             call(Outcome::Trapped(trap)),
             call(Outcome::Frozen),
-            repeat,
+            duplicate,
         ];
-        let tally = Tally::of(&calls);
+        let tally = CallTally::from_calls(&calls);
         assert_eq!((tally.replies, tally.rejections, tally.trapped(), tally.fuel), (1, 1, 1, 15));
     }
 }

@@ -8,11 +8,11 @@ mod family;
 pub use family::{Distribution, Family, Kind, Labels, Sample, Value};
 
 pub(crate) use activity::{ActiveGroups, Activity, CpuAccount};
-pub(crate) use calls::{Called, GroupCounters, Tally};
+pub(crate) use calls::{CallKind, GroupCounters, CallTally};
 pub(crate) use counting::{Counter, Durations};
 pub(crate) use family::label;
 
-use calls::Calls;
+use calls::CallCounters;
 use quorate_consensus::Role;
 use quorate_proto::errors;
 use std::time::{Instant, SystemTime};
@@ -23,7 +23,7 @@ pub(crate) struct Metrics {
     /// Whether commands and queries are counted and timed.
     pub(crate) of_requests: bool,
     pub(crate) started: SystemTime,
-    pub(crate) calls: [Calls; Called::ALL.len()],
+    pub(crate) calls: [CallCounters; CallKind::ALL.len()],
     /// The number of error responses for each reason, in the order of `errors::ALL`.
     pub(crate) refusals: Vec<Counter>,
     /// The time from receiving a command to answering it. `query_latency` is the same for queries.
@@ -75,8 +75,8 @@ impl Metrics {
     }
 
     /// Records the outcomes of plugin calls.
-    pub(crate) fn note_calls(&self, called: Called, tally: &Tally) {
-        self.calls[called as usize].note(tally);
+    pub(crate) fn note_calls(&self, called: CallKind, tally: &CallTally) {
+        self.calls[called as usize].record(tally);
     }
 
     /// Counts elections started and won, given a replica's new role.

@@ -11,9 +11,9 @@ use std::{
 };
 
 #[derive(Default)]
-pub(crate) struct Reservations(Mutex<BTreeMap<u64, Reserved>>);
+pub(crate) struct Reservations(Mutex<BTreeMap<u64, ReservedNodes>>);
 
-struct Reserved {
+struct ReservedNodes {
     name: GroupName,
     /// The reserved nodes. The first is the intended leader.
     nodes: Vec<NodeId>,
@@ -21,7 +21,7 @@ struct Reserved {
 
 /// Counts a new group toward the load of its nodes, until this value is dropped or the catalog has the group.
 pub(crate) struct Reservation<'a> {
-    all: &'a Reservations,
+    reservations: &'a Reservations,
     key: u64,
 }
 
@@ -29,11 +29,11 @@ impl Reservations {
     pub(super) fn begin(&self, name: GroupName) -> Reservation<'_> {
         let mut all = self.lock();
         let key = all.last_key_value().map_or(0, |(key, _)| key + 1);
-        all.insert(key, Reserved { name, nodes: Vec::new() });
-        Reservation { all: self, key }
+        all.insert(key, ReservedNodes { name, nodes: Vec::new() });
+        Reservation { reservations: self, key }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Reserved>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, ReservedNodes>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -45,7 +45,7 @@ impl Reservation<'_> {
         cluster: &Cluster,
         choose: impl FnOnce(&[Candidate]) -> Result<Vec<NodeId>, E>,
     ) -> Result<Vec<NodeId>, E> {
-        let mut all = self.all.lock();
+        let mut all = self.reservations.lock();
         // Read under the lock, so that the group of any released reservation is already in this state.
         let state = cluster.catalog_state();
         let mut candidates = cluster.candidates(&state);
@@ -62,12 +62,12 @@ impl Reservation<'_> {
 
     /// Reserves nodes that the caller named.
     pub(super) fn add(&self, nodes: &[NodeId]) {
-        self.all.lock().entry(self.key).and_modify(|own| own.nodes.extend(nodes));
+        self.reservations.lock().entry(self.key).and_modify(|own| own.nodes.extend(nodes));
     }
 }
 
 impl Drop for Reservation<'_> {
     fn drop(&mut self) {
-        self.all.lock().remove(&self.key);
+        self.reservations.lock().remove(&self.key);
     }
 }

@@ -7,7 +7,7 @@ use crate::{
     Deadline, RequestError,
     catalog::Catalog,
     cluster::Cluster,
-    controller::Control,
+    controller::ControllerHandle,
     replicas::Registry,
     requests::{Requests, Router},
     view::GroupView,
@@ -27,7 +27,7 @@ pub struct Members {
     pub(crate) requests: Arc<Requests>,
     pub(crate) router: Arc<Router>,
     pub(crate) registry: Arc<Registry>,
-    pub(crate) control: Arc<Control>,
+    pub(crate) control: Arc<ControllerHandle>,
 }
 
 impl Members {

@@ -2,7 +2,7 @@
 
 use super::{Family, Labels, NodeMetrics, retention, troubles};
 use crate::{
-    cluster::is_majority_gone,
+    cluster::has_lost_quorum,
     counters::label,
     inbox::Survey,
     replicas::{LocalReplica, ReplicaShared},
@@ -18,7 +18,7 @@ use std::{
 
 /// The number of local replicas in each state.
 #[derive(Debug, Default)]
-struct Counts {
+struct ReplicaCounts {
     running: u64,
     starting: u64,
     failed: u64,
@@ -26,10 +26,10 @@ struct Counts {
     frozen: u64,
     without_snapshot: u64,
     /// Leaders that have lost their quorum. A hibernating leader does not notice this itself.
-    without_majority: u64,
+    without_quorum: u64,
 }
 
-impl Counts {
+impl ReplicaCounts {
     fn add(&mut self, state: &ReplicaState) {
         match state {
             ReplicaState::Running => self.running += 1,
@@ -38,7 +38,7 @@ impl Counts {
         }
     }
 
-    fn of(replicas: &[Arc<LocalReplica>], reachable: &BTreeSet<NodeId>) -> Self {
+    fn from_replicas(replicas: &[Arc<LocalReplica>], reachable: &BTreeSet<NodeId>) -> Self {
         let mut counts = Self::default();
         for LocalReplica { shared, .. } in replicas.iter().map(AsRef::as_ref) {
             let leads = shared.leads();
@@ -48,24 +48,24 @@ impl Counts {
             counts.frozen += u64::from(leads && shared.frozen.load(Ordering::Relaxed));
             counts.without_snapshot += u64::from(leads && progress.snapshot_failure.is_some());
             let members = &progress.applied.configuration.members;
-            counts.without_majority += u64::from(leads && is_majority_gone(members, reachable));
+            counts.without_quorum += u64::from(leads && has_lost_quorum(members, reachable));
         }
         counts
     }
 }
 
 impl NodeMetrics {
-    pub(super) fn replicas(&self, survey: Option<&Survey>) -> Vec<Family> {
+    pub(super) fn replicas(&self, stats: Option<&Survey>) -> Vec<Family> {
         // Detached groups must neither raise alerts nor duplicate the labels of the group that has their name.
         let catalog = self.cluster.catalog_state();
         let replicas = self.registry.all_that(|replica| !catalog.is_detached(replica.shared.group));
-        let survey = survey.map(|survey| Survey {
-            lags: reported_lags(&catalog, &survey.lags),
-            busy: survey.busy.clone(),
-            ..*survey
+        let stats = stats.map(|stats| Survey {
+            lags: reported_lags(&catalog, &stats.lags),
+            busy: stats.busy.clone(),
+            ..*stats
         });
-        let survey = survey.as_ref();
-        let mut counts = Counts::of(&replicas, &self.cluster.reachable());
+        let stats = stats.as_ref();
+        let mut counts = ReplicaCounts::from_replicas(&replicas, &self.cluster.reachable());
         for witness in
             self.registry.witnesses().into_iter().filter(|witness| !catalog.is_detached(witness.group))
         {
@@ -91,24 +91,24 @@ impl NodeMetrics {
                 counts.without_snapshot,
             ),
         ];
-        families.extend(survey.map(|survey| shard(survey, counts.without_majority)).unwrap_or_default());
-        families.extend(self.one_by_one(&replicas, survey));
+        families.extend(stats.map(|stats| raft_worker_families(stats, counts.without_quorum)).unwrap_or_default());
+        families.extend(self.per_group(&replicas, stats));
         families.extend(retention::families(&replicas, self.config.current().metrics_groups_max));
         families.extend(troubles::families(&replicas, &catalog, &self.cluster.reachable()));
         families
     }
 
     /// Returns the per-group series, excluding the catalog.
-    fn one_by_one(&self, replicas: &[Arc<LocalReplica>], survey: Option<&Survey>) -> Vec<Family> {
+    fn per_group(&self, replicas: &[Arc<LocalReplica>], stats: Option<&Survey>) -> Vec<Family> {
         let lags: BTreeMap<GroupId, ReplicaLag> =
-            survey.iter().flat_map(|survey| &survey.lags).map(|lag| (lag.group, *lag)).collect();
+            stats.iter().flat_map(|stats| &stats.lags).map(|lag| (lag.group, *lag)).collect();
         let groups =
             replicas.iter().map(|replica| &replica.shared).filter(|shared| !shared.group.is_catalog());
         let shown: Vec<_> = groups.clone().take(self.config.current().metrics_groups_max).collect();
-        let each = |value: &dyn Fn(usize) -> u64| -> Vec<(Labels, u64)> {
-            shown.iter().enumerate().map(|(place, shared)| (labels(shared), value(place))).collect()
+        let series = |value: &dyn Fn(usize) -> u64| -> Vec<(Labels, u64)> {
+            shown.iter().enumerate().map(|(index, shared)| (labels(shared), value(index))).collect()
         };
-        let lag = |place: usize| lags.get(&shown[place].group);
+        let lag = |index: usize| lags.get(&shown[index].group);
         vec![
             Family::gauge(
                 "quorate_groups_not_shown",
@@ -118,33 +118,33 @@ impl NodeMetrics {
             Family::counters(
                 "quorate_group_commands_total",
                 "Commands and timers applied by the group.",
-                each(&|place| shown[place].counted.commands.get()),
+                series(&|index| shown[index].counted.commands.get()),
             ),
             Family::counters(
                 "quorate_group_traps_total",
                 "Commands and timers of the group that trapped.",
-                each(&|place| shown[place].counted.traps.get()),
+                series(&|index| shown[index].counted.traps.get()),
             ),
             Family::counters(
                 "quorate_group_fuel_total",
                 "Fuel consumed by the group's commands and timers.",
-                each(&|place| shown[place].counted.fuel.get()),
+                series(&|index| shown[index].counted.fuel.get()),
             ),
             Family::gauges(
                 "quorate_group_leads",
                 "1 if this node leads the group, otherwise 0.",
-                each(&|place| u64::from(shown[place].leads())),
+                series(&|index| u64::from(shown[index].leads())),
             ),
             Family::gauges(
                 "quorate_group_unapplied_entries",
                 "Committed entries not yet applied on this node.",
-                each(&|place| lag(place).map_or(0, |lag| lag.unapplied)),
+                series(&|index| lag(index).map_or(0, |lag| lag.unapplied)),
             ),
             Family::gauges(
                 "quorate_group_follower_lag_entries",
                 "Replication lag of the group's slowest follower, in entries. 0 if this node is not the \
                  leader.",
-                each(&|place| lag(place).map_or(0, |lag| lag.follower_lag_max)),
+                series(&|index| lag(index).map_or(0, |lag| lag.follower_lag_max)),
             ),
         ]
     }
@@ -158,25 +158,25 @@ pub(super) fn labels(replica: &ReplicaShared) -> Labels {
 }
 
 /// Returns the metrics that only the Raft workers can provide.
-fn shard(Survey { work, lags, .. }: &Survey, without_majority: u64) -> Vec<Family> {
-    let most = |lag: fn(&ReplicaLag) -> u64| lags.iter().map(lag).max().unwrap_or_default();
+fn raft_worker_families(Survey { work, lags, .. }: &Survey, without_quorum: u64) -> Vec<Family> {
+    let max_lag = |lag: fn(&ReplicaLag) -> u64| lags.iter().map(lag).max().unwrap_or_default();
     let without_leader: u64 = lags.iter().map(|lag| u64::from(!lag.has_leader)).sum();
     vec![
         Family::gauge("quorate_replicas_asleep", "Replicas of hibernating groups.", work.hibernating),
         Family::gauge(
             "quorate_replicas_without_leader",
             "Replicas that have no known leader (excluding hibernating ones), or that lead without a quorum.",
-            without_leader + without_majority,
+            without_leader + without_quorum,
         ),
         Family::gauge(
             "quorate_unapplied_entries_max",
             "Largest number of committed but unapplied entries of any replica on this node.",
-            most(|lag| lag.unapplied),
+            max_lag(|lag| lag.unapplied),
         ),
         Family::gauge(
             "quorate_follower_lag_entries_max",
             "Largest replication lag of any follower, in entries, across the groups that this node leads.",
-            most(|lag| lag.follower_lag_max),
+            max_lag(|lag| lag.follower_lag_max),
         ),
     ]
 }
@@ -187,8 +187,8 @@ fn reported_lags(catalog: &CatalogState, lags: &[ReplicaLag]) -> Vec<ReplicaLag>
     let corrected = |lag: &ReplicaLag| {
         let skipped =
             catalog.group(lag.group).and_then(|group| group.origin.as_ref()).map_or(0, |origin| origin.index);
-        let own = |entries: u64| entries.checked_sub(skipped).unwrap_or(entries);
-        ReplicaLag { follower_lag_max: own(lag.follower_lag_max), unapplied: own(lag.unapplied), ..*lag }
+        let without_skipped = |entries: u64| entries.checked_sub(skipped).unwrap_or(entries);
+        ReplicaLag { follower_lag_max: without_skipped(lag.follower_lag_max), unapplied: without_skipped(lag.unapplied), ..*lag }
     };
     lags.iter().filter(|lag| !catalog.is_detached(lag.group)).map(corrected).collect()
 }

@@ -10,14 +10,14 @@ impl NodeMetrics {
     pub(super) fn placement(&self) -> Vec<Family> {
         let (stats, disk) = (self.placement.stats().clone(), self.placement.reports.disk());
         let state = self.placement.state();
-        let acts = state.as_ref().is_some_and(|state| state.placement_settings().mode == PlacementMode::Act);
+        let is_acting = state.as_ref().is_some_and(|state| state.placement_settings().mode == PlacementMode::Act);
         let is_paused =
             state.is_some_and(|state| state.placement_paused_until(clock::now().wall_ms).is_some());
         let mut families = vec![
             Family::gauge(
                 "quorate_placement_acting",
                 "1 if the placement driver is in act mode, and 0 if it only advises.",
-                u64::from(acts),
+                u64::from(is_acting),
             ),
             Family::gauge(
                 "quorate_placement_paused",

@@ -14,7 +14,7 @@ fn backlog_bytes(tables: &Tables) -> u64 {
 pub(super) fn families(replicas: &[Arc<LocalReplica>], groups_max: usize) -> Vec<Family> {
     let groups = replicas.iter().map(|replica| &replica.shared).filter(|shared| !shared.group.is_catalog());
     let groups: Vec<_> = groups.map(|shared| (shared, shared.point())).collect();
-    let each = |value: fn(&Tables) -> u64| -> Vec<_> {
+    let series = |value: fn(&Tables) -> u64| -> Vec<_> {
         let shown = groups.iter().take(groups_max);
         let retaining =
             shown.filter(|(_, point)| point.tables.events.is_some() || point.tables.keys.count() > 0);
@@ -29,22 +29,22 @@ pub(super) fn families(replicas: &[Arc<LocalReplica>], groups_max: usize) -> Vec
         Family::gauges(
             "quorate_group_retained_event_bytes",
             "Size of the group's retained events.",
-            each(|tables| tables.events.as_ref().map_or(0, EventStream::bytes)),
+            series(|tables| tables.events.as_ref().map_or(0, EventStream::bytes)),
         ),
         Family::gauges(
             "quorate_group_consumer_backlog_bytes",
             "Size of the events that the group's slowest consumer has not acknowledged.",
-            each(backlog_bytes),
+            series(backlog_bytes),
         ),
         Family::gauges(
             "quorate_group_idempotency_keys",
             "Idempotency keys that the group retains.",
-            each(|tables| tables.keys.count()),
+            series(|tables| tables.keys.count()),
         ),
         Family::gauges(
             "quorate_group_idempotency_bytes",
             "Size of the group's idempotency keys and their outcomes.",
-            each(|tables| tables.keys.bytes()),
+            series(|tables| tables.keys.bytes()),
         ),
     ]
 }

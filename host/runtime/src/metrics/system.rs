@@ -125,7 +125,7 @@ impl NodeMetrics {
     fn node(&self) -> Vec<Family> {
         // The call can hang on a stalled network file system, and the scrape must still report the stall.
         let is_stalled = *self.health.stalled().borrow();
-        let disk = if is_stalled { None } else { statvfs(&self.cluster.config.data_folder).ok() };
+        let disk = if is_stalled { None } else { statvfs(&self.cluster.config.data_directory).ok() };
         let bytes = |blocks: fn(&rustix::fs::StatVfs) -> u64| {
             disk.as_ref().map(|disk| blocks(disk).saturating_mul(disk.f_frsize))
         };

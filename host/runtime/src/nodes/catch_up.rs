@@ -3,8 +3,8 @@
 
 use crate::{
     Deadline,
-    cluster::{Cluster, is_majority_gone},
-    controller::Control,
+    cluster::{Cluster, has_lost_quorum},
+    controller::ControllerHandle,
     replicas::Registry,
     requests::Requests,
     view::ReplicaState,
@@ -24,7 +24,7 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 /// How many replicas are checked concurrently.
 const CHECKS_IN_FLIGHT_MAX: usize = 64;
 /// The delay before lagging replicas are checked again.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// How many election timeouts one check may take: long enough for a group to elect a leader.
 const ELECTIONS_PER_CHECK: u32 = 3;
 /// A group that has had no leader for this many election timeouts is not waited for.
@@ -39,12 +39,12 @@ pub(crate) struct CatchUp {
     cluster: Arc<Cluster>,
     requests: Arc<Requests>,
     registry: Arc<Registry>,
-    control: Arc<Control>,
+    control: Arc<ControllerHandle>,
     stopping: CancellationToken,
     tasks: TaskTracker,
     started: Once,
     /// The number of replicas that have not caught up yet.
-    behind: AtomicUsize,
+    lagging: AtomicUsize,
 }
 
 impl CatchUp {
@@ -52,20 +52,20 @@ impl CatchUp {
         cluster: Arc<Cluster>,
         requests: Arc<Requests>,
         registry: Arc<Registry>,
-        control: Arc<Control>,
+        control: Arc<ControllerHandle>,
         stopping: CancellationToken,
         tasks: TaskTracker,
     ) -> Self {
-        let (started, behind) = (Once::new(), AtomicUsize::new(UNKNOWN));
-        Self { cluster, requests, registry, control, stopping, tasks, started, behind }
+        let (started, lagging) = (Once::new(), AtomicUsize::new(UNKNOWN));
+        Self { cluster, requests, registry, control, stopping, tasks, started, lagging }
     }
 
     /// Returns the reason why the node has not caught up yet, or `None` once it has.
-    pub(crate) fn waits_for(self: &Arc<Self>) -> Option<String> {
+    pub(crate) fn pending_reason(self: &Arc<Self>) -> Option<String> {
         self.started.call_once(|| {
             self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(self.clone().run()));
         });
-        match self.behind.load(Ordering::Relaxed) {
+        match self.lagging.load(Ordering::Relaxed) {
             0 => None,
             UNKNOWN => Some("its copy of the catalog is catching up".to_owned()),
             behind => Some(format!("{behind} of its replicas are starting or catching up")),
@@ -74,24 +74,24 @@ impl CatchUp {
 
     async fn run(self: Arc<Self>) {
         while !self.is_current(GroupId::CATALOG).await {
-            sleep(RETRY_PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
         let catalog = self.cluster.catalog_state();
         // An import may wait for its client indefinitely, and a deleted group serves no clients.
         let active = catalog.groups().filter(|group| group.phase.is_active());
-        let own = active.filter(|group| group.replica_on(self.cluster.node()).is_some());
-        let mut behind: Vec<_> = own.map(|group| (group.id, Instant::now())).collect();
+        let local_groups = active.filter(|group| group.replica_on(self.cluster.node()).is_some());
+        let mut lagging: Vec<_> = local_groups.map(|group| (group.id, Instant::now())).collect();
         loop {
-            self.behind.store(behind.len(), Ordering::Relaxed);
-            if behind.is_empty() {
+            self.lagging.store(lagging.len(), Ordering::Relaxed);
+            if lagging.is_empty() {
                 return tracing::info!("all replicas have caught up");
             }
-            let checks = stream::iter(behind)
-                .map(|(group, led_at)| self.still_behind(group, led_at))
+            let checks = stream::iter(lagging)
+                .map(|(group, leader_seen_at)| self.still_lagging(group, leader_seen_at))
                 .buffer_unordered(CHECKS_IN_FLIGHT_MAX);
-            behind = checks.collect::<Vec<_>>().await.into_iter().flatten().collect();
-            if !behind.is_empty() {
-                sleep(RETRY_PAUSE).await;
+            lagging = checks.collect::<Vec<_>>().await.into_iter().flatten().collect();
+            if !lagging.is_empty() {
+                sleep(RETRY_DELAY).await;
             }
         }
     }
@@ -104,30 +104,30 @@ impl CatchUp {
 
     /// Returns the group if its replica is lagging and can still catch up. One broken group must not block a
     /// rollout. `leader_seen_at` is when the replica last knew a leader, or was not running yet.
-    async fn still_behind(&self, id: GroupId, mut led_at: Instant) -> Option<(GroupId, Instant)> {
+    async fn still_lagging(&self, id: GroupId, mut leader_seen_at: Instant) -> Option<(GroupId, Instant)> {
         let catalog = self.cluster.catalog_state();
         let group = catalog.group(id).filter(|group| group.replica_on(self.cluster.node()).is_some())?;
-        let is_behind = match self.registry.get(id) {
+        let is_lagging = match self.registry.get(id) {
             Some(replica) => {
                 if self.is_current(id).await {
                     return None;
                 }
                 if replica.shared.lead().leader.is_some() {
-                    led_at = Instant::now();
-                } else if led_at.elapsed() > self.cluster.config.election_timeout * LEADERLESS_ELECTIONS_MAX {
+                    leader_seen_at = Instant::now();
+                } else if leader_seen_at.elapsed() > self.cluster.config.election_timeout * LEADERLESS_ELECTIONS_MAX {
                     tracing::warn!(group = %group.name, "not waiting for a group that has no leader");
                     return None;
                 }
                 replica.shared.failure().is_none()
-                    && !is_majority_gone(&group.members, &self.cluster.reachable())
+                    && !has_lost_quorum(&group.members, &self.cluster.reachable())
             }
             // A witness has no state to catch up, so it is enough that it is open.
             None => {
-                led_at = Instant::now();
+                leader_seen_at = Instant::now();
                 self.registry.witness(id).is_none()
                     && !matches!(self.control.replica_state(id), ReplicaState::Failed { .. })
             }
         };
-        is_behind.then_some((id, led_at))
+        is_lagging.then_some((id, leader_seen_at))
     }
 }

@@ -43,7 +43,7 @@ impl Nodes {
             *version.groups.entry(group.execution).or_default() += 1;
         }
         if !version.is_finalized() {
-            version.blockers = blockers(self.cluster.known_nodes(), &self.cluster.reads());
+            version.blockers = blockers(self.cluster.known_nodes(), &self.cluster.readable_levels());
         }
         version
     }
@@ -62,7 +62,7 @@ impl Nodes {
                 return Ok(catalog.level());
             }
             // The known nodes include every node of `catalog`, which was read earlier.
-            let blockers = blockers(self.cluster.known_nodes(), &self.cluster.reads());
+            let blockers = blockers(self.cluster.known_nodes(), &self.cluster.readable_levels());
             if !blockers.is_empty() {
                 let why = blockers.iter().map(Blocker::to_string).collect::<Vec<_>>().join("; ");
                 return Err(RequestError::FinalizationBlocked { why });

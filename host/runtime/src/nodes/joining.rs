@@ -44,10 +44,10 @@ impl ClusterJoiner {
         if cluster.is_some() || self.opener.directory.raft().replica(GroupId::CATALOG)?.is_some() {
             return self.enter(cluster.as_ref());
         }
-        if self.cluster.config.founders.iter().any(|initial_node| initial_node.0 != self.cluster.node()) {
+        if self.cluster.config.initial_nodes.iter().any(|initial_node| initial_node.0 != self.cluster.node()) {
             return Ok(());
         }
-        let initial_nodes = [(self.cluster.node(), self.cluster.folder)].into();
+        let initial_nodes = [(self.cluster.node(), self.cluster.directory)].into();
         let id = ClusterId::of(&self.cluster.config.cluster, &initial_nodes);
         self.enter(Some(&ClusterIdentity { id, founders: initial_nodes }))
     }
@@ -58,25 +58,25 @@ impl ClusterJoiner {
         // Publish the membership before acting for the cluster, so that no peer bootstraps a second cluster
         // with this node. Set the ID first, so that any reader that sees the membership also sees the ID.
         if let Some(cluster) = cluster {
-            let _ = self.cluster.member_of.set(cluster.clone());
+            let _ = self.cluster.identity.set(cluster.clone());
         }
-        self.cluster.standing.send_replace(JoinState::OpeningCatalog);
+        self.cluster.join_state.send_replace(JoinState::OpeningCatalog);
         if let Some(cluster) = cluster {
             self.opener.directory.join(cluster)?;
         }
         self.opener.open_catalog(self.cluster.catalog.clone(), cluster)?;
-        for (node, address) in &self.cluster.config.founders {
+        for (node, address) in &self.cluster.config.initial_nodes {
             // The addresses were validated at startup.
             let _ = self.cluster.peers.add_address(*node, address);
         }
-        self.cluster.standing.send_replace(JoinState::Joined);
+        self.cluster.join_state.send_replace(JoinState::Joined);
         Ok(())
     }
 
     /// Queries the other initial nodes until this node has entered a cluster or is permanently refused.
     pub(crate) async fn run(self: Arc<Self>) {
         let (name, node) = (self.cluster.config.cluster.clone(), self.cluster.node());
-        let mut bootstrap = Bootstrap::new(name, node, self.cluster.folder, self.cluster.configured_nodes());
+        let mut bootstrap = Bootstrap::new(name, node, self.cluster.directory, self.cluster.configured_nodes());
         let (mut backoff, mut logged) = (Backoff::new(BACKOFF_MIN, BACKOFF_MAX), Vec::new());
         let cluster = loop {
             let Some(answers) = self.stopping.run_until_cancelled(self.query_peers()).await else { return };
@@ -125,7 +125,7 @@ impl ClusterJoiner {
             logged.truncate(LOGGED_REASONS_MAX - 1);
             logged.insert(0, wait);
         }
-        self.cluster.standing.send_if_modified(|standing| {
+        self.cluster.join_state.send_if_modified(|standing| {
             let outside = JoinState::NotJoined(why);
             let has_changed = *standing != outside;
             *standing = outside;
@@ -135,7 +135,7 @@ impl ClusterJoiner {
 
     /// Asks all other initial nodes which cluster they belong to.
     async fn query_peers(&self) -> Answers {
-        let others = self.cluster.config.founders.iter().filter(|initial_node| initial_node.0 != self.cluster.node());
+        let others = self.cluster.config.initial_nodes.iter().filter(|initial_node| initial_node.0 != self.cluster.node());
         let queries = others.map(|(node, address)| self.query_peer(*node, address));
         join_all(queries).await.into_iter().flatten().collect()
     }
@@ -159,7 +159,7 @@ impl ClusterJoiner {
     pub(crate) async fn learn_cluster_id(&self) {
         // A node that has received the catalog learns the ID from there.
         let needs_cluster_id = || {
-            self.cluster.member_of.get().is_none() && self.cluster.catalog_state().nodes().next().is_none()
+            self.cluster.identity.get().is_none() && self.cluster.catalog_state().nodes().next().is_none()
         };
         while needs_cluster_id() {
             sleep(CLUSTER_ID_POLL_INTERVAL).await;
@@ -180,7 +180,7 @@ impl ClusterJoiner {
     pub(crate) async fn persist_cluster_identity(&self, cluster: ClusterIdentity) -> Result<(), String> {
         let (directory, identity) = (self.opener.directory.clone(), cluster.clone());
         run_blocking(move || directory.join(&identity)).await?;
-        let _ = self.cluster.member_of.set(cluster);
+        let _ = self.cluster.identity.set(cluster);
         Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! Serves the calls about nodes: lists them, reports this node's status, and drains or removes them.
 
 mod catch_up;
-mod disk_room;
+mod disk_space;
 mod finalization;
 mod joining;
 mod passed_on;
@@ -20,7 +20,7 @@ use crate::{
     catalog::Catalog,
     certificates,
     cluster::{Cluster, JoinState},
-    controller::Control,
+    controller::ControllerHandle,
     health::StorageHealth,
     replicas::ReplicaViews,
     requests::Requests,
@@ -39,7 +39,7 @@ pub struct Nodes {
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) requests: Arc<Requests>,
     pub(crate) views: Arc<ReplicaViews>,
-    pub(crate) control: Arc<Control>,
+    pub(crate) control: Arc<ControllerHandle>,
     pub(crate) health: Arc<StorageHealth>,
     pub(crate) certificates: Option<Arc<Certificates>>,
     pub(crate) connections_max: usize,
@@ -64,11 +64,11 @@ impl Nodes {
     /// are healthy. Waits until the result differs from `previous`.
     pub async fn takes_part(&self, told: Option<bool>) -> bool {
         // Subscribe before checking, so that no change is missed. The senders live as long as `self`.
-        let (mut stalled, mut standing) = (self.health.stalled(), self.cluster.standing.subscribe());
+        let (mut stalled, mut standing) = (self.health.stalled(), self.cluster.join_state.subscribe());
         loop {
             let is_sound = self.health.is_sound();
             let takes_part =
-                self.health.failure().is_none() && *self.cluster.standing.borrow() == JoinState::Joined;
+                self.health.failure().is_none() && *self.cluster.join_state.borrow() == JoinState::Joined;
             if told != Some(takes_part) {
                 return takes_part;
             }
@@ -92,7 +92,7 @@ impl Nodes {
     /// so callers poll.
     #[must_use]
     pub fn catches_up(&self) -> Option<String> {
-        self.catch_up.waits_for()
+        self.catch_up.pending_reason()
     }
 
     /// Wakes the Raft workers and waits until they have taken a step, which needs neither peers nor the disk.
@@ -109,7 +109,7 @@ impl Nodes {
             address.rsplit_once(':').is_some_and(|(known, _)| known.eq_ignore_ascii_case(host))
         };
         is_it(&self.config.address)
-            || self.config.founders.iter().any(|(_, address)| is_it(address))
+            || self.config.initial_nodes.iter().any(|(_, address)| is_it(address))
             || self.cluster.catalog_state().nodes().any(|node| is_it(&node.address))
     }
 

@@ -18,7 +18,7 @@ impl Nodes {
     #[must_use]
     pub fn passed_on(&self, shown: &[u8], connection: &ConnectionInfo) -> Option<SocketAddr> {
         let (greeting, from) = self.cluster.peers.passed_on(shown, connection)?;
-        let (state, own) = (self.cluster.catalog_state(), self.cluster.member_of.get());
+        let (state, own) = (self.cluster.catalog_state(), self.cluster.identity.get());
         // Anyone could forge the header of a node that the cluster does not know.
         let is_known = acquaintance(&state, own, greeting.node, greeting.folder) == Acquaintance::Known;
         is_known.then(|| {

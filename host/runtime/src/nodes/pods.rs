@@ -61,7 +61,7 @@ impl ClusterJoiner {
         while cluster.catalog_state().node(cluster.node()).is_none() {
             // A node does not connect to peers before it is a cluster member.
             if cluster.not_joined_error().is_none() {
-                let others = cluster.config.founders.iter().filter(|(node, _)| *node != cluster.node());
+                let others = cluster.config.initial_nodes.iter().filter(|(node, _)| *node != cluster.node());
                 join_all(others.cloned().map(find).collect::<Vec<_>>()).await;
             }
             sleep(SEARCH_INTERVAL).await;

@@ -1,7 +1,7 @@
 //! Decides whether load balancers should send requests to this node.
 
 use super::Nodes;
-use crate::{LiveConfig, clock, cluster::is_majority_gone};
+use crate::{LiveConfig, clock, cluster::has_lost_quorum};
 use futures::{Stream, stream};
 use quorate_node::Isolation;
 use std::time::Duration;
@@ -42,6 +42,6 @@ impl Nodes {
     pub fn reaches_catalog_leader(&self) -> bool {
         let reachable = self.cluster.reachable();
         self.catalog.leader().is_some_and(|leader| reachable.contains(&leader))
-            && !is_majority_gone(&self.catalog.raft_configuration().members, &reachable)
+            && !has_lost_quorum(&self.catalog.raft_configuration().members, &reachable)
     }
 }

@@ -23,7 +23,7 @@ pub(super) fn execute(
     match effect {
         DriverEffect::Survey { node, survey } => {
             calls.spawn(async move {
-                DriverInput::Reported { node, report: ask(&placement, node, survey).await }
+                DriverInput::Reported { node, report: survey_node(&placement, node, survey).await }
             });
         }
         DriverEffect::Decide(decisions) => {
@@ -41,7 +41,7 @@ pub(super) fn execute(
     }
 }
 
-async fn ask(placement: &Placement, node: NodeId, survey: Survey) -> Option<NodeReport> {
+async fn survey_node(placement: &Placement, node: NodeId, survey: Survey) -> Option<NodeReport> {
     let cluster = &placement.catalog.cluster;
     if node == cluster.node() {
         return timeout(SURVEY_TIMEOUT, placement.reports.clone().answer(survey)).await.ok().flatten();

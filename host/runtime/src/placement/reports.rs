@@ -64,7 +64,7 @@ impl Reports {
         let mut gauge = DiskGauge::default();
         loop {
             let config = config.current();
-            let measure = move || (gauge.measure(&config.data_folder, config.disk_capacity_bytes), gauge);
+            let measure = move || (gauge.measure(&config.data_directory, config.disk_capacity_bytes), gauge);
             let Ok((usage, updated)) = self.background.handle().spawn_blocking(measure).await else { return };
             gauge = updated;
             self.disk.send_replace(usage);
@@ -103,7 +103,7 @@ impl Reports {
         let (disk, uptime) = (self.disk(), clock::monotonic().saturating_sub(self.started));
         let is_clock_wrong = cluster.clocks.borrow().is_wrong(cluster.node());
         NodeVitals {
-            folder: cluster.folder,
+            folder: cluster.directory,
             uptime_ms: u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX),
             disk_total_bytes: disk.capacity_bytes,
             disk_used_bytes: disk.used_bytes,
@@ -119,8 +119,8 @@ impl Reports {
     fn heard_nodes(&self) -> Vec<NodeId> {
         let cluster = &self.leadership.cluster;
         let mut nodes = cluster.reachable();
-        nodes.extend(cluster.runs().heard_since(clock::monotonic().saturating_sub(HEARD_WINDOW)));
-        nodes.retain(|node| *node != cluster.node() && cluster.heard.failure_of(*node).is_none());
+        nodes.extend(cluster.incarnations().heard_since(clock::monotonic().saturating_sub(HEARD_WINDOW)));
+        nodes.retain(|node| *node != cluster.node() && cluster.peer_problems.failure_of(*node).is_none());
         nodes.into_iter().collect()
     }
 }

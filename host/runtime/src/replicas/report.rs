@@ -1,7 +1,7 @@
 //! Summarizes a replica's health.
 
 use super::ReplicaShared;
-use crate::{clock, cluster::is_majority_gone, view::ReplicaState};
+use crate::{clock, cluster::has_lost_quorum, view::ReplicaState};
 use quorate_catalog::{CatalogState, Group};
 use quorate_node::monitoring::{ReplicaReport, ReplicaRun, near_limits};
 use quorate_replica::ports::EventStream;
@@ -30,7 +30,7 @@ pub(crate) fn report(
     let (applied, size) = (&progress.applied, progress.range_size());
     let saved_bytes = if shared.kind == MachineKind::Memory { size.measured } else { 0 };
     // A hibernating leader does not notice that its quorum is gone.
-    let is_isolated = leads && is_majority_gone(&applied.configuration.members, reachable);
+    let is_isolated = leads && has_lost_quorum(&applied.configuration.members, reachable);
     ReplicaReport {
         run: run(&progress.state),
         term: lead.term,

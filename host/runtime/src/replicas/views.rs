@@ -4,7 +4,7 @@ use super::{LocalReplica, LocalWitness, Registry};
 use crate::{
     blocking::run_blocking,
     cluster::Cluster,
-    controller::Control,
+    controller::ControllerHandle,
     health::StorageHealth,
     view::{MemberView, ReplicaRole, ReplicaState, ReplicaView, RetainedEventsView},
 };
@@ -24,7 +24,7 @@ const DISK_PATIENCE: Duration = Duration::from_secs(1);
 pub(crate) struct ReplicaViews {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) registry: Arc<Registry>,
-    pub(crate) control: Arc<Control>,
+    pub(crate) control: Arc<ControllerHandle>,
     pub(crate) folder: Arc<DataFolder>,
     pub(crate) health: Arc<StorageHealth>,
 }

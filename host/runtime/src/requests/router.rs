@@ -3,7 +3,7 @@
 use crate::{
     Deadline, RequestError,
     cluster::{Cluster, JoinState},
-    controller::Control,
+    controller::ControllerHandle,
     health::StorageHealth,
     replicas::{LocalReplica, LocalWitness, Registry},
 };
@@ -19,7 +19,7 @@ pub(crate) struct Router {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) registry: Arc<Registry>,
     pub(crate) health: Arc<StorageHealth>,
-    pub(crate) control: Arc<Control>,
+    pub(crate) control: Arc<ControllerHandle>,
     pub(crate) stopping: CancellationToken,
 }
 
@@ -48,7 +48,7 @@ impl Router {
 
     /// Waits until this node is a cluster member and its catalog replica is open.
     pub(crate) async fn entered(&self, deadline: Deadline) -> Result<(), RequestError> {
-        let mut standing = self.cluster.standing.subscribe();
+        let mut standing = self.cluster.join_state.subscribe();
         let decided = standing.wait_for(|standing| *standing == JoinState::Joined || !self.health.is_sound());
         let is_decided = tokio::select! {
             biased;

@@ -8,45 +8,45 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Opens the data directory. Each database keeps at most `table_files_max` table files open. A pod adopts the
 /// node ID that it finds there.
-pub(super) fn open_folder(config: &mut NodeConfig, table_files_max: u16) -> Result<DataFolder, StorageError> {
+pub(super) fn open_directory(config: &mut NodeConfig, table_files_max: u16) -> Result<DataFolder, StorageError> {
     let NodeConfig { snapshots_kept, block_cache_bytes, .. } = *config;
     let options =
         StorageOptions { snapshots_kept, block_cache_bytes, table_files_max, ..StorageOptions::default() };
     let open = |config: &NodeConfig| {
         let identity = NodeIdentity { cluster: config.cluster.clone(), node: config.node };
-        DataFolder::open_with(&config.data_folder, identity, &options)
+        DataFolder::open_with(&config.data_directory, identity, &options)
     };
-    let folder = match open(config) {
+    let directory = match open(config) {
         Err(StorageError::OtherNode { found, expected, .. })
             if config.is_ordinal && is_same_pod(found, expected) =>
         {
             // The entry for the pod's original ID has this node's own address, so it is not a peer.
-            config.founders.retain(|(node, _)| *node != expected);
+            config.initial_nodes.retain(|(node, _)| *node != expected);
             config.node = found;
             open(config)?
         }
         opened => opened?,
     };
-    if folder.cluster().is_none() && folder.raft().replica(GroupId::CATALOG)?.is_none() {
+    if directory.cluster().is_none() && directory.raft().replica(GroupId::CATALOG)?.is_none() {
         // Mark the authentication mode as unknown, because a new node may join a cluster that requires
         // tokens.
-        folder.keep_security(None)?;
+        directory.keep_security(None)?;
     }
-    Ok(folder)
+    Ok(directory)
 }
 
 /// Finds the replicas on disk, and deletes the leftovers of removals that a crash interrupted.
-pub(super) fn take_stock(folder: &DataFolder) -> Result<BTreeMap<GroupId, HeldReplica>, StorageError> {
-    let loaded = folder.raft().load()?;
-    let mut kept: BTreeSet<GroupId> = loaded.replicas.iter().map(|replica| replica.group).collect();
-    kept.extend(loaded.damaged.iter().map(|damaged| damaged.group));
-    let strays = folder.destroy_strays(&kept)?;
+pub(super) fn scan_replicas(directory: &DataFolder) -> Result<BTreeMap<GroupId, HeldReplica>, StorageError> {
+    let loaded = directory.raft().load()?;
+    let mut hosted_groups: BTreeSet<GroupId> = loaded.replicas.iter().map(|replica| replica.group).collect();
+    hosted_groups.extend(loaded.damaged.iter().map(|damaged| damaged.group));
+    let strays = directory.destroy_strays(&hosted_groups)?;
     if !strays.is_empty() {
         tracing::info!(?strays, "removed leftover data of groups that are no longer on this node");
     }
-    let whole = |replica: ReplicaId| HeldReplica { replica: Some(replica), damage: None };
+    let intact = |replica: ReplicaId| HeldReplica { replica: Some(replica), damage: None };
     let mut held: BTreeMap<GroupId, HeldReplica> =
-        loaded.replicas.iter().map(|replica| (replica.group, whole(replica.replica))).collect();
+        loaded.replicas.iter().map(|replica| (replica.group, intact(replica.replica))).collect();
     for replica in loaded.damaged {
         if replica.group.is_catalog() {
             return Err(replica.error);

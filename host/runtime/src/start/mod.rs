@@ -14,7 +14,7 @@ use crate::{
     applying::OpenError,
     attestations::{ATTESTATIONS_QUEUED_MAX, send_attestations},
     certificates,
-    controller::Control,
+    controller::ControllerHandle,
     counters::Metrics,
     inbox::ShardInbox,
     meters::Meters,
@@ -27,7 +27,7 @@ use crate::{
     thread_priority::{Priority, compilers},
     traces::{Exporter, Traces},
 };
-use disk::open_folder;
+use disk::open_directory;
 use machine::Machine;
 use open_files::OpenFiles;
 use parts::Parts;
@@ -37,7 +37,7 @@ use quorate_node::applying::ApplyInput;
 use quorate_storage::StorageError;
 use quorate_tls::Certificates;
 use quorate_transport::{AddressError, PeerServer, Peers, check_address};
-use settings::{peer_identity, peers_config, shard_config, start_engine};
+use settings::{peer_identity, peers_config, raft_worker_config, start_engine};
 use shared::{SharedHandles, new_cluster, new_controller};
 use std::{io, sync::Arc, thread::JoinHandle, time::Duration};
 use tokio::{
@@ -176,24 +176,24 @@ impl RunningNode {
         mut config: NodeConfig,
         loader: Option<Arc<dyn PluginLoader>>,
     ) -> Result<Self, StartError> {
-        if config.founders.is_empty() || config.address.is_empty() {
+        if config.initial_nodes.is_empty() || config.address.is_empty() {
             let why = format!("node {} has an empty node list or no address of its own", config.node);
             return Err(StartError::Config { why });
         }
-        config.founders.iter().try_for_each(|(_, address)| check_address(address))?;
+        config.initial_nodes.iter().try_for_each(|(_, address)| check_address(address))?;
         // This fails harmlessly if another node in this process has already built the global pool.
         let _ = compilers(Priority::Lower).build_global();
-        let machine = Machine::detect(config.compiled_folder.as_ref().unwrap_or(&config.data_folder));
+        let machine = Machine::detect(config.compiled_directory.as_ref().unwrap_or(&config.data_directory));
         resources::resolve(&mut config, machine);
         let files = OpenFiles::raise();
-        let directory = Arc::new(open_folder(&mut config, files.table_files_max)?);
+        let directory = Arc::new(open_directory(&mut config, files.table_files_max)?);
         let security = directory.security()?;
         let certificates = load_certificates(&config)?;
         let engine = address_space::fit(&mut config, |config| start_engine(config, &directory))?;
         resources::log(&config, machine);
         let config = Arc::new(config);
         let partition = Partition::new(config.consensus_threads);
-        let raft_workers = RaftWorker::for_node(shard_config(&config), partition)
+        let raft_workers = RaftWorker::for_node(raft_worker_config(&config), partition)
             .map_err(|error| StartError::Config { why: error.to_string() })?;
 
         let exporter = config.traces_collector.as_ref().map(|address| {
@@ -202,9 +202,9 @@ impl RunningNode {
             })
         });
         let (outgoing, exporter) = exporter.transpose()?.unzip();
-        let traces = Traces::new(outgoing, config.traces_begun_per_million);
+        let traces = Traces::new(outgoing, config.trace_samples_per_million);
         let (attesting, attestations) = mpsc::channel(ATTESTATIONS_QUEUED_MAX);
-        let control = Control::new(new_controller(&config, &directory, &engine)?);
+        let control = ControllerHandle::new(new_controller(&config, &directory, &engine)?);
         let workers = Workers::start(&config).map_err(StartError::Thread)?;
 
         let inbound = Inbound::default();

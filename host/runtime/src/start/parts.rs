@@ -7,7 +7,7 @@ use crate::{
     backups::{Backups, Holds, TransferPool},
     catalog::Catalog,
     clock,
-    control::{ControlTask, HeldPlugins, ReplicaManager},
+    control::{ControlTask, PluginManager, ReplicaManager},
     groups::{ExecutionChoice, Groups, NodeChoice},
     imports::Imports,
     leadership::Leadership,
@@ -93,7 +93,7 @@ impl SharedHandles {
             }),
             registry: registry.clone(),
         });
-        let held_plugins = HeldPlugins::new(plugin_exchange.clone(), plugins.clone(), registry.clone(), self.control.clone());
+        let held_plugins = PluginManager::new(plugin_exchange.clone(), plugins.clone(), registry.clone(), self.control.clone());
         let quotas = TenantQuotas::new(
             catalog.clone(),
             self.live_config.clone(),
@@ -215,7 +215,7 @@ impl SharedHandles {
                 inbox: self.inbox.clone(),
                 control: self.control.clone(),
                 quotas: quotas.clone(),
-                folder: directory.clone(),
+                directory: directory.clone(),
                 peers: cluster.peers.clone(),
                 peer_server: self.peer_server.clone(),
             }),
@@ -274,7 +274,7 @@ impl SharedHandles {
                 router: router.clone(),
                 bytes: plugin_exchange.clone(),
                 plugins: plugins.clone(),
-                checkpoints: config.checkpoints(),
+                checkpoints: config.checkpoint_policy(),
                 trials: Arc::new(Trials::new()),
                 background: self.background.clone(),
                 stopping: stopping.clone(),

@@ -16,7 +16,7 @@ use std::{
 /// A generous allowance for the framing around the largest command in a peer message.
 const MESSAGE_FRAME_BYTES: usize = 1024 * 1024;
 /// By default, a lease is shorter than the election timeout by that timeout divided by this.
-const LEASE_MARGIN_PART: u32 = 10;
+const LEASE_MARGIN_DIVISOR: u32 = 10;
 
 /// Returns the size of the largest command that any group may accept.
 fn command_bytes_max() -> usize {
@@ -24,7 +24,7 @@ fn command_bytes_max() -> usize {
 }
 
 /// Returns a random nonzero number, which differs between nodes and between restarts.
-fn drawn() -> u64 {
+fn random_nonzero() -> u64 {
     RandomState::new().build_hasher().finish().max(1)
 }
 
@@ -33,13 +33,13 @@ fn tick_phase(config: &NodeConfig) -> Duration {
     config.heartbeat_interval * u32::try_from(config.node.0 % 8 * 3 % 8).unwrap_or_default() / 8
 }
 
-pub(super) fn shard_config(config: &NodeConfig) -> RaftWorkerConfig {
-    let seed = drawn();
+pub(super) fn raft_worker_config(config: &NodeConfig) -> RaftWorkerConfig {
+    let seed = random_nonzero();
     RaftWorkerConfig {
         election_timeout: config.election_timeout,
         heartbeat_interval: config.heartbeat_interval,
         tick_phase: tick_phase(config),
-        lease_margin: config.lease_margin.unwrap_or(config.election_timeout / LEASE_MARGIN_PART),
+        lease_margin: config.lease_margin.unwrap_or(config.election_timeout / LEASE_MARGIN_DIVISOR),
         hibernate_after: config.hibernate_after,
         neighbor_delay_max: config.neighbour_delay_max.unwrap_or_default(),
         log_margin_entries: config.log_margin_entries,
@@ -49,14 +49,14 @@ pub(super) fn shard_config(config: &NodeConfig) -> RaftWorkerConfig {
 }
 
 /// Returns the identity that the node presents to its peers.
-pub(super) fn peer_identity(config: &NodeConfig, folder: &DataFolder) -> PeerIdentity {
+pub(super) fn peer_identity(config: &NodeConfig, directory: &DataFolder) -> PeerIdentity {
     PeerIdentity {
         cluster: config.cluster.clone(),
         node: config.node,
-        folder: folder.id(),
+        folder: directory.id(),
         address: config.address.clone(),
         client_address: config.http_address.clone(),
-        run: drawn(),
+        run: random_nonzero(),
         member_of: Arc::default(),
     }
 }
@@ -84,20 +84,20 @@ pub(super) fn peers_config(config: &NodeConfig, certificates: Option<Arc<Certifi
 
 /// Starts the engine with the shared compilation cache if that is usable, and otherwise with the cache in the
 /// data directory.
-pub(super) fn start_engine(config: &NodeConfig, folder: &DataFolder) -> Result<Engine, EngineError> {
+pub(super) fn start_engine(config: &NodeConfig, directory: &DataFolder) -> Result<Engine, EngineError> {
     let bytes_max = config.compiled_bytes_max;
-    if let Some(folder) = config.compiled_folder.clone() {
-        match Engine::new(&engine_config(config, CodeCacheConfig { folder, owner: None, bytes_max })) {
+    if let Some(directory) = config.compiled_directory.clone() {
+        match Engine::new(&engine_config(config, CodeCacheConfig { folder: directory, owner: None, bytes_max })) {
             Err(error @ EngineError::CodeCache { .. }) => {
                 tracing::warn!(%error, "shared compilation cache unavailable; using the data directory instead");
             }
-            done => return done,
+            result => return result,
         }
     }
     // Tag the cache with its owner, so that a node loads only its own code even if directories are copied or
     // swapped.
-    let owner = Some(format!("{} {}", folder.id(), folder.identity().node));
-    Engine::new(&engine_config(config, CodeCacheConfig { folder: folder.compiled_code(), owner, bytes_max }))
+    let owner = Some(format!("{} {}", directory.id(), directory.identity().node));
+    Engine::new(&engine_config(config, CodeCacheConfig { folder: directory.compiled_code(), owner, bytes_max }))
 }
 
 /// The memory in which a development node caches compiled functions.

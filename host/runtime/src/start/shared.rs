@@ -1,11 +1,11 @@
 //! Defines the handles that the components of a node share.
 
-use super::disk::take_stock;
+use super::disk::scan_replicas;
 use crate::{
     LiveConfig, NodeConfig,
     attestations::AttestationSender,
     cluster::{ClientAddresses, Cluster, PeerProblems, JoinState},
-    controller::Control,
+    controller::ControllerHandle,
     counters::Metrics,
     health::StorageHealth,
     inbox::ShardInbox,
@@ -39,7 +39,7 @@ pub(super) struct SharedHandles {
     pub(super) waiters: Arc<Waiters>,
     pub(super) attesting: AttestationSender,
     pub(super) elected: Arc<watch::Sender<()>>,
-    pub(super) control: Arc<Control>,
+    pub(super) control: Arc<ControllerHandle>,
     pub(super) health: Arc<StorageHealth>,
     pub(super) metrics: Arc<Metrics>,
     pub(super) traces: Arc<Traces>,
@@ -71,11 +71,11 @@ pub(super) fn new_controller(
         folder: directory.id(),
         cluster: config.cluster.clone(),
         labels: config.labels.clone(),
-        listed: config.founders.iter().map(|initial_node| initial_node.0).collect(),
+        listed: config.initial_nodes.iter().map(|initial_node| initial_node.0).collect(),
     };
     let policy =
-        ControlPolicy { group_memory_bytes_max: engine.group_memory_bytes_max(), ..config.control() };
-    Ok(Controller::new(identity, policy, take_stock(directory)?))
+        ControlPolicy { group_memory_bytes_max: engine.group_memory_bytes_max(), ..config.control_policy() };
+    Ok(Controller::new(identity, policy, scan_replicas(directory)?))
 }
 
 /// Creates the initial cluster state of a node that has just started with `identity`.
@@ -85,12 +85,12 @@ pub(super) fn new_cluster(config: Arc<NodeConfig>, peers: PeersHandle, identity:
         catalog: CatalogHandle::default(),
         peers,
         clocks: Arc::default(),
-        heard: PeerProblems::default(),
+        peer_problems: PeerProblems::default(),
         client_addresses: ClientAddresses::default(),
-        runs: Default::default(),
+        incarnations: Default::default(),
         reporter: Reporter::new(identity.run).into(),
-        folder: identity.folder,
-        member_of: identity.member_of.clone(),
-        standing: watch::Sender::new(JoinState::NotJoined("the node has just started".to_owned())),
+        directory: identity.folder,
+        identity: identity.member_of.clone(),
+        join_state: watch::Sender::new(JoinState::NotJoined("the node has just started".to_owned())),
     }
 }

@@ -168,7 +168,7 @@ impl Cluster {
     }
 
     pub(super) fn data(&self, number: usize) -> PathBuf {
-        self.config(number).data_folder
+        self.config(number).data_directory
     }
 
     /// Starts or restarts a node.

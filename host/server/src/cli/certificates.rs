@@ -81,7 +81,7 @@ pub(super) fn run(command: CertificatesCommand, output: Output) -> Result<(), Fa
 }
 
 fn create(arguments: &CertificatesCreateArguments) -> Result<CertificatesMade, Failure> {
-    let NodeConfig { cluster, node, address, founders, .. } = Config::load(&arguments.config)?.node;
+    let NodeConfig { cluster, node, address, initial_nodes: founders, .. } = Config::load(&arguments.config)?.node;
     let folder = &arguments.folder;
     fs::create_dir_all(folder).map_err(|error| unwritten(folder, &error))?;
     let mut made = Vec::new();

@@ -62,9 +62,9 @@ const FULL_DISK_PAUSE: Duration = Duration::from_secs(10);
 pub(super) async fn serve(arguments: &ServeArguments) -> Result<(), Failure> {
     let source = ConfigSource::of_process(arguments.config.clone())?.with_labels(arguments.labels.clone());
     let mut config = source.load()?;
-    config.node.compiled_folder =
+    config.node.compiled_directory =
         arguments.compiled.clone().or_else(|| env::var_os(COMPILED_VARIABLE).map(PathBuf::from));
-    if config.node.traces_begun_per_million > 0 && config.node.traces_collector.is_none() {
+    if config.node.trace_samples_per_million > 0 && config.node.traces_collector.is_none() {
         tracing::warn!("traces.begun_per_million has no effect without traces.collector");
     }
     let stop = stop_token(arguments.stop_with_input)?;
@@ -110,7 +110,7 @@ fn obstacles(config: &Config, bound: IpAddr) -> Vec<String> {
              the machine's network address, or correct the host name in /etc/hosts"
         ));
     }
-    let has_nodes_elsewhere = config.node.founders.iter().any(|(_, other)| !is_everybodys_own(other));
+    let has_nodes_elsewhere = config.node.initial_nodes.iter().any(|(_, other)| !is_everybodys_own(other));
     if is_everybodys_own(address) && has_nodes_elsewhere {
         obstacles.push(format!(
             "the advertised address {address} is not reachable from other machines; set `advertise`, or \
@@ -156,7 +156,7 @@ pub(super) async fn run(
         node = %node.handle().config.current().node,
         listen = %config.listen,
         address = %config.node.address,
-        folder = %config.node.data_folder.display(),
+        folder = %config.node.data_directory.display(),
         "node started"
     );
     starting.ready(node.handle(), stop.clone(), config.node.shutdown_delay + config.node.shutdown_timeout);
@@ -204,7 +204,7 @@ fn started_again() -> Failure {
 /// Shuts down a node that became unavailable because its disk was full, once there is free space again, so
 /// that it restarts.
 async fn end_if_there_is_room_again(node: NodeHandle, ending: CancellationToken) {
-    if ending.run_until_cancelled(node.nodes.has_room_again()).await.is_some() {
+    if ending.run_until_cancelled(node.nodes.wait_for_free_space()).await.is_some() {
         tracing::info!("disk space is available again; restarting the node");
         ending.cancel();
     }

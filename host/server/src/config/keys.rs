@@ -51,11 +51,11 @@ const STRUCTURED: [Row; 21] = [
     (key("", "node", Syntax::Scalar), |config| {
         if config.node.is_ordinal { quoted("ordinal") } else { config.node.node.to_string() }
     }),
-    (key("", "folder", Syntax::Text), |config| quoted(&config.node.data_folder.to_string_lossy())),
+    (key("", "folder", Syntax::Text), |config| quoted(&config.node.data_directory.to_string_lossy())),
     (key("", "listen", Syntax::Text), |config| quoted(&config.listen)),
     (key("", "advertise", Syntax::Text), |config| quoted(&config.node.address)),
     (key("", "nodes", Syntax::Nodes), |config| {
-        let nodes = config.node.founders.iter();
+        let nodes = config.node.initial_nodes.iter();
         array(nodes.map(|(id, address)| format!("{{ id = {id}, address = {} }}", quoted(address))))
     }),
     (key("http", "advertise", Syntax::Text), |config| quoted(&config.node.http_address)),
@@ -87,7 +87,7 @@ const STRUCTURED: [Row; 21] = [
         quoted(config.node.traces_collector.as_deref().unwrap_or_default())
     }),
     (key("traces", "begun_per_million", Syntax::Scalar), |config| {
-        config.node.traces_begun_per_million.to_string()
+        config.node.trace_samples_per_million.to_string()
     }),
     (reloadable(key("placement", "labels", Syntax::Scalar)), |config| {
         let labels =

@@ -48,8 +48,8 @@ impl Source<'_> {
         };
         let written = match value.get_ref() {
             toml::Value::Integer(number) => u64::try_from(*number).ok().map(Value::Number),
-            toml::Value::Boolean(switch) => Some(Value::Switch(*switch)),
-            toml::Value::String(word) => Value::of_word(word),
+            toml::Value::Boolean(switch) => Some(Value::Bool(*switch)),
+            toml::Value::String(word) => Value::from_keyword(word),
             _ => None,
         };
         let written = written.ok_or_else(|| {

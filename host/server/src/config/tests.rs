@@ -58,11 +58,11 @@ fn a_good_file_is_read_whole() {
     let config = parse(GOOD).expect("a valid file");
     assert_eq!(config.node.cluster, "production");
     assert_eq!(config.node.node, NodeId(2));
-    assert_eq!(config.node.data_folder, Path::new("/etc/quorate/data"));
+    assert_eq!(config.node.data_directory, Path::new("/etc/quorate/data"));
     assert_eq!(config.listen, "0.0.0.0:7300");
     assert_eq!(config.node.address, "two.example:7300");
     assert_eq!(
-        config.node.founders,
+        config.node.initial_nodes,
         [(NodeId(1), "one.example:7300".to_owned()), (NodeId(2), "two.example:7300".to_owned())]
     );
     assert_eq!(config.node.election_timeout, Duration::from_secs(2));
@@ -84,7 +84,7 @@ fn what_is_not_said_has_a_default() {
     let text = "cluster = \"c\"\nnode = 1\nfolder = \"/d\"\nnodes = [{ id = 1, address = \"[::1]:7300\" }]";
     let config = parse(text).expect("a short file");
     assert_eq!(config.listen, "[::1]:7300");
-    assert_eq!(config.node.data_folder, Path::new("/d"));
+    assert_eq!(config.node.data_directory, Path::new("/d"));
     assert_eq!(config.node.request_timeout_max, Duration::from_secs(300));
 }
 
@@ -159,7 +159,7 @@ fn advertise_is_where_others_are_told_to_go() {
     let config =
         parse(&GOOD.replacen("listen =", "advertise = \"nat.example:9\"\nlisten =", 1)).expect("valid");
     assert_eq!(config.node.address, "nat.example:9");
-    assert_eq!(config.node.founders[1].1, "nat.example:9");
+    assert_eq!(config.node.initial_nodes[1].1, "nat.example:9");
     let config = parse(&format!("{GOOD}[http]\nadvertise = \"outside.example:80\"\n")).expect("valid").node;
     assert_eq!(
         (config.address.as_str(), config.http_address.as_str()),

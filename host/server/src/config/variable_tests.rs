@@ -74,7 +74,7 @@ fn lists_and_sections_have_short_forms() {
     ];
     let node = load(Some(FILE), &variables).expect("valid").node;
     assert_eq!(
-        node.founders,
+        node.initial_nodes,
         [(NodeId(1), "[::1]:7300".to_owned()), (NodeId(2), "two.example:7300".to_owned())]
     );
     assert_eq!(node.http_hosts, ["a.example", "b.example"]);
@@ -83,8 +83,8 @@ fn lists_and_sections_have_short_forms() {
 
 #[test]
 fn a_relative_path_in_a_variable_starts_at_the_working_directory() {
-    assert!(load(Some(FILE), &[]).expect("valid").node.data_folder.is_absolute());
-    assert_eq!(load(Some(FILE), &[("FOLDER", "data")]).expect("valid").node.data_folder, Path::new("data"));
+    assert!(load(Some(FILE), &[]).expect("valid").node.data_directory.is_absolute());
+    assert_eq!(load(Some(FILE), &[("FOLDER", "data")]).expect("valid").node.data_directory, Path::new("data"));
 }
 
 #[test]

@@ -92,7 +92,7 @@ pub(super) async fn run(arguments: DevArguments, output: Output) -> Result<(), F
     config.finalizes_upgrades = true;
     config.http_origins = arguments.origins;
     // Share the compilation cache with `plugin test`, to avoid compiling a plugin twice.
-    config.compiled_folder = compiled_folder();
+    config.compiled_directory = compiled_folder();
     let watching = arguments.plugin.directory.as_ref().map(|directory| directory.display().to_string());
     let session = Session::new(arguments.plugin, &config.address, output)?;
     config.develops_plugin = session.is_some();
