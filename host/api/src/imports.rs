@@ -222,7 +222,7 @@ fn invalid_tables() -> ApiError {
 async fn next_part(parts: &mut Streaming<v1::UploadStateRequest>) -> Result<Part, ApiError> {
     let Ok(message) = tokio::time::timeout(IDLE_TIMEOUT, parts.message()).await else {
         let what = "the next part of the state".to_owned();
-        return Err(RequestError::DeadlineExceeded { what, waited: IDLE_TIMEOUT }.into());
+        return Err(RequestError::DeadlineExceeded { waiting_for: what, waited: IDLE_TIMEOUT }.into());
     };
     let message = message.map_err(|status| validate::invalid("part", status.message()))?;
     message

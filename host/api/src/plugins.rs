@@ -40,9 +40,9 @@ impl v1::plugins_server::Plugins for Api {
             Ok(received) => received?,
             Err(_) => {
                 let what = "the plugin data".to_owned();
-                let waited = u64::try_from(deadline.waited().as_millis()).unwrap_or(u64::MAX);
+                let waited = u64::try_from(deadline.elapsed().as_millis()).unwrap_or(u64::MAX);
                 let waited = Duration::from_millis(waited);
-                return Err(ApiError::from(RequestError::DeadlineExceeded { what, waited }).into());
+                return Err(ApiError::from(RequestError::DeadlineExceeded { waiting_for: what, waited }).into());
             }
         };
         // Authorize again, because the caller may have lost its permission during a long upload.

@@ -32,7 +32,7 @@ pub(super) fn parse<T: FromStr<Err: Display>>(field: &'static str, text: &str) -
 
 /// Creates an `InvalidArgument` error.
 pub(super) fn invalid(what: &'static str, why: impl Into<String>) -> ApiError {
-    RequestError::InvalidArgument { what, why: why.into() }.into()
+    RequestError::InvalidArgument { argument: what, why: why.into() }.into()
 }
 
 /// Validates the tenant filter of a listing. An empty string means all tenants, and returns `None`.

@@ -3,20 +3,20 @@
 use std::time::{Duration, Instant};
 
 /// The interval at which a request polls for a condition.
-const LOOK_PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The time limit of a request.
 #[derive(Clone, Copy, Debug)]
 pub struct Deadline {
     started: Instant,
-    allowed: Duration,
+    timeout: Duration,
 }
 
 impl Deadline {
     /// Creates a deadline that expires after `timeout`.
     #[must_use]
-    pub fn after(allowed: Duration) -> Self {
-        Self { started: Instant::now(), allowed }
+    pub fn after(timeout: Duration) -> Self {
+        Self { started: Instant::now(), timeout }
     }
 
     /// Returns when the request started.
@@ -27,12 +27,12 @@ impl Deadline {
     /// Returns the time left, or zero if the deadline has passed.
     #[must_use]
     pub fn remaining(&self) -> Duration {
-        self.allowed.saturating_sub(self.started.elapsed())
+        self.timeout.saturating_sub(self.started.elapsed())
     }
 
     /// Returns the time elapsed since the request started.
     #[must_use]
-    pub fn waited(&self) -> Duration {
+    pub fn elapsed(&self) -> Duration {
         self.started.elapsed()
     }
 
@@ -44,10 +44,10 @@ impl Deadline {
 
     /// Sleeps for one poll interval and returns `true`. Returns `false` immediately if too little time is
     /// left for another poll.
-    pub(crate) async fn allows_another_look(&self) -> bool {
-        let has_time = self.remaining() > LOOK_PAUSE;
+    pub(crate) async fn wait_for_next_poll(&self) -> bool {
+        let has_time = self.remaining() > POLL_INTERVAL;
         if has_time {
-            tokio::time::sleep(LOOK_PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         has_time
     }

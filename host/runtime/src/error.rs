@@ -245,9 +245,9 @@ pub enum RequestError {
         waited: Duration,
     },
     /// The deadline passed. The request definitely had no effect.
-    #[error("deadline exceeded after {waited:.1?} while waiting for {what}")]
+    #[error("deadline exceeded after {waited:.1?} while waiting for {waiting_for}")]
     DeadlineExceeded {
-        what: String,
+        waiting_for: String,
         waited: Duration,
     },
     /// The command may or may not have been applied, because its response was lost.
@@ -267,10 +267,10 @@ pub enum RequestError {
         remedy: &'static str,
     },
     /// A part of the request is invalid.
-    #[error("{what} is not valid: {why}")]
+    #[error("{argument} is not valid: {why}")]
     InvalidArgument {
         /// The invalid part of the request, such as "the priority".
-        what: &'static str,
+        argument: &'static str,
         why: String,
     },
     /// Fewer nodes are available than the request needs.
@@ -325,40 +325,40 @@ pub enum RequestError {
         node: NodeId,
     },
     /// The node has lost its data directory, including the votes and entries that it had acknowledged.
-    #[error("node {node} is unavailable: its data directory is not the one that node {by} has on record")]
-    FolderLost {
+    #[error("node {node} is unavailable: its data directory is not the one that node {reported_by} has on record")]
+    DirectoryLost {
         node: NodeId,
         /// The peer that has a different data directory on record for the node.
-        by: NodeId,
+        reported_by: NodeId,
     },
     /// This process runs on a copy of the data directory of a node that is still running.
     #[error(
-        "this process cannot join the cluster: its data directory is a copy, and node {by} is in contact \
+        "this process cannot join the cluster: its data directory is a copy, and node {reported_by} is in contact \
          with the original node {node}"
     )]
-    FolderRunsTwice {
+    DirectoryDuplicated {
         node: NodeId,
         /// The peer that is in contact with the original node.
-        by: NodeId,
+        reported_by: NodeId,
     },
     /// The node was removed from the cluster.
-    #[error("node {node} is unavailable: node {by} reports that it was removed from the cluster")]
+    #[error("node {node} is unavailable: node {reported_by} reports that it was removed from the cluster")]
     NodeRemoved {
         node: NodeId,
-        by: NodeId,
+        reported_by: NodeId,
     },
     /// The node has not bootstrapped or joined a cluster yet.
     #[error("node {node} has not bootstrapped or joined a cluster yet: {why}")]
-    NotFounded {
+    NotBootstrapped {
         node: NodeId,
         /// The condition that the node is waiting for.
         why: String,
     },
     /// Two nodes belong to different clusters that have the same name.
-    #[error("node {node} and node {by} belong to different clusters with the same name")]
-    OtherCluster {
+    #[error("node {node} and node {reported_by} belong to different clusters with the same name")]
+    ClusterMismatch {
         node: NodeId,
-        by: NodeId,
+        reported_by: NodeId,
     },
     /// The node's release cannot read the cluster's data formats.
     #[error("node {node} runs a release that cannot read this cluster's data formats")]
@@ -382,7 +382,7 @@ pub enum RequestError {
     #[error(
         "node {node} has outdated permissions: it has not reached the catalog for longer than rights_kept_ms"
     )]
-    RightsOutdated {
+    PermissionsOutdated {
         node: NodeId,
     },
     /// No tenant has the requested name.
@@ -518,11 +518,11 @@ impl RequestError {
             Self::StorageFull { .. } => errors::STORAGE_FULL,
             Self::StorageFailed { .. } => errors::STORAGE_FAILED,
             Self::StorageStalled { .. } => errors::STORAGE_STALLED,
-            Self::FolderLost { .. } => errors::FOLDER_LOST,
-            Self::FolderRunsTwice { .. } => errors::FOLDER_RUNS_TWICE,
+            Self::DirectoryLost { .. } => errors::FOLDER_LOST,
+            Self::DirectoryDuplicated { .. } => errors::FOLDER_RUNS_TWICE,
             Self::NodeRemoved { .. } => errors::NODE_REMOVED,
-            Self::NotFounded { .. } => errors::NOT_FOUNDED,
-            Self::OtherCluster { .. } => errors::OTHER_CLUSTER,
+            Self::NotBootstrapped { .. } => errors::NOT_FOUNDED,
+            Self::ClusterMismatch { .. } => errors::OTHER_CLUSTER,
             Self::NodeOutdated { .. } => errors::NODE_OUTDATED,
             Self::QueryFailed { .. } => errors::QUERY_FAILED,
             Self::SnapshotFailed { .. } => errors::SNAPSHOT_FAILED,
@@ -532,7 +532,7 @@ impl RequestError {
                 errors::PERMISSION_DENIED
             }
             Self::Denied(Denied::Paused { .. }) => errors::PAUSED,
-            Self::RightsOutdated { .. } => errors::RIGHTS_OUTDATED,
+            Self::PermissionsOutdated { .. } => errors::RIGHTS_OUTDATED,
             Self::TenantNotFound { .. } => errors::TENANT_NOT_FOUND,
             Self::TenantInUse { .. } => errors::TENANT_IN_USE,
             Self::TokenNotFound { .. } => errors::TOKEN_NOT_FOUND,
@@ -601,9 +601,9 @@ impl RequestError {
             ),
             Self::NodeDraining { node }
             | Self::NodeInUse { node, .. }
-            | Self::FolderLost { node, .. }
+            | Self::DirectoryLost { node, .. }
             | Self::NodeRemoved { node, .. }
-            | Self::OtherCluster { node, .. }
+            | Self::ClusterMismatch { node, .. }
             | Self::NodeOutdated { node } => remedy.replace("NODE", &node.to_string()),
             _ => remedy.to_owned(),
         }

@@ -11,7 +11,7 @@ use crate::{
     Deadline, RequestError,
     catalog::Catalog,
     certificates,
-    counters::{Durations, Family, GroupCounters},
+    counters::{DurationHistogram, Family, GroupCounters},
     replicas::{
         ReplicaViews,
         report::{report, run},
@@ -50,7 +50,7 @@ impl Monitor {
         if let Some(replica) = registry.get(group.id) {
             return Some(report(&replica.shared, state, group, reachable));
         }
-        let run = match registry.witness(group.id) {
+        let run_state = match registry.witness(group.id) {
             Some(witness) if witness.failure().is_some() => ReplicaRun::Failed,
             Some(_) => ReplicaRun::Running,
             None => group.replica_on(cluster.node()).map(|_| run(&control.replica_state(group.id)))?,
@@ -58,7 +58,7 @@ impl Monitor {
         let lead = registry.lead(group.id);
         let (term, leader) =
             lead.map_or((0, None), |lead| (lead.term, lead.leader.map(|leader| leader.node)));
-        Some(ReplicaReport { run, term, leader, ..ReplicaReport::default() })
+        Some(ReplicaReport { run: run_state, term, leader, ..ReplicaReport::default() })
     }
 
     /// The log time of the local replica's last applied entry, in milliseconds since the Unix epoch; 0 without a replica.
@@ -84,14 +84,14 @@ impl Monitor {
     pub fn group_metrics(&self, groups: impl IntoIterator<Item = GroupId>) -> Vec<Family> {
         let total = GroupCounters::default();
         for replica in groups.into_iter().filter_map(|group| self.views.registry.get(group)) {
-            let part = &replica.shared.counted;
-            total.commands.add(part.commands.get());
-            total.traps.add(part.traps.get());
-            total.fuel.add(part.fuel.get());
-            total.command_latency.merge(&part.command_latency);
-            total.query_latency.merge(&part.query_latency);
+            let counters = &replica.shared.counted;
+            total.commands.add(counters.commands.get());
+            total.traps.add(counters.traps.get());
+            total.fuel.add(counters.fuel.get());
+            total.command_latency.merge(&counters.command_latency);
+            total.query_latency.merge(&counters.query_latency);
         }
-        let latency = |name, help, durations: &Durations| {
+        let latency = |name, help, durations: &DurationHistogram| {
             Family::histograms(name, help, [(Vec::new(), durations.read())])
         };
         vec![

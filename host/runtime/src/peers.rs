@@ -124,9 +124,9 @@ impl PeerReceiver {
     pub(crate) fn disowned(&self, by: NodeId, why: Admission) {
         let node = self.cluster.node();
         let error = match why {
-            Admission::Removed => RequestError::NodeRemoved { node, by },
-            Admission::RunsTwice => RequestError::FolderRunsTwice { node, by },
-            _ => RequestError::FolderLost { node, by },
+            Admission::Removed => RequestError::NodeRemoved { node, reported_by: by },
+            Admission::RunsTwice => RequestError::DirectoryDuplicated { node, reported_by: by },
+            _ => RequestError::DirectoryLost { node, reported_by: by },
         };
         if !self.health.fail(StorageFailure::Disowned(error.clone())) {
             return;
@@ -282,7 +282,7 @@ impl PeerInbound for Inbound {
 
     async fn call_range(&self, request: RangeRequest) -> Option<RangeReply> {
         let resharders = self.receiver()?.resharders.clone();
-        Some(resharders.answer(request).await)
+        Some(resharders.handle_call(request).await)
     }
 
     async fn report(&self, survey: Survey) -> Option<NodeReport> {

@@ -218,7 +218,7 @@ impl Routing {
         deadline: Deadline,
     ) -> Result<(), RequestError> {
         let RequestError::RangeRefused { refusal, .. } = &error else { return Err(error) };
-        let pause = (deadline.waited() / 4).clamp(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
+        let pause = (deadline.elapsed() / 4).clamp(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
         // An attempt that runs out of time would turn a certain refusal into an unknown outcome.
         let has_time = deadline.remaining() > pause + RETRY_PAUSE_MAX;
         if *refusal == RangeRefusal::KeyRequired || name.get().range_id().is_some() || !has_time {

@@ -26,9 +26,9 @@ pub(super) async fn read(
         Ok(received) => received,
         Err(_) => {
             let waited =
-                Duration::from_millis(u64::try_from(deadline.waited().as_millis()).unwrap_or(u64::MAX));
+                Duration::from_millis(u64::try_from(deadline.elapsed().as_millis()).unwrap_or(u64::MAX));
             let what = "the request body".to_owned();
-            Err(ApiError::from(RequestError::DeadlineExceeded { what, waited }).into())
+            Err(ApiError::from(RequestError::DeadlineExceeded { waiting_for: what, waited }).into())
         }
     }
 }

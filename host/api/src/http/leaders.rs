@@ -212,7 +212,7 @@ impl Http {
             let Some(spare) = caller.deadline.remaining().checked_sub(ATTEMPT_MIN) else {
                 let election = self.node.config.current().election_timeout;
                 return Err(
-                    unknown.unwrap_or_else(|| out_of_time(status, caller.deadline.waited(), election))
+                    unknown.unwrap_or_else(|| out_of_time(status, caller.deadline.elapsed(), election))
                 );
             };
             if !is_first || leader.is_none() {

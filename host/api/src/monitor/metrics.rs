@@ -5,7 +5,7 @@ use crate::{ApiError, METRIC_NAMES_MAX, validate};
 use quorate_proto::v1::{self, monitor_server::Monitor};
 use quorate_runtime::{
     RequestError,
-    metrics::{Family, Sample, Value},
+    metrics::{Family, Sample, SampleValue},
 };
 use quorate_types::NodeId;
 
@@ -59,9 +59,9 @@ fn to_wire(call: &Call, families: Vec<Family>) -> v1::NodeMetrics {
 
 fn series(name: &str, sample: Sample) -> v1::MetricSeries {
     let (value, buckets) = match sample.value {
-        Value::Count(count) => (count as f64, Vec::new()),
-        Value::Number(number) => (number, Vec::new()),
-        Value::Distribution(distribution) => (distribution.sum, distribution.buckets),
+        SampleValue::Count(count) => (count as f64, Vec::new()),
+        SampleValue::Number(number) => (number, Vec::new()),
+        SampleValue::Distribution(distribution) => (distribution.sum, distribution.buckets),
     };
     v1::MetricSeries {
         name: name.to_owned(),

@@ -65,7 +65,7 @@ impl ApplyWorker {
             ApplyEffect::Saved(info) => {
                 let index = info.header.point.index;
                 tracing::debug!(group = %shared.info.name, index, bytes = info.bytes, "snapshot taken");
-                handles.metrics.note_snapshot(info.bytes);
+                handles.metrics.record_snapshot(info.bytes);
                 let mut progress = shared.progress();
                 progress.note_size((&info).into());
                 progress.note_durable(index);
@@ -178,11 +178,11 @@ impl ApplyWorker {
         }
         // Only the group's leader updates the counters, so that the sum over all nodes counts each command
         // once.
-        let is_counted = self.handles.metrics.of_requests && !self.shared.group.is_catalog();
+        let is_counted = self.handles.metrics.measures_requests && !self.shared.group.is_catalog();
         if is_counted && self.shared.leads() {
             let tally = CallTally::from_calls(&applied.result.commands);
             let call_kind = if is_timers { CallKind::Timer } else { CallKind::Command };
-            self.handles.metrics.note_calls(call_kind, &tally);
+            self.handles.metrics.record_calls(call_kind, &tally);
             self.shared.counted.record(&tally);
             // Includes duplicates and session keep-alives, because they also go through the log.
             let commands = u64::try_from(applied.result.commands.len()).unwrap_or(u64::MAX);

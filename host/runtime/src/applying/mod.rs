@@ -130,7 +130,7 @@ impl ApplyWorker {
             self.shared.history.committed(last.index);
             let cost = record_load(self.shared.meter.load(), entries.iter().map(|(entry, _)| &entry.body));
             self.shared.activity.add_replication(cost);
-            self.apply_start = self.handles.metrics.begin();
+            self.apply_start = self.handles.metrics.start_timer();
             if self.handles.traces.is_following() {
                 self.trace_start = SystemTime::now();
             }
@@ -187,7 +187,7 @@ impl Worker for ApplyWorker {
         self.execute_effects();
         if !self.has_pending_work {
             self.pinned_plugin = None;
-            self.handles.metrics.apply.end(self.apply_start.take());
+            self.handles.metrics.apply_latency.record_since(self.apply_start.take());
         }
         true
     }

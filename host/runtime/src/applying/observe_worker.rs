@@ -112,8 +112,8 @@ impl ObserveWorker {
 
     fn send_results(&self, applied: u64, calls: Vec<Call>, ticket: ReadTicket) {
         let (shared, tally) = (&self.shared, CallTally::from_calls(&calls));
-        if self.metrics.of_requests {
-            self.metrics.note_calls(CallKind::Query, &tally);
+        if self.metrics.measures_requests {
+            self.metrics.record_calls(CallKind::Query, &tally);
         }
         shared.meter.note(0, tally.fuel());
         let results = calls.into_iter().map(|call| {
@@ -139,7 +139,7 @@ impl ObserveWorker {
                 ObserveEffect::Called { event, applied, callback } => {
                     self.shared.log.lines(applied, &callback.logs, None);
                     let tally = CallTally::from_callback(callback.failure.as_ref());
-                    self.metrics.note_calls(CallKind::Callback, &tally);
+                    self.metrics.record_calls(CallKind::Callback, &tally);
                     if let Some(trap) = callback.failure {
                         self.shared.log.trap(applied, "callback", &trap);
                         tracing::warn!(group = %self.shared.info.name, ?event, %trap, "callback trapped");

@@ -73,7 +73,7 @@ impl Catalog {
                 return Err(RequestError::NoQuorum {
                     group: GroupId::CATALOG,
                     why,
-                    waited: deadline.waited(),
+                    waited: deadline.elapsed(),
                 });
             }
             if hinted_leader.is_none() {
@@ -272,15 +272,15 @@ fn catalog_error(error: CatalogError) -> RequestError {
                 .to_owned(),
         },
         CatalogError::LimitOutside { .. } => {
-            RequestError::InvalidArgument { what: "a limit of the group", why }
+            RequestError::InvalidArgument { argument: "a limit of the group", why }
         }
         CatalogError::InvalidPlacement { cause } => {
-            RequestError::InvalidArgument { what: "the placement request", why: cause }
+            RequestError::InvalidArgument { argument: "the placement request", why: cause }
         }
         CatalogError::NodeDraining { node } => RequestError::NodeDraining { node },
         CatalogError::NodeInUse { node, group } => RequestError::NodeInUse { node, group },
         CatalogError::NodesUnfit { cause } => {
-            RequestError::InvalidArgument { what: "the node selection", why: cause }
+            RequestError::InvalidArgument { argument: "the node selection", why: cause }
         }
         CatalogError::TenantUnknown { tenant } => RequestError::TenantNotFound { tenant },
         CatalogError::TenantInUse { tenant, group } => RequestError::TenantInUse { tenant, group },

@@ -35,7 +35,7 @@ impl Catalog {
     ) -> Result<(), RequestError> {
         let wait_deadline = deadline.at_most(LEVEL_WAIT_MAX);
         while self.cluster.catalog_state().level() < level {
-            if !wait_deadline.allows_another_look().await {
+            if !wait_deadline.wait_for_next_poll().await {
                 let readable_levels = self.cluster.readable_levels();
                 let is_outdated = |node: &NodeId| readable_levels.get(node).is_none_or(|readable_levels| *readable_levels < level);
                 let nodes = self.cluster.known_nodes().into_iter().filter(is_outdated);

@@ -18,7 +18,7 @@ impl Cluster {
             is_new && self.known_nodes().iter().all(|node| self.is_connected(*node))
         };
         let wait_deadline = deadline.at_most(BOOTSTRAP_WAIT_MAX);
-        while is_level_about_to_rise() && wait_deadline.allows_another_look().await {}
+        while is_level_about_to_rise() && wait_deadline.wait_for_next_poll().await {}
         if self.catalog_state().level() >= Level::EXECUTION {
             ExecutionVersion::LATEST
         } else {

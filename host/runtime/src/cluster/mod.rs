@@ -176,9 +176,9 @@ impl Cluster {
             // If two processes run as the same node, one of them keeps serving, so the node is still
             // available.
             Admission::Welcome | Admission::Unknown | Admission::OtherRun | Admission::RunsTwice => None,
-            Admission::OtherFolder => Some(RequestError::FolderLost { node, by }),
-            Admission::OtherCluster => Some(RequestError::OtherCluster { node, by }),
-            Admission::Removed => Some(RequestError::NodeRemoved { node, by }),
+            Admission::OtherFolder => Some(RequestError::DirectoryLost { node, reported_by: by }),
+            Admission::OtherCluster => Some(RequestError::ClusterMismatch { node, reported_by: by }),
+            Admission::Removed => Some(RequestError::NodeRemoved { node, reported_by: by }),
             Admission::Behind { .. } => Some(RequestError::NodeOutdated { node }),
         });
         detected.or_else(|| self.peer_problems.failure_of(node))

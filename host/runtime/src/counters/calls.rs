@@ -1,6 +1,6 @@
 //! Counts plugin calls by kind and outcome.
 
-use super::{Durations, Family, counting::Counter, family::label};
+use super::{DurationHistogram, Family, atomics::Counter, family::label};
 use quorate_replica::ports::{Call, Outcome, Trap, TrapKind};
 
 /// The kind of a plugin call.
@@ -142,9 +142,9 @@ pub(crate) struct GroupCounters {
     pub(crate) commands: Counter,
     pub(crate) traps: Counter,
     pub(crate) fuel: Counter,
-    pub(crate) command_latency: Durations,
+    pub(crate) command_latency: DurationHistogram,
     /// Includes the queries that the replica served as a follower.
-    pub(crate) query_latency: Durations,
+    pub(crate) query_latency: DurationHistogram,
 }
 
 impl GroupCounters {

@@ -10,14 +10,14 @@ pub struct Family {
     pub name: &'static str,
     /// The one-sentence help text.
     pub help: &'static str,
-    pub kind: Kind,
+    pub kind: MetricKind,
     /// One sample per series.
     pub samples: Vec<Sample>,
 }
 
 /// The Prometheus type of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum MetricKind {
     /// A value that only increases during the life of the process.
     Counter,
     /// A value that can increase and decrease.
@@ -31,12 +31,12 @@ pub enum Kind {
 pub struct Sample {
     /// The labels that distinguish this series from the metric's other series.
     pub labels: Labels,
-    pub value: Value,
+    pub value: SampleValue,
 }
 
 /// The value of a sample.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Value {
+pub enum SampleValue {
     /// An integer value.
     Count(u64),
     /// A floating-point value.
@@ -54,27 +54,27 @@ pub struct Distribution {
     pub sum: f64,
 }
 
-impl From<u64> for Value {
+impl From<u64> for SampleValue {
     fn from(count: u64) -> Self {
         Self::Count(count)
     }
 }
 
-impl From<usize> for Value {
+impl From<usize> for SampleValue {
     fn from(count: usize) -> Self {
         Self::Count(u64::try_from(count).unwrap_or(u64::MAX))
     }
 }
 
-impl From<f64> for Value {
+impl From<f64> for SampleValue {
     fn from(number: f64) -> Self {
         Self::Number(number)
     }
 }
 
 impl Family {
-    fn new<V: Into<Value>>(
-        kind: Kind,
+    fn new<V: Into<SampleValue>>(
+        kind: MetricKind,
         name: &'static str,
         help: &'static str,
         samples: impl IntoIterator<Item = (Labels, V)>,
@@ -85,32 +85,32 @@ impl Family {
 
     /// Creates a counter with a single, unlabeled series.
     #[must_use]
-    pub fn counter(name: &'static str, help: &'static str, value: impl Into<Value>) -> Self {
+    pub fn counter(name: &'static str, help: &'static str, value: impl Into<SampleValue>) -> Self {
         Self::counters(name, help, [(Labels::new(), value)])
     }
 
     /// Creates a counter with one series per label set.
-    pub fn counters<V: Into<Value>>(
+    pub fn counters<V: Into<SampleValue>>(
         name: &'static str,
         help: &'static str,
         samples: impl IntoIterator<Item = (Labels, V)>,
     ) -> Self {
-        Self::new(Kind::Counter, name, help, samples)
+        Self::new(MetricKind::Counter, name, help, samples)
     }
 
     /// Creates a gauge with a single, unlabeled series.
     #[must_use]
-    pub fn gauge(name: &'static str, help: &'static str, value: impl Into<Value>) -> Self {
+    pub fn gauge(name: &'static str, help: &'static str, value: impl Into<SampleValue>) -> Self {
         Self::gauges(name, help, [(Labels::new(), value)])
     }
 
     /// Creates a gauge with one series per label set.
-    pub fn gauges<V: Into<Value>>(
+    pub fn gauges<V: Into<SampleValue>>(
         name: &'static str,
         help: &'static str,
         samples: impl IntoIterator<Item = (Labels, V)>,
     ) -> Self {
-        Self::new(Kind::Gauge, name, help, samples)
+        Self::new(MetricKind::Gauge, name, help, samples)
     }
 
     /// Creates a histogram with one series per label set.
@@ -119,8 +119,8 @@ impl Family {
         help: &'static str,
         samples: impl IntoIterator<Item = (Labels, Distribution)>,
     ) -> Self {
-        let samples = samples.into_iter().map(|(labels, sizes)| (labels, Value::Distribution(sizes)));
-        Self::new(Kind::Histogram, name, help, samples)
+        let samples = samples.into_iter().map(|(labels, distribution)| (labels, SampleValue::Distribution(distribution)));
+        Self::new(MetricKind::Histogram, name, help, samples)
     }
 }
 

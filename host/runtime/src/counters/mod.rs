@@ -2,14 +2,14 @@
 
 mod activity;
 pub(crate) mod calls;
-mod counting;
+mod atomics;
 mod family;
 
-pub use family::{Distribution, Family, Kind, Labels, Sample, Value};
+pub use family::{Distribution, Family, MetricKind, Labels, Sample, SampleValue};
 
 pub(crate) use activity::{ActiveGroups, Activity, CpuAccount};
 pub(crate) use calls::{CallKind, GroupCounters, CallTally};
-pub(crate) use counting::{Counter, Durations};
+pub(crate) use atomics::{Counter, DurationHistogram};
 pub(crate) use family::label;
 
 use calls::CallCounters;
@@ -21,21 +21,21 @@ use std::time::{Instant, SystemTime};
 #[derive(Debug)]
 pub(crate) struct Metrics {
     /// Whether commands and queries are counted and timed.
-    pub(crate) of_requests: bool,
+    pub(crate) measures_requests: bool,
     pub(crate) started: SystemTime,
     pub(crate) calls: [CallCounters; CallKind::ALL.len()],
     /// The number of error responses for each reason, in the order of `errors::ALL`.
     pub(crate) refusals: Vec<Counter>,
     /// The time from receiving a command to answering it. `query_latency` is the same for queries.
-    pub(crate) commands_took: Durations,
-    pub(crate) queries_took: Durations,
+    pub(crate) command_latency: DurationHistogram,
+    pub(crate) query_latency: DurationHistogram,
     /// The duration of one synced log write, which includes the pending entries of all groups.
-    pub(crate) disk: Durations,
+    pub(crate) log_write_latency: DurationHistogram,
     /// The time from submitting an entry to the log writer until a quorum has it.
-    pub(crate) majority: Durations,
+    pub(crate) commit_latency: DurationHistogram,
     /// The time to apply a batch of a group's entries that were committed together.
-    pub(crate) apply: Durations,
-    pub(crate) elections_begun: Counter,
+    pub(crate) apply_latency: DurationHistogram,
+    pub(crate) elections_started: Counter,
     pub(crate) elections_won: Counter,
     pub(crate) snapshots_taken: Counter,
     pub(crate) snapshot_bytes: Counter,
@@ -43,62 +43,62 @@ pub(crate) struct Metrics {
     pub(crate) snapshots_restored: Counter,
     pub(crate) state_syncs: Counter,
     /// Audit records that could not be written, such as those of denied requests.
-    pub(crate) refusals_lost: Counter,
+    pub(crate) audit_records_lost: Counter,
 }
 
 impl Metrics {
-    pub(crate) fn new(of_requests: bool) -> Self {
+    pub(crate) fn new(measures_requests: bool) -> Self {
         Self {
-            of_requests,
+            measures_requests,
             started: SystemTime::now(),
             calls: Default::default(),
             refusals: errors::ALL.iter().map(|_| Counter::default()).collect(),
-            commands_took: Durations::default(),
-            queries_took: Durations::default(),
-            disk: Durations::default(),
-            majority: Durations::default(),
-            apply: Durations::default(),
-            elections_begun: Counter::default(),
+            command_latency: DurationHistogram::default(),
+            query_latency: DurationHistogram::default(),
+            log_write_latency: DurationHistogram::default(),
+            commit_latency: DurationHistogram::default(),
+            apply_latency: DurationHistogram::default(),
+            elections_started: Counter::default(),
             elections_won: Counter::default(),
             snapshots_taken: Counter::default(),
             snapshot_bytes: Counter::default(),
             snapshots_failed: Counter::default(),
             snapshots_restored: Counter::default(),
             state_syncs: Counter::default(),
-            refusals_lost: Counter::default(),
+            audit_records_lost: Counter::default(),
         }
     }
 
     /// Returns the start time for a latency measurement, or `None` if request metrics are disabled.
-    pub(crate) fn begin(&self) -> Option<Instant> {
-        self.of_requests.then(Instant::now)
+    pub(crate) fn start_timer(&self) -> Option<Instant> {
+        self.measures_requests.then(Instant::now)
     }
 
     /// Records the outcomes of plugin calls.
-    pub(crate) fn note_calls(&self, called: CallKind, tally: &CallTally) {
-        self.calls[called as usize].record(tally);
+    pub(crate) fn record_calls(&self, kind: CallKind, tally: &CallTally) {
+        self.calls[kind as usize].record(tally);
     }
 
     /// Counts elections started and won, given a replica's new role.
-    pub(crate) fn note_role(&self, role: Role) {
+    pub(crate) fn record_role(&self, role: Role) {
         match role {
             Role::Leader => self.elections_won.add(1),
-            Role::Candidate => self.elections_begun.add(1),
+            Role::Candidate => self.elections_started.add(1),
             Role::Follower | Role::PreCandidate => {}
         }
     }
 
     /// Records a completed snapshot and its size.
-    pub(crate) fn note_snapshot(&self, bytes: u64) {
+    pub(crate) fn record_snapshot(&self, bytes: u64) {
         self.snapshots_taken.add(1);
         self.snapshot_bytes.add(bytes);
     }
 
     /// Counts an error response with this reason code.
-    pub(crate) fn note_refusal(&self, reason: &str) {
+    pub(crate) fn record_refusal(&self, reason: &str) {
         // The error table is sorted by reason.
-        if let Ok(place) = errors::ALL.binary_search_by_key(&reason, |kind| kind.reason) {
-            self.refusals[place].add(1);
+        if let Ok(index) = errors::ALL.binary_search_by_key(&reason, |kind| kind.reason) {
+            self.refusals[index].add(1);
         }
     }
 }

@@ -1,13 +1,13 @@
 //! Creates, describes, lists and deletes groups.
 
 mod deletion;
-mod execution_choice;
-mod node_choice;
+mod execution_selector;
+mod node_selector;
 mod reservations;
 mod sharded;
 
-pub(crate) use execution_choice::ExecutionChoice;
-pub(crate) use node_choice::NodeChoice;
+pub(crate) use execution_selector::ExecutionSelector;
+pub(crate) use node_selector::NodeSelector;
 pub(crate) use reservations::Reservation;
 
 use crate::{
@@ -49,8 +49,8 @@ pub struct Groups {
     pub(crate) requests: Arc<Requests>,
     pub(crate) router: Arc<Router>,
     pub(crate) views: Arc<ReplicaViews>,
-    pub(crate) choice: NodeChoice,
-    pub(crate) execution: ExecutionChoice,
+    pub(crate) choice: NodeSelector,
+    pub(crate) execution: ExecutionSelector,
     pub(crate) quotas: Arc<TenantQuotas>,
     /// Whether the local catalog has caught up with the leader since this node started.
     pub(crate) has_caught_up: AtomicBool,
@@ -132,7 +132,7 @@ impl Groups {
         let nodes = if nodes.is_empty() {
             let voters = REPLICAS_DEFAULT.min(self.cluster.known_nodes().len());
             let wanted = replicas.unwrap_or_else(|| voters.saturating_sub(witnesses).max(1));
-            let chosen = self.choice.nodes(wanted, &witness_nodes, &placement, &reservation, deadline).await;
+            let chosen = self.choice.select_data_nodes(wanted, &witness_nodes, &placement, &reservation, deadline).await;
             chosen.map_err(|(available, why)| RequestError::GroupUnplaced {
                 name: name.clone(),
                 plugin: plugin.clone(),
@@ -140,14 +140,14 @@ impl Groups {
                 why,
             })?
         } else {
-            self.choice.named(nodes, &reservation, deadline).await?
+            self.choice.reserve_named_nodes(nodes, &reservation, deadline).await?
         };
         let witnesses = if witness_nodes.is_empty() {
-            self.choice.witnesses(&nodes, witnesses, &placement, &reservation, deadline).await?
+            self.choice.select_witness_nodes(&nodes, witnesses, &placement, &reservation, deadline).await?
         } else {
-            self.choice.named(witness_nodes, &reservation, deadline).await?
+            self.choice.reserve_named_nodes(witness_nodes, &reservation, deadline).await?
         };
-        let Preferences { execution, retries_timers } = self.execution.of(digest, deadline).await?;
+        let Preferences { execution, retries_timers } = self.execution.select(digest, deadline).await?;
         if plugin_chooses_timer_retries && retries_timers {
             limits.timer_retry_ms_max = GroupLimits::REQUESTED_TIMER_RETRY_MS;
         }
@@ -213,7 +213,7 @@ impl Groups {
                     | RequestError::GroupNotFound { .. }
                     | RequestError::Overloaded { .. }
             );
-            if !passing || !deadline.allows_another_look().await {
+            if !passing || !deadline.wait_for_next_poll().await {
                 let why = format!("the group was created but has no leader yet: {error}");
                 return Err(RequestError::GroupNotReady { group: group.id, why });
             }
@@ -233,7 +233,7 @@ impl Groups {
         let group = self.catalog.find_record(name, deadline).await?;
         if group.kind != MachineKind::Memory {
             let why = format!("{name} has a {} machine, which is never checkpointed", group.kind);
-            return Err(RequestError::InvalidArgument { what: "the checkpoint mode", why });
+            return Err(RequestError::InvalidArgument { argument: "the checkpoint mode", why });
         }
         let change = Change::SetCheckpoints { name: name.clone(), checkpoints: mode };
         self.catalog.change_group(change, deadline).await
@@ -310,9 +310,9 @@ impl Groups {
             match self.requests.barrier(GroupId::CATALOG, deadline.at_most(CATALOG_WAIT_MAX)).await {
                 Ok(()) => self.has_caught_up.store(true, Ordering::Relaxed),
                 Err(
-                    error @ (RequestError::NotFounded { .. }
-                    | RequestError::FolderLost { .. }
-                    | RequestError::FolderRunsTwice { .. }
+                    error @ (RequestError::NotBootstrapped { .. }
+                    | RequestError::DirectoryLost { .. }
+                    | RequestError::DirectoryDuplicated { .. }
                     | RequestError::NodeRemoved { .. }
                     | RequestError::ShuttingDown),
                 ) => return Err(error),

@@ -10,15 +10,15 @@ impl Groups {
     /// Creates a sharded group for [`create`](Self::create), which has already checked the plugin.
     pub(super) async fn create_sharded(
         &self,
-        asked: &CreateGroup,
+        request: &CreateGroup,
         sharding: &Sharding,
         deadline: Deadline,
     ) -> Result<GroupView, RequestError> {
         self.catalog.require_ranges(deadline).await?;
         self.requests.barrier(GroupId::CATALOG, deadline).await?;
         let mut is_new = false;
-        if self.cluster.catalog_state().record_named(&asked.name).is_none() {
-            let (new, _reservations) = self.place_ranges(asked, sharding, deadline).await?;
+        if self.cluster.catalog_state().record_named(&request.name).is_none() {
+            let (new, _reservations) = self.place_ranges(request, sharding, deadline).await?;
             match self.catalog.change_group(Change::Ranges(RangeChange::Create(new)), deadline).await {
                 Ok(group) => {
                     tracing::info!(group = %group.name, id = %group.id, plugin = %group.plugin, "sharded group created");
@@ -28,18 +28,18 @@ impl Groups {
                 Err(error) => return Err(error),
             }
         }
-        let record = self.catalog.find_record(&asked.name, deadline).await?;
+        let record = self.catalog.find_record(&request.name, deadline).await?;
         let state = self.cluster.catalog_state();
-        let sharded = state.sharded_named(&asked.name);
+        let sharded = state.sharded_named(&request.name);
         let ranges: Vec<_> = sharded
             .iter()
             .flat_map(|sharded| &sharded.ranges)
             .filter_map(|range| state.group(range.group))
             .collect();
         let is_repeat = sharded.is_some_and(|sharded| has_layout(sharded, sharding))
-            && ranges.first().is_some_and(|range| is_as_asked(range, asked));
+            && ranges.first().is_some_and(|range| is_as_asked(range, request));
         if !is_new && !is_repeat {
-            return Err(RequestError::NameTaken { name: asked.name.clone() });
+            return Err(RequestError::NameTaken { name: request.name.clone() });
         }
         for range in ranges {
             self.wait_for_leader(range, deadline).await?;
@@ -49,24 +49,24 @@ impl Groups {
 
     async fn place_ranges(
         &self,
-        asked: &CreateGroup,
+        request: &CreateGroup,
         sharding: &Sharding,
         deadline: Deadline,
     ) -> Result<(NewSharded, Vec<Reservation<'_>>), RequestError> {
         if sharding.borders.len() >= RANGES_MAX {
             let why = format!("a group has at most {RANGES_MAX}");
-            return Err(RequestError::InvalidArgument { what: "the number of ranges", why });
+            return Err(RequestError::InvalidArgument { argument: "the number of ranges", why });
         }
         let (mut ranges, mut reservations) = (Vec::new(), Vec::new());
-        for place in 0..=sharding.borders.len() {
+        for range_index in 0..=sharding.borders.len() {
             let (mut group, reservation) =
-                self.place(CreateGroup { sharding: None, ..asked.clone() }, deadline).await?;
+                self.place(CreateGroup { sharding: None, ..request.clone() }, deadline).await?;
             // The first node becomes the leader, so rotate the named nodes to spread the leaders of the
             // ranges.
-            group.nodes.rotate_left(place.checked_rem(asked.nodes.len()).unwrap_or(0));
-            let start = sharding.borders[..place].last().map_or(Bytes::new(), Bytes::clone);
-            let bounds = Some(Bounds { start, end: sharding.borders.get(place).cloned() });
-            ranges.push(NewRange { group, bounds, generation: 1, is_manual: place > 0 });
+            group.nodes.rotate_left(range_index.checked_rem(request.nodes.len()).unwrap_or(0));
+            let start = sharding.borders[..range_index].last().map_or(Bytes::new(), Bytes::clone);
+            let bounds = Some(Bounds { start, end: sharding.borders.get(range_index).cloned() });
+            ranges.push(NewRange { group, bounds, generation: 1, is_manual: range_index > 0 });
             reservations.push(reservation);
         }
         Ok((
@@ -77,8 +77,8 @@ impl Groups {
 }
 
 /// Whether a group has the requested layout, apart from automatic splits.
-fn has_layout(sharded: &ShardedGroup, asked: &Sharding) -> bool {
+fn has_layout(sharded: &ShardedGroup, request: &Sharding) -> bool {
     let manual =
         sharded.ranges.iter().skip(1).filter(|range| range.is_manual).map(|range| &range.bounds.start);
-    (sharded.partitioning, sharded.policy) == (asked.partitioning, asked.policy) && manual.eq(&asked.borders)
+    (sharded.partitioning, sharded.policy) == (request.partitioning, request.policy) && manual.eq(&request.borders)
 }

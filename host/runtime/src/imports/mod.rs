@@ -62,10 +62,10 @@ pub struct Imports {
     pub(crate) groups: Arc<Groups>,
     pub(crate) quotas: Arc<TenantQuotas>,
     pub(crate) control: Arc<ControllerHandle>,
-    pub(crate) folder: Arc<DataFolder>,
+    pub(crate) directory: Arc<DataFolder>,
     pub(crate) background: Arc<Background>,
     pub(crate) engine: Engine,
-    pub(crate) uploading: upload::Uploading,
+    pub(crate) active_uploads: upload::ActiveUploads,
 }
 
 impl Imports {
@@ -111,13 +111,13 @@ impl Imports {
     /// If the import is unknown or not on this node, the plugin cannot load the state, or the name has been
     /// taken.
     pub async fn finish(&self, name: &GroupName, deadline: Deadline) -> Result<ImportProgress, RequestError> {
-        let patience = deadline.at_most(FINISH_WAIT_MAX);
+        let wait_deadline = deadline.at_most(FINISH_WAIT_MAX);
         loop {
             let group = self.find(name, deadline).await?;
             if group.phase == Phase::Active {
-                return Ok(self.finished(self.catalog.group_view(&group)));
+                return Ok(self.finished_progress(self.catalog.group_view(&group)));
             }
-            let Some(waits_for) = self.pending_step(&group, patience).await? else {
+            let Some(waits_for) = self.pending_step(&group, wait_deadline).await? else {
                 if name.range_id().is_some() {
                     // A range gets its name together with its sharded group.
                     return Ok(ImportProgress {
@@ -129,9 +129,9 @@ impl Imports {
                 let finish = Change::Lifecycle(LifecycleChange::FinishImport(name.clone()));
                 let group = self.catalog.change_group(finish, deadline).await?;
                 tracing::info!(group = %group.name, id = %group.id, "import finished");
-                return Ok(self.finished(group));
+                return Ok(self.finished_progress(group));
             };
-            if !patience.allows_another_look().await {
+            if !wait_deadline.wait_for_next_poll().await {
                 self.renew(name, deadline).await?;
                 let group = self.catalog.group_view(&group);
                 return Ok(ImportProgress { group, waits_for: Some(waits_for), replaced: None });
@@ -158,7 +158,7 @@ impl Imports {
     /// Looks up an import by its temporary name, even after it has finished.
     async fn find(&self, name: &GroupName, deadline: Deadline) -> Result<Group, RequestError> {
         // Check the name too: only the name was authorized, and the ID could belong to another tenant.
-        let is_it = |group: &&Group| {
+        let is_match = |group: &&Group| {
             group.name.base() == name.base() && group.origin.is_some() && !group.phase.is_deleted()
         };
         let found = self.catalog.find(deadline, |state| {
@@ -167,7 +167,7 @@ impl Imports {
                 .group(id)
                 .into_iter()
                 .chain(state.sharded(id).map(|sharded| &sharded.record))
-                .find(is_it)
+                .find(is_match)
                 .cloned()
         });
         let group = found.await?.ok_or_else(|| RequestError::GroupNotFound { name: name.to_string() })?;
@@ -176,12 +176,12 @@ impl Imports {
             && !group.placed().chain(&group.founders).any(|member| member.node == self.catalog.cluster.node())
         {
             let why = format!("this node holds no replica of {name}; call the node that Begin named");
-            return Err(RequestError::InvalidArgument { what: "the node", why });
+            return Err(RequestError::InvalidArgument { argument: "the node", why });
         }
         Ok(group)
     }
 
-    async fn pending_step(&self, group: &Group, patience: Deadline) -> Result<Option<String>, RequestError> {
+    async fn pending_step(&self, group: &Group, wait_deadline: Deadline) -> Result<Option<String>, RequestError> {
         if group.is_sharded() {
             // The catalog refuses to finish while a range is incomplete.
             return Ok(None);
@@ -191,15 +191,15 @@ impl Imports {
         }
         // A read succeeds only once the plugin has loaded the state, and a majority follows a leader.
         // If a drain has moved this node's replica, both have happened.
-        let is_here = group.replica_on(self.catalog.cluster.node()).is_some();
-        if is_here && let Err(error) = self.catalog.requests.barrier(group.id, patience).await {
+        let is_local = group.replica_on(self.catalog.cluster.node()).is_some();
+        if is_local && let Err(error) = self.catalog.requests.barrier(group.id, wait_deadline).await {
             return Ok(Some(format!("the first replica to start: {error}")));
         }
         let step = || self.control.lock().members_wait_for(group.id);
         Ok(group.change.is_some().then(|| step().unwrap_or_else(|| "the other replicas to join".to_owned())))
     }
 
-    fn finished(&self, group: GroupView) -> ImportProgress {
+    fn finished_progress(&self, group: GroupView) -> ImportProgress {
         let state = self.catalog.cluster.catalog_state();
         let replaced = group.origin.as_ref().and_then(|origin| origin.replaces).and_then(|id| {
             state.sharded(id).map(|sharded| sharded.record.name.clone()).or_else(|| self.groups.name_of(id))

@@ -16,7 +16,7 @@ use std::{
 use tokio::{sync::mpsc, task::JoinHandle, time::timeout};
 
 /// The maximum number of uploaded chunks that are queued for the disk.
-const QUEUED_PIECES_MAX: usize = 4;
+const QUEUED_CHUNKS_MAX: usize = 4;
 /// The time allowed for each catalog operation of an upload, which as a whole has no deadline.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time allowed for receiving the events and keys, during which the import is not renewed.
@@ -24,9 +24,9 @@ const TABLES_TIMEOUT: Duration = Duration::from_millis(IMPORT_STALL_MS_MAX / 2);
 
 /// The groups with an upload in progress. A second upload could replace the snapshot under a running replica.
 #[derive(Default)]
-pub(crate) struct Uploading(Mutex<BTreeMap<GroupId, Weak<()>>>);
+pub(crate) struct ActiveUploads(Mutex<BTreeMap<GroupId, Weak<()>>>);
 
-impl Uploading {
+impl ActiveUploads {
     /// Claims a group until the result is dropped.
     fn claim(&self, group: GroupId) -> Option<Arc<()>> {
         let mut claims = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -42,7 +42,7 @@ pub struct StateUpload<'a> {
     imports: &'a Imports,
     name: GroupName,
     /// Sends chunks to the writer thread. `None` marks the end of the state.
-    pieces: mpsc::Sender<Option<Bytes>>,
+    chunks: mpsc::Sender<Option<Bytes>>,
     writer: JoinHandle<Result<(), ImportFailure>>,
     bytes: u64,
     /// The storage that the events and keys occupy.
@@ -86,7 +86,7 @@ impl Imports {
         tables_bytes: u64,
         tables: impl Future<Output = Result<Bytes, E>>,
     ) -> Result<StateUpload<'_>, E> {
-        let (held, deadline) = (self.quotas.upload(name.tenant())?, Deadline::after(STEP_TIMEOUT));
+        let (permit, deadline) = (self.quotas.upload(name.tenant())?, Deadline::after(STEP_TIMEOUT));
         let group = self.find(&name, deadline).await?;
         if group.is_sharded() {
             return Err(RequestError::RangeRequired { name }.into());
@@ -105,7 +105,7 @@ impl Imports {
         // Start a new deadline, because compiling the plugin may have taken a long time.
         let deadline = Deadline::after(STEP_TIMEOUT);
         let claim =
-            self.uploading.claim(group.id).ok_or_else(|| invalid(&name, &"another upload is in progress"))?;
+            self.active_uploads.claim(group.id).ok_or_else(|| invalid(&name, &"another upload is in progress"))?;
         let quota = self.storage_quota(&group.name, deadline).await?;
         if tables_bytes > 0 {
             self.catalog
@@ -115,7 +115,7 @@ impl Imports {
             quota.map_or(Ok(()), |quota| quota.check(&name, tables_bytes))?;
             let encoded =
                 timeout(TABLES_TIMEOUT, tables).await.map_err(|_| RequestError::DeadlineExceeded {
-                    what: "the events and idempotency keys".to_owned(),
+                    waiting_for: "the events and idempotency keys".to_owned(),
                     waited: TABLES_TIMEOUT,
                 })??;
             header.point.tables = self.decode_tables(&group, header.point.index, encoded).await?;
@@ -141,22 +141,22 @@ impl Imports {
                 .require_finalized(Level::CALLERS, "restoring idempotency keys that have a caller", deadline)
                 .await?;
         }
-        let (replica, folder) = (self.created_replica(group.id, deadline).await?, self.folder.clone());
-        let (pieces, mut queue) = mpsc::channel(QUEUED_PIECES_MAX);
+        let (replica, directory) = (self.wait_for_replica(group.id, deadline).await?, self.directory.clone());
+        let (chunks, mut queue) = mpsc::channel(QUEUED_CHUNKS_MAX);
         let writer = self.background.handle().spawn_blocking(move || {
-            let _held = (held, claim);
-            let snapshots = folder.snapshots(group.id).map_err(HostFault::from)?;
-            let state = folder.state(group.id, replica).map_err(HostFault::from)?;
+            let _guards = (permit, claim);
+            let snapshots = directory.snapshots(group.id).map_err(HostFault::from)?;
+            let state = directory.state(group.id, replica).map_err(HostFault::from)?;
             let mut import = SnapshotImport::begin(snapshots, state, header, &limits)?;
-            while let Some(piece) = queue.blocking_recv() {
-                match piece {
+            while let Some(chunk) = queue.blocking_recv() {
+                match chunk {
                     Some(bytes) => import.write(bytes)?,
                     None => return import.finish(),
                 }
             }
             Ok(())
         });
-        Ok(StateUpload { imports: self, name, pieces, writer, bytes: 0, retained_bytes, quota })
+        Ok(StateUpload { imports: self, name, chunks, writer, bytes: 0, retained_bytes, quota })
     }
 
     async fn decode_tables(&self, group: &Group, index: u64, encoded: Bytes) -> Result<Tables, RequestError> {
@@ -169,13 +169,13 @@ impl Imports {
 
     /// Waits until the controller has created the replica. From then on, the controller also removes the
     /// files of an aborted import.
-    async fn created_replica(&self, group: GroupId, deadline: Deadline) -> Result<ReplicaId, RequestError> {
+    async fn wait_for_replica(&self, group: GroupId, deadline: Deadline) -> Result<ReplicaId, RequestError> {
         loop {
             let held = self.control.lock().hosting().held().get(&group).copied().flatten();
             if let Some(replica) = held {
                 return Ok(replica);
             }
-            if !deadline.allows_another_look().await {
+            if !deadline.wait_for_next_poll().await {
                 return Err(RequestError::GroupNotReady { group, why: self.control.why_not_running(group) });
             }
         }
@@ -203,9 +203,9 @@ impl Imports {
             if let Some(shares) = self.quotas.used(deadline).await {
                 break shares;
             }
-            if !deadline.allows_another_look().await {
-                let what = "the tenant's storage usage".to_owned();
-                return Err(RequestError::DeadlineExceeded { what, waited: deadline.waited() });
+            if !deadline.wait_for_next_poll().await {
+                let waiting_for = "the tenant's storage usage".to_owned();
+                return Err(RequestError::DeadlineExceeded { waiting_for, waited: deadline.elapsed() });
             }
         };
         let used = shares.get(tenant).map_or(0, |share| share.stored.measured);
@@ -225,7 +225,7 @@ impl StateUpload<'_> {
             quota.check(&self.name, self.bytes.saturating_add(self.retained_bytes))?;
         }
         self.imports.renew(&self.name, Deadline::after(STEP_TIMEOUT)).await?;
-        if self.pieces.send(Some(bytes)).await.is_err() {
+        if self.chunks.send(Some(bytes)).await.is_err() {
             self.join_writer().await?;
             return Err(RequestError::ShuttingDown);
         }
@@ -244,7 +244,7 @@ impl StateUpload<'_> {
             ));
         }
         // A writer that has stopped reports its error below.
-        let _ = self.pieces.send(None).await;
+        let _ = self.chunks.send(None).await;
         self.join_writer().await?;
         let uploaded = Change::Lifecycle(LifecycleChange::StateUploaded(self.name));
         self.imports.catalog.change(uploaded, Deadline::after(STEP_TIMEOUT)).await.map(drop)

@@ -4,7 +4,7 @@
 mod awaited;
 mod queue;
 
-use crate::counters::Durations;
+use crate::counters::DurationHistogram;
 use queue::{ShardQueue, Wakeup};
 use quorate_consensus::{Input, Partition, ReplicaLag, ReplicaStatus, RaftWorker, RaftWorkerStats};
 use quorate_storage::StorageError;
@@ -67,14 +67,14 @@ pub(crate) struct ShardInbox {
     queues: Vec<ShardQueue>,
     /// The limit for each queue. With a shared limit, one slow Raft worker would cause refusals on all.
     requests_max: AtomicUsize,
-    waits: Arc<Durations>,
+    waits: Arc<DurationHistogram>,
 }
 
 crate::thread_safety::threads_share!(ShardInbox { partition, queues, requests_max, waits });
 
 impl ShardInbox {
     pub(crate) fn new(partition: Partition, requests_max: usize, measures_waits: bool) -> Self {
-        let waits = Arc::<Durations>::default();
+        let waits = Arc::<DurationHistogram>::default();
         let bytes_max = (MESSAGES_BYTES_MAX / partition.raft_workers()).max(SHARD_MESSAGES_BYTES_MIN);
         let queue = |_| ShardQueue::new(bytes_max, measures_waits.then(|| waits.clone()));
         let queues = (0..partition.raft_workers()).map(queue).collect();
@@ -214,7 +214,7 @@ impl ShardInbox {
     }
 
     /// Returns the histogram of how long the first request of each step was queued.
-    pub(crate) fn waits(&self) -> &Durations {
+    pub(crate) fn waits(&self) -> &DurationHistogram {
         &self.waits
     }
 

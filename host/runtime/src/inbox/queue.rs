@@ -7,7 +7,7 @@ use super::{
     InboxError, ShardCall,
     awaited::{Awaited, Locked},
 };
-use crate::counters::Durations;
+use crate::counters::DurationHistogram;
 use quorate_consensus::{GroupInput, Input};
 use quorate_types::shares::SharedRoom;
 use std::{
@@ -52,11 +52,11 @@ pub(crate) struct ShardQueue {
     waiting: Awaited<Waiting>,
     messages_bytes_max: usize,
     /// Records how long the first request of each step was queued.
-    waits: Option<Arc<Durations>>,
+    waits: Option<Arc<DurationHistogram>>,
 }
 
 impl ShardQueue {
-    pub(super) fn new(messages_bytes_max: usize, waits: Option<Arc<Durations>>) -> Self {
+    pub(super) fn new(messages_bytes_max: usize, waits: Option<Arc<DurationHistogram>>) -> Self {
         Self { waiting: Awaited::default(), messages_bytes_max, waits }
     }
 
@@ -191,7 +191,7 @@ impl ShardQueue {
         let (requested, stopped) = (waiting.requested.take(), waiting.stopped);
         drop(waiting);
         if let Some(waits) = &self.waits {
-            waits.end(requested);
+            waits.record_since(requested);
         }
         !(stopped && inputs.is_empty() && calls.is_empty())
     }

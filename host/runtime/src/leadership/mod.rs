@@ -116,7 +116,7 @@ impl Leadership {
                 let why = format!(
                     "node {} did not become the leader within {:.1?}",
                     successor.node,
-                    transfer_deadline.waited()
+                    transfer_deadline.elapsed()
                 );
                 Err(transfer_failed(name, why))
             }

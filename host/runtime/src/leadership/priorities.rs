@@ -37,7 +37,7 @@ impl Leadership {
         match self.requests.ask(group, request, deadline).await {
             Ok(_) => Ok(()),
             Err(Unanswered::Refused(Refusal::Configuration { cause })) => {
-                Err(RequestError::InvalidArgument { what: "the priority", why: cause })
+                Err(RequestError::InvalidArgument { argument: "the priority", why: cause })
             }
             Err(unanswered) => Err(self.router.unanswered(group, 0, unanswered)),
         }

@@ -8,7 +8,7 @@ use quorate_types::{GroupId, MemberRole, NodeId};
 use std::collections::BTreeSet;
 
 fn invalid<T>(why: impl Into<String>) -> Result<T, RequestError> {
-    Err(RequestError::InvalidArgument { what: "the node selection", why: why.into() })
+    Err(RequestError::InvalidArgument { argument: "the node selection", why: why.into() })
 }
 
 impl Members {

@@ -78,7 +78,7 @@ impl Members {
             if available >= wanted {
                 return Ok(());
             }
-            if !wait_deadline.allows_another_look().await {
+            if !wait_deadline.wait_for_next_poll().await {
                 let unreachable = unreachable.join(", ");
                 let why = format!("node {unreachable} is unreachable, so {group_label} would have no quorum");
                 return Err(RequestError::NotEnoughNodes { wanted, available, why });

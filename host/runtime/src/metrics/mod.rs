@@ -12,5 +12,5 @@ mod system;
 mod tenants;
 mod troubles;
 
-pub use crate::counters::{Distribution, Family, Kind, Labels, Sample, Value};
+pub use crate::counters::{Distribution, Family, MetricKind, Labels, Sample, SampleValue};
 pub use scrape::NodeMetrics;

@@ -87,7 +87,7 @@ impl NodeMetrics {
 
     /// Counts an error response with this reason code.
     pub fn note_refusal(&self, reason: &str) {
-        self.metrics.note_refusal(reason);
+        self.metrics.record_refusal(reason);
     }
 
     fn families(&self, survey: Option<&Survey>) -> Vec<Family> {
@@ -110,9 +110,9 @@ impl NodeMetrics {
         let refusals = errors::ALL.iter().zip(&metrics.refusals).filter(|(kind, _)| kind.code.is_some());
         let hops = [
             ("inbox", inbox.waits()),
-            ("disk", &metrics.disk),
-            ("majority", &metrics.majority),
-            ("apply", &metrics.apply),
+            ("disk", &metrics.log_write_latency),
+            ("majority", &metrics.commit_latency),
+            ("apply", &metrics.apply_latency),
         ];
         let (taken, lost) = traces.told();
         let queues = [
@@ -129,12 +129,12 @@ impl NodeMetrics {
             Family::histograms(
                 "quorate_command_duration_seconds",
                 "Command latency from request to response, measured at the leader.",
-                [(Vec::new(), metrics.commands_took.read())],
+                [(Vec::new(), metrics.command_latency.read())],
             ),
             Family::histograms(
                 "quorate_query_duration_seconds",
                 "Query latency from request to response.",
-                [(Vec::new(), metrics.queries_took.read())],
+                [(Vec::new(), metrics.query_latency.read())],
             ),
             Family::histograms(
                 "quorate_hop_duration_seconds",
@@ -157,7 +157,7 @@ impl NodeMetrics {
             Family::counter(
                 "quorate_elections_begun_total",
                 "Elections started by replicas on this node.",
-                metrics.elections_begun.get(),
+                metrics.elections_started.get(),
             ),
             Family::counter(
                 "quorate_elections_won_total",
@@ -193,7 +193,7 @@ impl NodeMetrics {
                 "quorate_audit_lost_total",
                 "Audit log records that this node failed to write: denied requests, failed logins and local \
                  actions.",
-                metrics.refusals_lost.get(),
+                metrics.audit_records_lost.get(),
             ),
         ]
     }

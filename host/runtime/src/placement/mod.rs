@@ -89,8 +89,8 @@ impl Placement {
                 .map_err(|error| RequestError::Internal { why: format!("planning failed: {error}") })
         };
         timeout(deadline.remaining(), inspect).await.map_err(|_| RequestError::DeadlineExceeded {
-            what: "the nodes' placement reports".to_owned(),
-            waited: deadline.waited(),
+            waiting_for: "the nodes' placement reports".to_owned(),
+            waited: deadline.elapsed(),
         })?
     }
 

@@ -48,7 +48,7 @@ impl Examiner {
             .on_own_threads(tenant, move |engine| examine_and_log(engine, &bytes, newest, &[], &mut |_| {}));
         let examined = timeout(deadline.remaining(), examining).await.map_err(|_| {
             let what = "the plugin to be checked".to_owned();
-            RequestError::DeadlineExceeded { what, waited: deadline.waited() }
+            RequestError::DeadlineExceeded { waiting_for: what, waited: deadline.elapsed() }
         })?;
         Ok(examined.map_err(|why| RequestError::Internal { why })??.checked)
     }

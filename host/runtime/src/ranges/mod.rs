@@ -181,7 +181,7 @@ impl Ranges {
     async fn size(&self, range: GroupId, deadline: Deadline) -> Result<u64, RequestError> {
         loop {
             let measured = self.resharders.call(range, Ask::Measure(true), deadline).await;
-            if measured.is_ok() || !deadline.allows_another_look().await {
+            if measured.is_ok() || !deadline.wait_for_next_poll().await {
                 return Ok(measured?.bytes);
             }
             // A barrier wakes a hibernating range that has lost its leader.
@@ -205,11 +205,11 @@ impl Ranges {
         deadline: Deadline,
     ) -> Result<Resharding, RequestError> {
         let generation = sharded.range(source.id).map_or(0, |range| range.generation);
-        let begun = self
+        let started = self
             .change(RangeChange::Begin { range: source.name.clone(), generation, goal, nodes }, deadline)
             .await?
             .pop();
-        let resharding = begun.ok_or_else(RequestError::unexpected_reply)?;
+        let resharding = started.ok_or_else(RequestError::unexpected_reply)?;
         tracing::info!(group = %source.name, into = %source.name.range(resharding.target), "resharding started");
         Ok(resharding)
     }

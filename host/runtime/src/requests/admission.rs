@@ -25,22 +25,22 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 pub(super) struct Batch {
     pub(super) group: GroupId,
     /// In the order of their request IDs. An entry is `None` once the command has been answered.
-    pub(super) commands: Vec<Option<Pending>>,
+    pub(super) commands: Vec<Option<PendingCommand>>,
     pub(super) unanswered: usize,
     /// When the commands arrived, if their latency is measured.
-    pub(super) begun: Option<std::time::Instant>,
+    pub(super) started: Option<std::time::Instant>,
     pub(super) counters: Arc<GroupCounters>,
     /// Unregisters the waiters when dropped.
-    pub(super) waiting: Waiting,
+    pub(super) registration: Waiting,
 }
 
-pub(super) struct Pending {
+pub(super) struct PendingCommand {
     pub(super) sequence: u64,
     pub(super) bytes: usize,
     pub(super) deadline: Instant,
     pub(super) span: Option<Span>,
     /// Keeps the command's trace registered until the command is answered or abandoned.
-    followed: Option<Followed>,
+    trace_guard: Option<Followed>,
 }
 
 impl Requests {
@@ -60,10 +60,10 @@ impl Requests {
             return refusal;
         }
         let submitted = self.submitted(group, bytes, answered(call, answer).await)?;
-        if let Some(Batch { begun: Some(begun), counters, .. }) = queued {
-            let took = begun.elapsed();
-            self.metrics.commands_took.note(took);
-            counters.command_latency.note(took);
+        if let Some(Batch { started: Some(started), counters, .. }) = queued {
+            let latency = started.elapsed();
+            self.metrics.command_latency.record(latency);
+            counters.command_latency.record(latency);
         }
         Ok(submitted)
     }
@@ -87,32 +87,32 @@ impl Requests {
             Ok(replica) => replica,
             Err(error) => return (None, refuse_all(&commands, &error)),
         };
-        let is_timed = metrics.of_requests && !group.is_catalog();
-        let begun = is_timed.then(|| call.map_or_else(std::time::Instant::now, |call| call.started()));
-        let (mut taken, mut pending, mut refused) = admit_each(&replica, commands, call);
-        if taken.is_empty() {
+        let is_timed = metrics.measures_requests && !group.is_catalog();
+        let started = is_timed.then(|| call.map_or_else(std::time::Instant::now, |call| call.started()));
+        let (mut accepted, mut pending, mut refused) = admit_each(&replica, commands, call);
+        if accepted.is_empty() {
             return (None, refused);
         }
         let level = router.cluster.catalog_state().level();
         if level >= Level::RELEASE_0_4 {
-            taken.iter_mut().for_each(Command::retain_key);
+            accepted.iter_mut().for_each(Command::retain_key);
         }
         if level < Level::CALLERS {
             // Nodes of an earlier release would drop the callers. No plugin can read them yet.
-            taken.iter_mut().for_each(|command| command.set_caller(None));
+            accepted.iter_mut().for_each(|command| command.set_caller(None));
         }
-        let waiting = wait(taken.len());
-        let first = waiting.request();
+        let registration = wait(accepted.len());
+        let first = registration.request();
         for (request, command) in (first.0..).map(RequestId).zip(&mut pending) {
             let context = command.span.as_ref().map(Span::context).or(trace).cloned();
-            command.followed = traces.follow(request, context);
+            command.trace_guard = traces.follow(request, context);
         }
         // Session keep-alives arrive singly, and have their own capacity in the inbox.
-        let is_keep_alive = matches!(&taken[..], [command] if command.is_sign_of_life());
-        let together = Input::group(group, GroupInput::Commands { first, commands: taken });
+        let is_keep_alive = matches!(&accepted[..], [command] if command.is_sign_of_life());
+        let input = Input::group(group, GroupInput::Commands { first, commands: accepted });
         let tenant = replica.shared.info.name.tenant();
         let queued =
-            if is_keep_alive { inbox.sign_of_life(together) } else { inbox.request(tenant, together) };
+            if is_keep_alive { inbox.sign_of_life(input) } else { inbox.request(tenant, input) };
         if let Err(error) = queued {
             let error = inbox_error(error);
             refused.extend(pending.iter().map(|command| (command.sequence, Err(error.clone()))));
@@ -125,9 +125,9 @@ impl Requests {
                 group,
                 commands,
                 unanswered,
-                begun,
+                started,
                 counters: replica.shared.counted.clone(),
-                waiting,
+                registration,
             }),
             refused,
         )
@@ -139,8 +139,8 @@ fn admit_each(
     replica: &LocalReplica,
     commands: Vec<BatchedCommand>,
     call: Option<Deadline>,
-) -> (Vec<Command>, Vec<Pending>, Vec<BatchedOutcome>) {
-    let (mut taken, mut pending) = (Vec::with_capacity(commands.len()), Vec::with_capacity(commands.len()));
+) -> (Vec<Command>, Vec<PendingCommand>, Vec<BatchedOutcome>) {
+    let (mut accepted, mut pending) = (Vec::with_capacity(commands.len()), Vec::with_capacity(commands.len()));
     let (mut refused, mut rate) = (Vec::new(), Ok(()));
     let is_throttled = replica.shared.is_throttled();
     for BatchedCommand { sequence, command, deadline, span } in commands {
@@ -156,13 +156,13 @@ fn admit_each(
         match admitted.and_then(|()| call.map_or(Ok(()), refuse_expired)) {
             Ok(()) => {
                 let bytes = command.size();
-                pending.push(Pending { sequence, bytes, deadline, span, followed: None });
-                taken.push(command);
+                pending.push(PendingCommand { sequence, bytes, deadline, span, trace_guard: None });
+                accepted.push(command);
             }
             Err(error) => refused.push((sequence, Err(error))),
         }
     }
-    (taken, pending, refused)
+    (accepted, pending, refused)
 }
 
 /// Refuses a command early if it is too large or the group is frozen.
@@ -199,8 +199,8 @@ fn meter(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError>
 
 fn refuse_expired(call: Deadline) -> Result<(), RequestError> {
     if call.remaining().is_zero() {
-        let what = "the command to be admitted".to_owned();
-        return Err(RequestError::DeadlineExceeded { what, waited: call.waited() });
+        let waiting_for = "the command to be admitted".to_owned();
+        return Err(RequestError::DeadlineExceeded { waiting_for, waited: call.elapsed() });
     }
     Ok(())
 }

@@ -126,7 +126,7 @@ impl Batches {
         {
             self.alarm.as_mut().reset(deadline);
         }
-        self.batches.insert(batch.waiting.request(), batch);
+        self.batches.insert(batch.registration.request(), batch);
     }
 
     /// Waits until at least one command has an outcome, and returns all available outcomes. Never completes
@@ -150,16 +150,16 @@ impl Batches {
 
     fn outcomes(&mut self, answers: BatchAnswers) -> Vec<BatchedOutcome> {
         let mut outcomes = Vec::with_capacity(answers.len());
-        let now = self.requests.metrics.begin();
+        let now = self.requests.metrics.start_timer();
         for (request, answer) in answers {
             let Some((first, batch)) = self.batches.range_mut(..=request).next_back() else { continue };
             let place = usize::try_from(request.0 - first.0).unwrap_or(usize::MAX);
             // A timed-out command has already been answered.
             let Some(command) = batch.commands.get_mut(place).and_then(Option::take) else { continue };
             let (first, group) = (*first, batch.group);
-            let took = batch.begun.zip(now).map(|(begun, now)| now.saturating_duration_since(begun));
+            let took = batch.started.zip(now).map(|(begun, now)| now.saturating_duration_since(begun));
             if let (Some(took), Ok(_)) = (took, &answer) {
-                batch.counters.command_latency.note(took);
+                batch.counters.command_latency.record(took);
             }
             batch.unanswered -= 1;
             if batch.unanswered == 0 {
@@ -169,7 +169,7 @@ impl Batches {
             self.unanswered_bytes -= command.bytes;
             let outcome = self.requests.submitted(group, command.bytes, answer);
             match (&outcome, took, command.span) {
-                (Ok(_), Some(took), _) => self.requests.metrics.commands_took.note(took),
+                (Ok(_), Some(took), _) => self.requests.metrics.command_latency.record(took),
                 (Err(error), _, Some(mut span)) => span.fail(error.reason()),
                 (Ok(_), None, _) | (Err(_), _, None) => {}
             }

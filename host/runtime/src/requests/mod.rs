@@ -166,7 +166,7 @@ impl Requests {
             Ok(Err(_)) => Err(RequestError::ShuttingDown),
             Err(_) => {
                 let what = "the snapshot to be written".to_owned();
-                Err(RequestError::DeadlineExceeded { what, waited: deadline.waited() })
+                Err(RequestError::DeadlineExceeded { waiting_for: what, waited: deadline.elapsed() })
             }
         }
     }

@@ -20,11 +20,11 @@ use std::sync::{
 use tokio::{sync::oneshot, time::timeout};
 
 /// A read attempt in flight.
-struct Attempt {
+struct ReadAttempt {
     answer: oneshot::Receiver<Result<Vec<Queried>, ReadFailure>>,
     is_confirmed: Arc<AtomicBool>,
     /// Unregisters the waiter when the attempt is dropped. `None` if the read bypassed Raft.
-    _waiting: Option<Waiting>,
+    _registration: Option<Waiting>,
 }
 
 impl Requests {
@@ -53,8 +53,8 @@ impl Requests {
         consistency: Consistency,
         deadline: Deadline,
     ) -> Result<Queried, RequestError> {
-        let answered = self.queries(group, &[request], &[route], caller, consistency, deadline).await?.next();
-        answered
+        let results = self.queries(group, &[request], &[route], caller, consistency, deadline).await?.next();
+        results
             .ok_or_else(|| RequestError::Internal { why: "a query completed without a result".to_owned() })?
     }
 
@@ -92,15 +92,15 @@ impl Requests {
             Some(too_large) => &requests[..too_large],
             None => requests,
         };
-        let answered = self.read(group, fitting, routes, caller, consistency, deadline).await?;
-        if self.metrics.of_requests {
-            let took = deadline.waited();
-            answered.iter().for_each(|_| self.metrics.queries_took.note(took));
+        let results = self.read(group, fitting, routes, caller, consistency, deadline).await?;
+        if self.metrics.measures_requests {
+            let latency = deadline.elapsed();
+            results.iter().for_each(|_| self.metrics.query_latency.record(latency));
             if let Some(replica) = self.router.registry.get(group) {
-                answered.iter().for_each(|_| replica.shared.counted.query_latency.note(took));
+                results.iter().for_each(|_| replica.shared.counted.query_latency.record(latency));
             }
         }
-        Ok(answered.into_iter().map(move |queried| match queried.outcome {
+        Ok(results.into_iter().map(move |queried| match queried.outcome {
             Outcome::Range(refusal) => Err(self.router.range_refused(group, refusal)),
             _ => Ok(queried),
         }))
@@ -126,10 +126,10 @@ impl Requests {
             Box::pin(self.router.entered(deadline)).await?;
         }
         loop {
-            let mut attempt = self.attempt(group, requests.to_vec(), routes.to_vec(), caller, consistency)?;
-            let mut patience = self.attempts.patience(deadline.remaining());
-            let pause = loop {
-                let came = match timeout(patience, &mut attempt.answer).await {
+            let mut attempt = self.start_attempt(group, requests.to_vec(), routes.to_vec(), caller, consistency)?;
+            let mut attempt_timeout = self.attempts.patience(deadline.remaining());
+            let retry_delay = loop {
+                let attempt_result = match timeout(attempt_timeout, &mut attempt.answer).await {
                     Ok(Ok(Ok(queried))) => return Ok(queried),
                     Ok(Ok(Err(ReadFailure::Error(error)))) => return Err(error),
                     Ok(Ok(Err(ReadFailure::Unanswered(unanswered)))) => ReadCame::Unanswered(unanswered),
@@ -139,66 +139,66 @@ impl Requests {
                         ReadCame::Silence { is_confirmed: attempt.is_confirmed.load(Ordering::Relaxed) }
                     }
                 };
-                match self.attempts.next(deadline.remaining(), came) {
-                    ReadStep::Wait => patience = deadline.remaining(),
-                    ReadStep::AskAgain(pause) => break pause,
-                    ReadStep::GiveUp(unread) => return Err(self.unread(group, unread, deadline)),
+                match self.attempts.next(deadline.remaining(), attempt_result) {
+                    ReadStep::Wait => attempt_timeout = deadline.remaining(),
+                    ReadStep::AskAgain(retry_delay) => break retry_delay,
+                    ReadStep::GiveUp(failure) => return Err(self.read_error(group, failure, deadline)),
                 }
             };
             drop(attempt);
-            tokio::time::sleep(pause).await;
+            tokio::time::sleep(retry_delay).await;
         }
     }
 
-    fn attempt(
+    fn start_attempt(
         &self,
         group: GroupId,
         requests: Vec<Bytes>,
         routes: Vec<Option<Route>>,
         caller: Option<&Caller>,
         consistency: Consistency,
-    ) -> Result<Attempt, RequestError> {
+    ) -> Result<ReadAttempt, RequestError> {
         let replica = self.router.replica(group)?;
         let (reply, answer) = oneshot::channel();
         let mode = consistency.read_mode(|max_staleness| replica.shared.is_within(max_staleness));
-        let asked = (mode == Some(ReadMode::Linearizable)).then(clock::monotonic);
+        let requested_at = (mode == Some(ReadMode::Linearizable)).then(clock::monotonic);
         let is_confirmed = Arc::new(AtomicBool::new(mode.is_none()));
-        let (is_confirmed_too, trace) = (is_confirmed.clone(), current_trace());
+        let (shared_is_confirmed, trace) = (is_confirmed.clone(), current_trace());
         let ticket = ReadTicket {
             requests,
             routes,
             caller: caller.cloned(),
-            asked,
+            asked: requested_at,
             trace,
             reply,
-            is_confirmed: is_confirmed_too,
+            is_confirmed: shared_is_confirmed,
         };
         let Some(mode) = mode else {
             replica.read(0, vec![ticket]);
-            return Ok(Attempt { answer, is_confirmed, _waiting: None });
+            return Ok(ReadAttempt { answer, is_confirmed, _registration: None });
         };
-        let waiting = self.waiters.wait(Waiter::Read(ticket));
-        let read = Input::request(group, waiting.request(), Request::Read(mode));
+        let registration = self.waiters.wait(Waiter::Read(ticket));
+        let read = Input::request(group, registration.request(), Request::Read(mode));
         self.inbox.request(replica.shared.info.name.tenant(), read).map_err(inbox_error)?;
-        Ok(Attempt { answer, is_confirmed, _waiting: Some(waiting) })
+        Ok(ReadAttempt { answer, is_confirmed, _registration: Some(registration) })
     }
 
-    fn unread(&self, group: GroupId, unread: Unread, deadline: Deadline) -> RequestError {
-        let waited = deadline.waited();
-        match unread {
+    fn read_error(&self, group: GroupId, failure: Unread, deadline: Deadline) -> RequestError {
+        let waited = deadline.elapsed();
+        match failure {
             Unread::Refused(refusal) => self.router.refused(group, 0, refusal),
             // Even a healthy quorum may take this long, for example during an election, so do not report
             // `NoQuorum` yet.
             Unread::Unconfirmed if waited < self.attempts.attempt_max => {
-                let what = "a quorum to confirm the read index".to_owned();
-                RequestError::DeadlineExceeded { what, waited }
+                let waiting_for = "a quorum to confirm the read index".to_owned();
+                RequestError::DeadlineExceeded { waiting_for, waited }
             }
             Unread::Unconfirmed => {
                 RequestError::NoQuorum { group, why: "no majority confirmed the read", waited }
             }
             Unread::Late => {
-                let what = "the replica to catch up and the plugin to respond".to_owned();
-                RequestError::DeadlineExceeded { what, waited }
+                let waiting_for = "the replica to catch up and the plugin to respond".to_owned();
+                RequestError::DeadlineExceeded { waiting_for, waited }
             }
         }
     }

@@ -170,7 +170,7 @@ impl Router {
             }
             Refusal::Unavailable { cause } => RequestError::GroupNotReady { group, why: cause.to_owned() },
             Refusal::Configuration { cause } => {
-                RequestError::InvalidArgument { what: "the membership configuration", why: cause }
+                RequestError::InvalidArgument { argument: "the membership configuration", why: cause }
             }
             Refusal::Witness => RequestError::NotLeader { group, leader: None },
             refusal @ (Refusal::NotTransferred { .. }

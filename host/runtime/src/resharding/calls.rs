@@ -14,16 +14,16 @@ impl Resharders {
     pub(crate) async fn call(
         &self,
         range: GroupId,
-        ask: Ask,
+        operation: Ask,
         deadline: Deadline,
     ) -> Result<RangeReply, RequestError> {
         let cluster = &self.catalog.cluster;
         let mut why = "none of its nodes is reachable".to_owned();
         for node in self.candidates(range).into_iter().take_while(|_| !deadline.remaining().is_zero()) {
             let timeout_ms = u64::try_from(deadline.remaining().as_millis()).unwrap_or(u64::MAX);
-            let request = RangeRequest { hello: None, range: range.0, timeout_ms, ask: Some(ask.clone()) };
+            let request = RangeRequest { hello: None, range: range.0, timeout_ms, ask: Some(operation.clone()) };
             let reply = if node == cluster.node() {
-                Ok(self.answer(request).await)
+                Ok(self.handle_call(request).await)
             } else {
                 cluster.peers.call_range(node, request).await
             };
@@ -43,7 +43,7 @@ impl Resharders {
     /// The range's leader according to its local replica, or else the node that answered for it last.
     pub(crate) fn likely_leader(&self, range: GroupId) -> Option<NodeId> {
         match self.catalog.registry.lead(range) {
-            Some(lead) => lead.leader.map(|leader| leader.node),
+            Some(raft_role) => raft_role.leader.map(|leader| leader.node),
             None => self.leaders().get(&range).copied(),
         }
     }
@@ -60,7 +60,7 @@ impl Resharders {
     }
 
     /// Serves a call if this node leads the range.
-    pub(crate) async fn answer(&self, request: RangeRequest) -> RangeReply {
+    pub(crate) async fn handle_call(&self, request: RangeRequest) -> RangeReply {
         let deadline = Deadline::after(Duration::from_millis(request.timeout_ms));
         let served = self.serve(GroupId(request.range), request.ask, deadline).await;
         served
@@ -70,7 +70,7 @@ impl Resharders {
     async fn serve(
         &self,
         range: GroupId,
-        ask: Option<Ask>,
+        operation: Option<Ask>,
         deadline: Deadline,
     ) -> Result<RangeReply, RequestError> {
         let (cluster, requests) = (&self.catalog.cluster, &self.catalog.requests);
@@ -80,12 +80,12 @@ impl Resharders {
         let mut load = None;
         // Followers pass control entries and barriers to Raft too, which wakes a hibernating range that has
         // lost its leader.
-        match ask {
+        match operation {
             Some(Ask::Order(order)) => {
                 let order = RangeOrder::try_from(order)
                     .map_err(|error| RequestError::Internal { why: error.to_string() })?;
-                let answer = requests.ask(range, Request::ProposeOrder(order.into()), deadline).await;
-                answer.map_err(|unanswered| requests.router.unanswered(range, 0, unanswered))?;
+                let handle_call = requests.ask(range, Request::ProposeOrder(order.into()), deadline).await;
+                handle_call.map_err(|unanswered| requests.router.unanswered(range, 0, unanswered))?;
             }
             Some(Ask::Inherit(inheritance)) => self.inherit(range, &inheritance, deadline).await?,
             Some(Ask::Barrier(_)) => requests.barrier(range, deadline).await?,
@@ -141,7 +141,7 @@ impl Resharders {
         }
         replica.tell_apply(ApplyInput::MeasurementDue);
         let is_measured = || replica.progress().measured_index >= index;
-        while !is_measured() && deadline.allows_another_look().await {}
+        while !is_measured() && deadline.wait_for_next_poll().await {}
         Ok(())
     }
 }

@@ -61,7 +61,7 @@ impl Confirmed {
         if self.age().holds(clock::monotonic()) {
             return Ok(());
         }
-        let outdated = || RequestError::RightsOutdated { node: self.catalog.cluster.node() };
+        let outdated = || RequestError::PermissionsOutdated { node: self.catalog.cluster.node() };
         let _turn = self.catching_up.lock().await;
         if self.age().needs_word(clock::monotonic()) {
             return self.confirm(deadline).await.map_err(|_| outdated());
@@ -94,7 +94,7 @@ impl Confirmed {
                 return Err(RequestError::NoQuorum {
                     group: GroupId::CATALOG,
                     why,
-                    waited: deadline.waited(),
+                    waited: deadline.elapsed(),
                 });
             }
             tokio::time::sleep(WORD_PAUSE).await;

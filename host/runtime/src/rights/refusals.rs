@@ -138,7 +138,7 @@ impl RefusalTrail {
     fn add(&self, of: RefusalsOf, refusal: Refusal) {
         let mut waiting = self.waiting(of).lock().unwrap_or_else(PoisonError::into_inner);
         if !waiting.note(clock::now(), refusal) {
-            self.metrics.refusals_lost.add(1);
+            self.metrics.audit_records_lost.add(1);
         }
     }
 
@@ -174,7 +174,7 @@ impl RefusalTrail {
             }
             let count = due.len();
             let Err(why) = self.append(of, due).await else { continue };
-            self.metrics.refusals_lost.add(u64::try_from(count).unwrap_or(u64::MAX));
+            self.metrics.audit_records_lost.add(u64::try_from(count).unwrap_or(u64::MAX));
             tracing::warn!(count, why, "failed to write audit records");
         }
     }
@@ -279,7 +279,7 @@ mod tests {
         let under_way = trail.writing.clone().try_acquire_owned().expect("no write is in progress");
         trail.note_login(None, Act::Submit, &RequestError::from(Denied::TokenMissing));
         tokio::join!(trail.write(Duration::MAX), async { drop(under_way) });
-        assert_eq!(metrics.refusals_lost.get(), 0);
+        assert_eq!(metrics.audit_records_lost.get(), 0);
         assert_eq!(trail.list().await.expect("the disk is read").len(), 1);
     }
 
@@ -302,7 +302,7 @@ mod tests {
         let lost = async || {
             trail.note_login(None, Act::Submit, &RequestError::from(Denied::TokenMissing));
             trail.write(Duration::MAX).await;
-            metrics.refusals_lost.get()
+            metrics.audit_records_lost.get()
         };
         let refusals = data.join("refusals");
         fs::write(&refusals, "").expect("written");

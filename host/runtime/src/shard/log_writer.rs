@@ -19,7 +19,7 @@ use std::{
 use tokio::sync::oneshot;
 
 /// The thread stops batching work for a write once it has this many items.
-const WORK_MAX: usize = 1024;
+const BATCH_ITEMS_MAX: usize = 1024;
 
 /// A work item for the log writer, with the channel type that reports the removal of a replica.
 pub(crate) type LogWork = quorate_node::LogWork<oneshot::Sender<Result<(), StorageError>>>;
@@ -34,7 +34,7 @@ pub(crate) fn start(
 ) -> io::Result<(mpsc::Sender<Vec<LogWork>>, JoinHandle<()>)> {
     // The queue needs no bound, because Raft limits the unpersisted entries of each group.
     let (sender, receiver) = mpsc::channel();
-    let mut writer = LogThread { writer: LogWriter::default(), store, inbox, health, metrics, registry };
+    let mut writer = LogWriterThread { writer: LogWriter::default(), store, inbox, health, metrics, registry };
     let run = move || {
         take_short_turns();
         if catch_unwind(AssertUnwindSafe(|| writer.run(&receiver))).is_err() {
@@ -45,7 +45,7 @@ pub(crate) fn start(
     Ok((sender, thread))
 }
 
-struct LogThread {
+struct LogWriterThread {
     writer: LogWriter,
     store: Arc<RaftStore>,
     inbox: Arc<ShardInbox>,
@@ -54,21 +54,21 @@ struct LogThread {
     registry: Arc<Registry>,
 }
 
-impl LogThread {
-    fn run(&mut self, waiting: &mpsc::Receiver<Vec<LogWork>>) {
-        let mut turns = LogTurns::default();
+impl LogWriterThread {
+    fn run(&mut self, receiver: &mpsc::Receiver<Vec<LogWork>>) {
+        let mut fair_queue = LogTurns::default();
         loop {
-            let mut came = Vec::new();
-            if turns.is_empty() {
-                let Ok(first) = waiting.recv() else { return };
-                came = first;
+            let mut received = Vec::new();
+            if fair_queue.is_empty() {
+                let Ok(first) = receiver.recv() else { return };
+                received = first;
             }
-            while came.len() < WORK_MAX
-                && let Ok(more) = waiting.try_recv()
+            while received.len() < BATCH_ITEMS_MAX
+                && let Ok(more) = receiver.try_recv()
             {
-                came.extend(more);
+                received.extend(more);
             }
-            let work = turns.next(came, |group| self.owner(group));
+            let work = fair_queue.next(received, |group| self.tenant_and_weight(group));
             if !self.health.is_sound() {
                 // Persist nothing more: another data directory may hold this node's votes and
                 // acknowledgments.
@@ -87,23 +87,23 @@ impl LogThread {
                 LogWork::Cut { group, truncated, configuration } => {
                     batch.cut(group, truncated, configuration);
                 }
-                LogWork::Remove { group, replica, who } => {
+                LogWork::Remove { group, replica, who: reply } => {
                     batch.remove(group, replica);
-                    removed.push(who);
+                    removed.push(reply);
                 }
             }
         }
-        let begun = self.metrics.begin();
+        let started = self.metrics.start_timer();
         let written = self.store.write_by_group(batch);
-        self.metrics.disk.end(begun);
+        self.metrics.log_write_latency.record_since(started);
         match written {
             Ok(refused) => {
-                let refused = refused.into_iter().map(|(group, error)| (group, refusal(group, &error)));
+                let refused = refused.into_iter().map(|(group, error)| (group, to_refused_write(group, &error)));
                 let WriteOutcome { inputs, stopped } = self.writer.written(refused);
                 self.inbox.written(inputs);
                 stopped.into_iter().for_each(|(group, why)| self.stop_replica(group, why));
-                for who in removed {
-                    let _ = who.send(Ok(()));
+                for reply in removed {
+                    let _ = reply.send(Ok(()));
                 }
             }
             Err(error) => self.fail(StorageFailure::from(&error)),
@@ -112,7 +112,7 @@ impl LogThread {
 
     /// Returns a group's tenant and its weight. Witnesses write little, so they all count under the empty
     /// tenant name.
-    fn owner(&self, group: GroupId) -> (String, u32) {
+    fn tenant_and_weight(&self, group: GroupId) -> (String, u32) {
         let replica = self.registry.get(group);
         let tenant = replica.map(|replica| replica.shared.info.name.tenant().to_owned()).unwrap_or_default();
         let weight = self.inbox.weight(&tenant);
@@ -134,7 +134,7 @@ impl LogThread {
     }
 }
 
-fn refusal(group: GroupId, error: &StorageError) -> RefusedWrite {
+fn to_refused_write(group: GroupId, error: &StorageError) -> RefusedWrite {
     if matches!(error, StorageError::NoReplica { .. }) {
         tracing::debug!(%group, "dropped pending writes of a removed replica");
         return RefusedWrite::ReplicaGone;
@@ -152,7 +152,7 @@ mod tests {
     use quorate_storage::{DataFolder, NewReplica, NodeIdentity};
     use quorate_types::{NodeId, ReplicaId};
 
-    const HERE: GroupId = GroupId(7);
+    const HOSTED: GroupId = GroupId(7);
     const REMOVED: GroupId = GroupId(5);
 
     fn persist(group: GroupId, first: u64) -> LogWork {
@@ -163,19 +163,19 @@ mod tests {
 
     /// Writes `work` as one batch. Returns the inputs sent to the Raft worker, and whether the disk is still
     /// considered healthy.
-    fn told(work: Vec<LogWork>) -> (Vec<Input>, bool) {
+    fn write_and_collect(work: Vec<LogWork>) -> (Vec<Input>, bool) {
         let disk = tempfile::tempdir().expect("a temporary directory");
         let identity = NodeIdentity { cluster: "test".to_owned(), node: NodeId(1) };
         let store = DataFolder::open(disk.path().join("data"), identity).expect("opened").raft();
         let mut batch = RaftBatch::new();
-        for group in [HERE, GroupId(8)] {
+        for group in [HOSTED, GroupId(8)] {
             batch.create(NewReplica::bootstrap(group, ReplicaId(1), Vec::new()));
         }
         store.write(batch).expect("written");
         let inbox = Arc::new(ShardInbox::new(Partition::new(1), 1, true));
         let (health, metrics) = (Arc::<StorageHealth>::default(), Arc::new(Metrics::new(true)));
         let (writer, registry) = (LogWriter::default(), Arc::default());
-        LogThread { writer, store, inbox: inbox.clone(), health: health.clone(), metrics, registry }
+        LogWriterThread { writer, store, inbox: inbox.clone(), health: health.clone(), metrics, registry }
             .write(work);
         let mut inputs = Vec::new();
         inbox.queue(0).take(&mut inputs, &mut Vec::new());
@@ -183,28 +183,28 @@ mod tests {
     }
 
     #[test]
-    fn what_a_removed_replica_still_had_to_write_is_dropped_and_all_else_is_written() {
+    fn pending_writes_of_removed_replica_are_dropped() {
         let cut = LogWork::Cut {
             group: REMOVED,
             truncated: LogPoint { index: 9, term: 1 },
             configuration: Configuration::default(),
         };
-        let told = told(vec![persist(REMOVED, 2), persist(HERE, 2), cut]);
-        assert_eq!(told, (vec![Input::group(HERE, GroupInput::Persisted { sequence: 4 })], true));
+        let result = write_and_collect(vec![persist(REMOVED, 2), persist(HOSTED, 2), cut]);
+        assert_eq!(result, (vec![Input::group(HOSTED, GroupInput::Persisted { sequence: 4 })], true));
     }
 
     #[test]
-    fn a_write_that_does_not_fit_stops_its_group_and_no_other() {
-        let told = told(vec![persist(HERE, 99), persist(GroupId(8), 2)]);
-        let close = Input::Close { group: HERE };
-        assert_eq!(told, (vec![close, Input::group(GroupId(8), GroupInput::Persisted { sequence: 4 })], true));
+    fn inconsistent_write_stops_only_its_group() {
+        let result = write_and_collect(vec![persist(HOSTED, 99), persist(GroupId(8), 2)]);
+        let close = Input::Close { group: HOSTED };
+        assert_eq!(result, (vec![close, Input::group(GroupId(8), GroupInput::Persisted { sequence: 4 })], true));
     }
 
     #[test]
-    fn a_replica_whose_last_write_does_not_fit_is_removed_all_the_same() {
+    fn replica_is_removed_despite_inconsistent_last_write() {
         let (done, removed) = oneshot::channel();
-        let (_, sound) =
-            told(vec![persist(HERE, 99), LogWork::Remove { group: HERE, replica: ReplicaId(1), who: done }]);
-        assert!(sound && matches!(removed.blocking_recv(), Ok(Ok(()))));
+        let (_, is_healthy) =
+            write_and_collect(vec![persist(HOSTED, 99), LogWork::Remove { group: HOSTED, replica: ReplicaId(1), who: done }]);
+        assert!(is_healthy && matches!(removed.blocking_recv(), Ok(Ok(()))));
     }
 }

@@ -142,7 +142,7 @@ impl ShardThread {
                 self.waiters.transferred(request, leader);
             }
             Effect::RoleChanged { group, role, term, leader } => {
-                self.metrics.note_role(role);
+                self.metrics.record_role(role);
                 let change = RoleChange { role, term, leader };
                 if let Some(replica) = self.registry.get(group) {
                     replica.shared.set_lead(change);
@@ -267,10 +267,10 @@ impl Stepped {
             );
         }
         let leads = |group| thread.registry.get(group).is_some_and(|replica| replica.shared.leads());
-        if thread.metrics.of_requests
+        if thread.metrics.measures_requests
             && let Some(took) = self.commits.watch(effects, now.monotonic, leads)
         {
-            thread.metrics.majority.note(took);
+            thread.metrics.commit_latency.record(took);
         }
         // Submit writes first, because sending takes a while, and a leader applies nothing before its own
         // disk has it.

@@ -8,7 +8,7 @@ use crate::{
     catalog::Catalog,
     clock,
     control::{ControlTask, PluginManager, ReplicaManager},
-    groups::{ExecutionChoice, Groups, NodeChoice},
+    groups::{ExecutionSelector, Groups, NodeSelector},
     imports::Imports,
     leadership::Leadership,
     members::Members,
@@ -180,12 +180,12 @@ impl SharedHandles {
             requests: requests.clone(),
             router: router.clone(),
             views: views.clone(),
-            choice: NodeChoice {
+            choice: NodeSelector {
                 cluster: cluster.clone(),
                 started: clock::monotonic(),
                 reservations: Default::default(),
             },
-            execution: ExecutionChoice {
+            execution: ExecutionSelector {
                 catalog: catalog.clone(),
                 plugins: plugins.clone(),
                 bytes: plugin_exchange.clone(),
@@ -243,9 +243,9 @@ impl SharedHandles {
                 groups: groups.clone(),
                 quotas: quotas.clone(),
                 control: control.clone(),
-                folder: directory.clone(),
+                directory: directory.clone(),
                 background: self.background.clone(),
-                uploading: Default::default(),
+                active_uploads: Default::default(),
             },
             groups,
             backups: Backups {

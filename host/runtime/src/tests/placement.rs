@@ -4,7 +4,7 @@ use super::{
     cluster::{Cluster, counted, create, soon, until},
     machines::counter,
 };
-use crate::{Consistency, CreateGroup, NodeConfig, metrics::Value};
+use crate::{Consistency, CreateGroup, NodeConfig, metrics::SampleValue};
 use futures::future::join_all;
 use quorate_catalog::PlacementChange;
 use quorate_placement::ClusterFacts;
@@ -21,28 +21,28 @@ fn zoned(config: &mut NodeConfig) {
 }
 
 /// Waits until the driver's facts, on fresh reports, satisfy a condition.
-async fn facts_when(cluster: &Cluster, what: &str, holds: impl Fn(&ClusterFacts) -> bool) -> ClusterFacts {
-    until(what, || async {
+async fn wait_for_facts(cluster: &Cluster, condition: &str, is_satisfied: impl Fn(&ClusterFacts) -> bool) -> ClusterFacts {
+    until(condition, || async {
         let node = cluster.node(cluster.leader(GroupId::CATALOG).await);
-        node.placement.inspect(soon(), |inspection| inspection.facts.clone()).await.ok().filter(&holds)
+        node.placement.inspect(soon(), |inspection| inspection.facts.clone()).await.ok().filter(&is_satisfied)
     })
     .await
 }
 
 async fn labelled(cluster: &Cluster) {
     let count = |facts: &ClusterFacts| facts.nodes.iter().filter(|node| !node.labels.is_empty()).count();
-    facts_when(cluster, "all nodes have labels", |facts| count(facts) == cluster.running().len()).await;
+    wait_for_facts(cluster, "all nodes have labels", |facts| count(facts) == cluster.running().len()).await;
     until("node 1 has the current catalog", || async { cluster.node(1).placement.current(soon()).await.ok() }).await;
 }
 
 /// The sum over all nodes of the series with this label value.
 async fn metric(cluster: &Cluster, name: &str, label: &str) -> u64 {
     let mut sum = 0;
-    for number in cluster.running() {
-        let families = cluster.node(number).write_metrics(|families| families).await.expect("metrics");
+    for node_number in cluster.running() {
+        let families = cluster.node(node_number).write_metrics(|families| families).await.expect("metrics");
         let family = families.into_iter().find(|family| family.name == name).expect("a metric");
         for sample in family.samples.iter().filter(|sample| sample.labels[0].1 == label) {
-            let Value::Count(count) = sample.value else { panic!("{name} is not a count") };
+            let SampleValue::Count(count) = sample.value else { panic!("{name} is not a count") };
             sum += count;
         }
     }
@@ -50,7 +50,7 @@ async fn metric(cluster: &Cluster, name: &str, label: &str) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn reports_carry_real_figures_and_wake_no_group() {
+async fn reports_carry_real_measurements_and_wake_no_group() {
     let mut cluster = Cluster::start_with(3, |config| {
         zoned(config);
         config.hibernate_after = Some(Duration::from_secs(1));
@@ -64,29 +64,29 @@ async fn reports_carry_real_figures_and_wake_no_group() {
             cluster.submit(written, "a").await;
             counted(&reader, read, Consistency::Linearizable).await;
         }
-        let facts = facts_when(&cluster, "both groups are known", |facts| facts.groups.len() == 2).await;
+        let facts = wait_for_facts(&cluster, "both groups are known", |facts| facts.groups.len() == 2).await;
         let (written, read) = (&facts.groups[0], &facts.groups[1]);
         (written.command_load > written.query_load && read.query_load > read.command_load).then_some(facts)
     })
     .await;
     cluster.submit(written, "a".repeat(100_000).leak()).await;
-    facts_when(&cluster, "the size follows the writes", |facts| facts.groups[0].bytes >= 100_000).await;
+    wait_for_facts(&cluster, "the size follows the writes", |facts| facts.groups[0].bytes >= 100_000).await;
     for node in &facts.nodes {
         let disk = node.disk.expect("a disk");
         assert!(disk.used_bytes > 0 && disk.capacity_bytes <= CAPACITY_BYTES, "{disk:?}");
     }
 
     until("the group hibernates although surveys continue", || async {
-        facts_when(&cluster, "all nodes can lead", |facts| facts.nodes.iter().all(|node| node.can_lead))
+        wait_for_facts(&cluster, "all nodes can lead", |facts| facts.nodes.iter().all(|node| node.can_lead))
             .await;
         cluster.replica(cluster.leader(read).await, read).await?.asleep.then_some(())
     })
     .await;
 
     cluster.node(2).leadership.hand_over().await;
-    facts_when(&cluster, "node 2 declines leadership", |facts| !facts.nodes[1].can_lead).await;
+    wait_for_facts(&cluster, "node 2 declines leadership", |facts| !facts.nodes[1].can_lead).await;
     cluster.node(2).leadership.resume();
-    facts_when(&cluster, "node 2 accepts leadership", |facts| facts.nodes[1].can_lead).await;
+    wait_for_facts(&cluster, "node 2 accepts leadership", |facts| facts.nodes[1].can_lead).await;
     cluster.stop_all().await;
 }
 
@@ -101,7 +101,7 @@ async fn concurrent_creations_spread_evenly_and_over_zones() {
     let plugin = cluster.group("acme/first", counter()).await.plugin;
     let node = cluster.node(1);
     let creations =
-        (0..11).map(|number| node.groups.create(create(&format!("acme/g{number}"), &plugin), soon()));
+        (0..11).map(|node_number| node.groups.create(create(&format!("acme/g{node_number}"), &plugin), soon()));
     let mut first_members = BTreeSet::new();
     for group in join_all(creations).await {
         let group = group.expect("created");
@@ -123,7 +123,7 @@ async fn concurrent_creations_spread_evenly_and_over_zones() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_leader_follows_a_reloaded_label_and_the_next_driver_repairs() {
+async fn leader_follows_reloaded_label_and_next_driver_repairs_group() {
     let mut cluster = Cluster::start_with(4, |config| {
         zoned(config);
         config.initial_placement_mode = PlacementMode::Act;
@@ -133,10 +133,10 @@ async fn the_leader_follows_a_reloaded_label_and_the_next_driver_repairs() {
     let plugin = cluster.group("acme/first", counter()).await.plugin;
     let placement =
         GroupPlacement { lead: Some("tier=fast".parse().expect("a label")), ..Default::default() };
-    let asked = CreateGroup { placement, ..create("acme/led", &plugin) };
+    let request = CreateGroup { placement, ..create("acme/led", &plugin) };
     let node = cluster.node(1);
     let group =
-        until("the group is created", || async { node.groups.create(asked.clone(), soon()).await.ok() }).await.id;
+        until("the group is created", || async { node.groups.create(request.clone(), soon()).await.ok() }).await.id;
     let quick = PlacementChange::EditSettings(PlacementSettingsEdit {
         dead_after_ms: Some(2_000),
         warm_up_ms: Some(0),
@@ -154,12 +154,12 @@ async fn the_leader_follows_a_reloaded_label_and_the_next_driver_repairs() {
     config.labels = format!("{},tier=fast", config.labels).parse().expect("labels");
     target.reloader.enable(Vec::new(), move || Ok((config.clone(), Vec::new())));
     target.reloader.reload().expect("reloaded");
-    facts_when(&cluster, "the labelled node leads", |facts| facts.groups[1].leader == Some(to)).await;
+    wait_for_facts(&cluster, "the labelled node leads", |facts| facts.groups[1].leader == Some(to)).await;
 
     let driver = cluster.leader(GroupId::CATALOG).await;
     let dead = cluster.node(driver).config.current().node;
     cluster.halt(driver).await;
-    facts_when(&cluster, "the replicas are replaced", |facts| {
+    wait_for_facts(&cluster, "the replicas are replaced", |facts| {
         facts.groups.iter().flat_map(|group| &group.members).all(|member| member.node != dead)
     })
     .await;

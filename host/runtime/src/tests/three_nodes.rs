@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     Consistency, CreateGroup, Deadline, NodeConfig, ReplicaRole, ReplicaState, ReplicaView, RequestError,
-    groups::CATALOG_WAIT_MAX, metrics::Value,
+    groups::CATALOG_WAIT_MAX, metrics::SampleValue,
 };
 use bytes::Bytes;
 use quorate_replica::ports::{COMMAND_BYTES_MAX, GroupLimits};
@@ -14,7 +14,7 @@ use quorate_types::{GroupId, NodeId};
 use std::time::{Duration, Instant};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_command_is_taken_by_the_leader_and_others_name_it() {
+async fn leader_accepts_commands_and_followers_redirect() {
     let mut cluster = Cluster::start(3).await;
     let group = cluster.group("acme/counter", counter()).await.id;
     assert_eq!(count(cluster.submit(group, "a").await.outcome), 1);
@@ -23,30 +23,30 @@ async fn a_command_is_taken_by_the_leader_and_others_name_it() {
     // Retry, because the leader may change between two requests.
     until("one node accepts commands, and all others redirect to it", || async {
         let mut named = Vec::new();
-        for number in cluster.running() {
-            named.push(leader_by(&cluster, number, group).await?);
+        for node_number in cluster.running() {
+            named.push(leader_according_to(&cluster, node_number, group).await?);
         }
         named.iter().all(|leader| *leader == named[0]).then_some(())
     })
     .await;
     let expected = count(cluster.submit(group, "a").await.outcome);
     assert!(expected > 2, "the leader accepted the probe command");
-    for number in cluster.running() {
-        assert_eq!(counted(&cluster.node(number), group, Consistency::Linearizable).await.0, expected);
+    for node_number in cluster.running() {
+        assert_eq!(counted(&cluster.node(node_number), group, Consistency::Linearizable).await.0, expected);
     }
     cluster.converge(group).await;
     cluster.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_applies_what_nobody_asks_it_for() {
+async fn follower_applies_entries_without_a_query() {
     // Disable hibernation, which would also cause the entry to be applied.
     let mut cluster = Cluster::start_with(3, |config| config.hibernate_after = None).await;
     let group = cluster.group("acme/counter", counter()).await.id;
     cluster.converge(group).await;
     let index = cluster.submit(group, "a").await.position.index;
-    for number in cluster.running() {
-        let replica = cluster.registry(number).get(group).expect("the replica exists");
+    for node_number in cluster.running() {
+        let replica = cluster.registry(node_number).get(group).expect("the replica exists");
         until("the entry is applied", || async { (replica.shared.applied.newest() >= index).then_some(()) }).await;
     }
     cluster.stop_all().await;
@@ -54,8 +54,8 @@ async fn a_follower_applies_what_nobody_asks_it_for() {
 
 /// Submits a command to a node, and returns the leader according to that node: the node itself if it accepts
 /// the command. Returns `None` while there is no leader.
-async fn leader_by(cluster: &Cluster, number: usize, group: GroupId) -> Option<NodeId> {
-    let node = cluster.node(number);
+async fn leader_according_to(cluster: &Cluster, node_number: usize, group: GroupId) -> Option<NodeId> {
+    let node = cluster.node(node_number);
     match node.requests.submit(group, command("a"), soon()).await {
         Ok(_) => Some(node.config.current().node),
         Err(RequestError::NotLeader { leader, .. }) => {
@@ -70,7 +70,7 @@ async fn leader_by(cluster: &Cluster, number: usize, group: GroupId) -> Option<N
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_goes_on_without_its_leader_and_takes_it_back() {
+async fn group_survives_leader_crash_and_old_leader_rejoins() {
     let mut cluster = Cluster::start(3).await;
     let group = cluster.group("acme/counter", counter()).await.id;
     for expected in 1..=10 {
@@ -87,17 +87,17 @@ async fn a_group_goes_on_without_its_leader_and_takes_it_back() {
     let replicas = cluster.converge(group).await;
     assert_eq!(replicas.len(), 3);
     assert_eq!(count(cluster.submit(group, "a").await.outcome), 21);
-    let survivor = cluster.running().into_iter().find(|number| *number != leader).expect("two are left");
+    let survivor = cluster.running().into_iter().find(|node_number| *node_number != leader).expect("two are left");
     let seen = cluster.replica(survivor, group).await.expect("a replica").leaders_seen;
     assert!(seen.len() >= 2, "the plugin was notified of both leaders: {seen:?}");
     cluster.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_is_shut_down_hands_its_groups_over() {
+async fn graceful_shutdown_transfers_leadership() {
     // Far longer than a shutdown takes, so that a new leader cannot be the result of an election timeout.
-    let tune = |config: &mut NodeConfig| config.election_timeout = Duration::from_secs(2);
-    let mut cluster = Cluster::start_with(3, tune).await;
+    let configure = |config: &mut NodeConfig| config.election_timeout = Duration::from_secs(2);
+    let mut cluster = Cluster::start_with(3, configure).await;
     let group = cluster.group("acme/counter", counter()).await.id;
     cluster.submit(group, "a").await;
     cluster.converge(group).await;
@@ -120,7 +120,7 @@ async fn a_leader_that_is_shut_down_hands_its_groups_over() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_without_a_majority_says_so() {
+async fn group_without_quorum_serves_only_local_queries() {
     let mut cluster = Cluster::start(3).await;
     let group = cluster.group("acme/shelf", shelf()).await.id;
     cluster.submit(group, "a1").await;
@@ -146,16 +146,16 @@ async fn a_group_without_a_majority_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_lost_its_majority_in_its_sleep_is_counted_among_those_without_a_leader() {
-    let tune = |config: &mut NodeConfig| config.hibernate_after = Some(Duration::from_millis(400));
-    let mut cluster = Cluster::start_with(3, tune).await;
+async fn hibernating_leader_without_quorum_counts_as_leaderless() {
+    let configure = |config: &mut NodeConfig| config.hibernate_after = Some(Duration::from_millis(400));
+    let mut cluster = Cluster::start_with(3, configure).await;
     let group = cluster.group("acme/counter", counter()).await.id;
     cluster.submit(group, "a").await;
     let leader = cluster.leader(group).await;
-    let sleeps = || async { cluster.replica(leader, group).await.filter(|replica| replica.asleep) };
-    until("the group sleeps", sleeps).await;
-    for number in (1..=3).filter(|number| *number != leader) {
-        cluster.halt(number).await;
+    let is_hibernating = || async { cluster.replica(leader, group).await.filter(|replica| replica.asleep) };
+    until("the group sleeps", is_hibernating).await;
+    for node_number in (1..=3).filter(|node_number| *node_number != leader) {
+        cluster.halt(node_number).await;
     }
     let node = cluster.node(leader);
     until("the group and the catalog are counted", || async {
@@ -164,7 +164,7 @@ async fn a_leader_that_lost_its_majority_in_its_sleep_is_counted_among_those_wit
             let family = families.find(|family| family.name == "quorate_replicas_without_leader")?;
             Some(family.samples.first()?.value.clone())
         });
-        (counted.await.flatten() == Some(Value::Count(2))).then_some(())
+        (counted.await.flatten() == Some(SampleValue::Count(2))).then_some(())
     })
     .await;
     drop(node);
@@ -172,7 +172,7 @@ async fn a_leader_that_lost_its_majority_in_its_sleep_is_counted_among_those_wit
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_is_recovered_without_replicas_that_stopped_while_their_nodes_live() {
+async fn recovery_excludes_stopped_replicas_on_live_nodes() {
     let mut cluster = Cluster::start(3).await;
     let group = cluster.group("acme/shelf", shelf()).await.id;
     cluster.submit(group, "a1").await;
@@ -194,7 +194,7 @@ async fn a_group_is_recovered_without_replicas_that_stopped_while_their_nodes_li
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_lists_itself_before_it_is_registered() {
+async fn node_lists_itself_before_it_is_registered() {
     let mut cluster = Cluster::stopped(1, |_| {}).await;
     cluster.run(1).await;
     let node = cluster.node(1);
@@ -207,7 +207,7 @@ async fn a_node_lists_itself_before_it_is_registered() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_is_created_while_the_cluster_is_still_starting() {
+async fn group_is_created_while_cluster_is_starting() {
     let mut cluster = Cluster::stopped(3, |_| {}).await;
     cluster.run(1).await;
     let node = cluster.node(1);
@@ -229,17 +229,17 @@ async fn a_group_is_created_while_the_cluster_is_still_starting() {
 
 /// Repeats `request` until it returns within `CATALOG_WAIT_MAX`. A slower call has timed out waiting for a
 /// quorum, and may have returned stale data.
-async fn told_in_time<T, F: Future<Output = Result<T, RequestError>>>(ask: impl Fn() -> F) -> T {
+async fn confirmed_in_time<T, F: Future<Output = Result<T, RequestError>>>(request: impl Fn() -> F) -> T {
     until("a quorum confirms the catalog in time", || async {
-        let asked = Instant::now();
-        let told = ask().await.expect("the node belongs to a cluster");
-        (asked.elapsed() < CATALOG_WAIT_MAX).then_some(told)
+        let started = Instant::now();
+        let result = request().await.expect("the node belongs to a cluster");
+        (started.elapsed() < CATALOG_WAIT_MAX).then_some(result)
     })
     .await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lists_are_whole_though_their_node_has_just_started() {
+async fn lists_are_complete_right_after_restart() {
     let mut cluster = Cluster::start(3).await;
     let mut groups = Vec::new();
     for name in ["acme/one", "acme/two", "acme/three"] {
@@ -250,20 +250,20 @@ async fn lists_are_whole_though_their_node_has_just_started() {
     }
     cluster.run(2).await;
     let node = cluster.node(2);
-    let (listed, ()) = tokio::join!(told_in_time(|| node.groups.list_all(None, soon())), cluster.run(1));
+    let (listed, ()) = tokio::join!(confirmed_in_time(|| node.groups.list_all(None, soon())), cluster.run(1));
     drop(node);
     assert_eq!(listed.into_iter().map(|group| group.id).collect::<Vec<_>>(), groups);
     // The API waits for the catalog in the same way before it lists plugins.
     cluster.run(3).await;
     let node = cluster.node(3);
-    told_in_time(|| node.groups.hear_catalog(soon())).await;
+    confirmed_in_time(|| node.groups.hear_catalog(soon())).await;
     assert_eq!(node.plugins.list(), cluster.node(2).plugins.list());
     drop(node);
     cluster.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_that_was_away_too_long_gets_a_snapshot() {
+async fn lagging_follower_receives_snapshot() {
     for (group, plugin) in [("acme/counter", counter()), ("acme/shelf", shelf())] {
         let mut cluster = Cluster::start_with(3, |config| {
             config.snapshot_entries = 20;
@@ -273,24 +273,24 @@ async fn a_follower_that_was_away_too_long_gets_a_snapshot() {
         let group = cluster.group(group, plugin).await.id;
         cluster.submit(group, "a").await;
         cluster.converge(group).await;
-        let away = cluster.running().into_iter().last().expect("three nodes are running");
-        let before = cluster.replica(away, group).await.expect("a replica").applied;
-        cluster.stop(away).await;
+        let offline = cluster.running().into_iter().last().expect("three nodes are running");
+        let before = cluster.replica(offline, group).await.expect("a replica").applied;
+        cluster.stop(offline).await;
         for _ in 0..60 {
             cluster.submit(group, "b").await;
         }
         // Check every node, because any of them may be the leader, which would send entries if it still had
         // them.
-        for number in cluster.running() {
+        for node_number in cluster.running() {
             until("the log is compacted up to a snapshot", || async {
-                let replica = cluster.replica(number, group).await?;
+                let replica = cluster.replica(node_number, group).await?;
                 (replica.snapshot_index > 0 && replica.log_first > before + 1).then_some(())
             })
             .await;
         }
-        cluster.run(away).await;
+        cluster.run(offline).await;
         let replicas = cluster.converge(group).await;
-        let restored = replicas.iter().find(|replica| replica.node.0 == u64::try_from(away).expect("small"));
+        let restored = replicas.iter().find(|replica| replica.node.0 == u64::try_from(offline).expect("small"));
         assert!(restored.is_some_and(|replica| replica.log_first > before + 1), "{restored:?}");
         cluster.submit(group, "c").await;
         cluster.converge(group).await;
@@ -299,7 +299,7 @@ async fn a_follower_that_was_away_too_long_gets_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_largest_command_that_a_group_may_take_reaches_all_nodes_and_one_that_was_away() {
+async fn largest_command_replicates_to_live_and_restarted_nodes() {
     let mut cluster = Cluster::start(3).await;
     cluster.group("acme/counter", counter()).await;
     let mut large = create("acme/large", &reference("acme/counter@1"));
@@ -308,10 +308,10 @@ async fn the_largest_command_that_a_group_may_take_reaches_all_nodes_and_one_tha
     let largest: &str = "x".repeat(usize::try_from(COMMAND_BYTES_MAX).expect("the size fits")).leak();
     assert_eq!(count(cluster.submit(group, largest).await.outcome), 1);
     cluster.converge(group).await;
-    let away = cluster.running().into_iter().last().expect("three nodes are running");
-    cluster.stop(away).await;
+    let offline = cluster.running().into_iter().last().expect("three nodes are running");
+    cluster.stop(offline).await;
     assert_eq!(count(cluster.submit(group, largest).await.outcome), 2);
-    cluster.run(away).await;
+    cluster.run(offline).await;
     cluster.converge(group).await;
     let leader = cluster.node(cluster.leader(group).await);
     let too_large = Bytes::from([largest.as_bytes(), b"x"].concat());
@@ -322,7 +322,7 @@ async fn the_largest_command_that_a_group_may_take_reaches_all_nodes_and_one_tha
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_lost_its_disk_takes_no_part_under_its_old_number() {
+async fn wiped_node_is_excluded_under_its_old_id() {
     let mut cluster = Cluster::start(3).await;
     let group = cluster.group("acme/shelf", shelf()).await.id;
     cluster.submit(group, "a1").await;
@@ -341,9 +341,9 @@ async fn a_node_that_lost_its_disk_takes_no_part_under_its_old_number() {
     assert_eq!(status.failure.map(|failure| failure.reason()), Some("FOLDER_LOST"));
     let failed = |replica: &ReplicaView| matches!(replica.state, ReplicaState::Failed { .. });
     assert!(status.replicas.iter().all(failed), "{:?}", status.replicas);
-    for number in [1, 3] {
+    for node_number in [1, 3] {
         until("the node list reports the failure", || async {
-            let nodes = cluster.node(number).nodes.list();
+            let nodes = cluster.node(node_number).nodes.list();
             let node = nodes.into_iter().find(|node| node.id == NodeId(3))?;
             node.failure.filter(|failure| failure.reason() == "FOLDER_LOST")
         })
@@ -363,7 +363,7 @@ async fn a_node_that_lost_its_disk_takes_no_part_under_its_old_number() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_deleted_while_a_node_is_away_does_not_come_back_with_it() {
+async fn group_deleted_during_downtime_is_removed_on_restart() {
     let mut cluster = Cluster::start(3).await;
     let group = cluster.group("acme/shelf", shelf()).await.id;
     cluster.submit(group, "a1").await;
@@ -371,9 +371,9 @@ async fn a_group_deleted_while_a_node_is_away_does_not_come_back_with_it() {
     cluster.stop(3).await;
     cluster.node(1).groups.delete(&name("acme/shelf"), true, soon()).await.expect("deleted");
     cluster.run(3).await;
-    for number in 1..=3 {
+    for node_number in 1..=3 {
         until("the replica is removed", || async {
-            cluster.replica(number, group).await.is_none().then_some(())
+            cluster.replica(node_number, group).await.is_none().then_some(())
         })
         .await;
     }
@@ -381,14 +381,14 @@ async fn a_group_deleted_while_a_node_is_away_does_not_come_back_with_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_has_yet_to_hear_that_a_group_was_deleted_creates_it_anew() {
+async fn node_with_stale_catalog_recreates_deleted_group() {
     let mut cluster = Cluster::start(3).await;
     cluster.registered().await;
     let plugin = reference("acme/counter@1");
-    let asked = CreateGroup { nodes: vec![NodeId(1)], ..create("acme/counter", &plugin) };
+    let request = CreateGroup { nodes: vec![NodeId(1)], ..create("acme/counter", &plugin) };
     let node = cluster.node(1);
     node.plugins.upload(plugin, counter(), soon()).await.expect("the plugin is published");
-    let deleted = node.groups.create(asked.clone(), soon()).await.expect("the group is created").id;
+    let deleted = node.groups.create(request.clone(), soon()).await.expect("the group is created").id;
     drop(node);
     // Without a quorum, a restarted node knows at least the catalog state in its snapshot.
     let saved = until("the catalog is saved", || async {
@@ -410,7 +410,7 @@ async fn a_node_that_has_yet_to_hear_that_a_group_was_deleted_creates_it_anew() 
     let known =
         until("node 3 knows the group", || async { node.routing.known(&allowed("acme/counter")) }).await.id();
     assert_eq!(known, deleted);
-    let creating = tokio::spawn(async move { node.groups.create(asked, soon()).await });
+    let creating = tokio::spawn(async move { node.groups.create(request, soon()).await });
     cluster.run(1).await;
     cluster.run(2).await;
     let created = creating.await.expect("no panic").expect("the group is created");
@@ -419,7 +419,7 @@ async fn a_node_that_has_yet_to_hear_that_a_group_was_deleted_creates_it_anew() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn commands_handed_on_one_behind_the_other_are_applied_in_that_order() {
+async fn pipelined_commands_are_applied_in_order() {
     let mut cluster = Cluster::start(3).await;
     let group = cluster.group("acme/counter", counter()).await.id;
     cluster.submit(group, "a").await;
@@ -443,7 +443,7 @@ async fn commands_handed_on_one_behind_the_other_are_applied_in_that_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_missed_an_upload_fetches_the_plugin() {
+async fn node_that_missed_upload_fetches_the_plugin() {
     let mut cluster = Cluster::start(3).await;
     cluster.registered().await;
     cluster.stop(3).await;

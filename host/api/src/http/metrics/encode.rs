@@ -6,7 +6,7 @@ use prometheus_client::{
     metrics::MetricType,
     registry::Registry,
 };
-use quorate_runtime::metrics::{Family, Kind, Value};
+use quorate_runtime::metrics::{Family, MetricKind, SampleValue};
 use std::fmt;
 
 /// The suffix of a counter's name. It is stripped before encoding, because the library appends it.
@@ -28,9 +28,9 @@ impl Collector for Now {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         for Family { name, help, kind, samples } in &self.0 {
             let (name, metric_type) = match kind {
-                Kind::Counter => (name.strip_suffix(COUNTED).unwrap_or(name), MetricType::Counter),
-                Kind::Gauge => (*name, MetricType::Gauge),
-                Kind::Histogram => (*name, MetricType::Histogram),
+                MetricKind::Counter => (name.strip_suffix(COUNTED).unwrap_or(name), MetricType::Counter),
+                MetricKind::Gauge => (*name, MetricType::Gauge),
+                MetricKind::Histogram => (*name, MetricType::Histogram),
             };
             let mut metric = encoder.encode_descriptor(name, help, None, metric_type)?;
             for sample in samples {
@@ -45,15 +45,15 @@ impl Collector for Now {
     }
 }
 
-fn write(metric: &mut MetricEncoder<'_>, kind: Kind, value: &Value) -> fmt::Result {
+fn write(metric: &mut MetricEncoder<'_>, kind: MetricKind, value: &SampleValue) -> fmt::Result {
     match (kind, value) {
-        (_, Value::Distribution(sizes)) => {
+        (_, SampleValue::Distribution(sizes)) => {
             let count = sizes.buckets.iter().map(|(_, count)| count).sum();
             metric.encode_histogram::<NoLabelSet>(sizes.sum, count, &sizes.buckets, None)
         }
-        (Kind::Counter, Value::Count(count)) => metric.encode_counter::<NoLabelSet, _, f64>(count, None),
-        (Kind::Counter, Value::Number(number)) => metric.encode_counter::<NoLabelSet, _, f64>(number, None),
-        (_, Value::Count(count)) => metric.encode_gauge(count),
-        (_, Value::Number(number)) => metric.encode_gauge(number),
+        (MetricKind::Counter, SampleValue::Count(count)) => metric.encode_counter::<NoLabelSet, _, f64>(count, None),
+        (MetricKind::Counter, SampleValue::Number(number)) => metric.encode_counter::<NoLabelSet, _, f64>(number, None),
+        (_, SampleValue::Count(count)) => metric.encode_gauge(count),
+        (_, SampleValue::Number(number)) => metric.encode_gauge(number),
     }
 }

@@ -20,7 +20,7 @@ use tokio::{
 /// The watch ends if a range or the catalog is unavailable for this long.
 const OUTAGE_MAX: Duration = Duration::from_secs(10);
 /// The delay before a broken feed is reopened.
-const REOPEN_PAUSE: Duration = Duration::from_millis(20);
+const REOPEN_DELAY: Duration = Duration::from_millis(20);
 
 enum Input {
     Page(GroupId, FeedPage),
@@ -29,7 +29,7 @@ enum Input {
 }
 
 /// Unbounded, because each input answers a request of the merge.
-type Inputs = mpsc::UnboundedSender<Result<Input, RequestError>>;
+type InputSender = mpsc::UnboundedSender<Result<Input, RequestError>>;
 
 pub(in crate::watches) struct MergedSource {
     pub(in crate::watches) merge: Merge,
@@ -42,8 +42,8 @@ pub(in crate::watches) struct MergedSource {
     feeds: BTreeMap<GroupId, (watch::Sender<u64>, AbortHandle)>,
     /// Aborts the tasks when the watch is dropped.
     tasks: JoinSet<()>,
-    inputs: Inputs,
-    received: mpsc::UnboundedReceiver<Result<Input, RequestError>>,
+    input_sender: InputSender,
+    input_receiver: mpsc::UnboundedReceiver<Result<Input, RequestError>>,
     catalog_applied: watch::Receiver<u64>,
 }
 
@@ -57,7 +57,7 @@ impl Watches {
         group: GroupId,
         name: &GroupName,
         spec: &WatchSpec,
-        gathering: Duration,
+        batch_delay: Duration,
         deadline: Deadline,
     ) -> Result<Watch, RequestError> {
         let catalog_applied = self.requests.router.replica(GroupId::CATALOG)?.shared.applied.subscribe();
@@ -73,10 +73,10 @@ impl Watches {
         let template = OpenFeed {
             topics: spec.topics.names().map(str::to_owned).collect(),
             strict: spec.is_strict,
-            gathering_us: u64::try_from(gathering.as_micros()).unwrap_or(u64::MAX),
+            gathering_us: u64::try_from(batch_delay.as_micros()).unwrap_or(u64::MAX),
             start: None,
         };
-        let (inputs, received) = mpsc::unbounded_channel();
+        let (input_sender, input_receiver) = mpsc::unbounded_channel();
         let mut source = Box::new(MergedSource {
             merge,
             watches: self.clone(),
@@ -85,16 +85,16 @@ impl Watches {
             template,
             feeds: BTreeMap::new(),
             tasks: JoinSet::new(),
-            inputs,
-            received,
+            input_sender,
+            input_receiver,
             catalog_applied,
         });
         let mut first = Vec::new();
         while first.is_empty() {
             first = timeout(deadline.remaining(), source.next()).await.map_err(|_| {
                 RequestError::DeadlineExceeded {
-                    what: format!("the ranges of {name}"),
-                    waited: deadline.waited(),
+                    waiting_for: format!("the ranges of {name}"),
+                    waited: deadline.elapsed(),
                 }
             })??;
         }
@@ -112,7 +112,7 @@ impl MergedSource {
         let input = tokio::select! {
             biased;
             changed = self.catalog_applied.changed() => changed.ok().map(|()| Ok(Input::Catalog(0))),
-            input = self.received.recv() => input,
+            input = self.input_receiver.recv() => input,
         };
         match input.ok_or_else(|| watch_ended(self.group))?? {
             Input::Page(range, page) => self.merge.page(range, page),
@@ -139,7 +139,7 @@ impl MergedSource {
             MergeEffect::Open { range, start } => {
                 let open = OpenFeed { start: wire::encode_start(start), ..self.template.clone() };
                 let rounds = watch::Sender::new(0);
-                let feed = run_feed(self.watches.clone(), range, open, rounds.clone(), self.inputs.clone());
+                let feed = run_feed(self.watches.clone(), range, open, rounds.clone(), self.input_sender.clone());
                 self.feeds.insert(range, (rounds, self.tasks.spawn(feed)));
             }
             MergeEffect::Read { range, round } => {
@@ -153,10 +153,10 @@ impl MergedSource {
                 }
             }
             MergeEffect::ReadCatalog { round } => {
-                let (requests, inputs) = (self.watches.requests.clone(), self.inputs.clone());
+                let (requests, input_sender) = (self.watches.requests.clone(), self.input_sender.clone());
                 self.tasks.spawn(async move {
                     let read = requests.barrier(GroupId::CATALOG, Deadline::after(OUTAGE_MAX)).await;
-                    let _ = inputs.send(read.map(|()| Input::Catalog(round)));
+                    let _ = input_sender.send(read.map(|()| Input::Catalog(round)));
                 });
             }
         }
@@ -170,7 +170,7 @@ async fn run_feed(
     range: GroupId,
     mut open: OpenFeed,
     rounds: watch::Sender<u64>,
-    inputs: Inputs,
+    input_sender: InputSender,
 ) {
     loop {
         let opened =
@@ -178,20 +178,20 @@ async fn run_feed(
         let (mut reply, mut replies) = match opened.await {
             Ok(Some((first, replies))) => (Some(first), replies),
             Ok(None) => return,
-            Err(error) => return drop(inputs.send(Err(error))),
+            Err(error) => return drop(input_sender.send(Err(error))),
         };
         while let Some(Reply::Page(page)) = reply {
             if let Some(last) = page.messages.iter().rfind(|message| !message.cursor.is_empty()) {
                 open.start = Some(Start::After(last.cursor.clone()));
             }
-            let _ = inputs.send(Ok(Input::Page(range, wire::decode_page(page))));
+            let _ = input_sender.send(Ok(Input::Page(range, wire::decode_page(page))));
             reply = replies.next().await.and_then(|reply| reply.reply);
         }
         if let Some(Reply::Failure(failure)) = reply
             && let Some(error) = wire::final_error(&failure)
         {
-            return drop(inputs.send(Err(error)));
+            return drop(input_sender.send(Err(error)));
         }
-        sleep(REOPEN_PAUSE).await;
+        sleep(REOPEN_DELAY).await;
     }
 }

@@ -27,9 +27,9 @@ struct Feed {
     range: GroupId,
     watch: Watch,
     /// The newest round whose linearizable read has finished.
-    confirmed: u64,
+    confirmed_round: u64,
     /// The newest round whose events have all been sent.
-    completed: u64,
+    completed_round: u64,
 }
 
 impl Watches {
@@ -60,17 +60,17 @@ impl Watches {
             Some(Request::Open(open)) => {
                 let mut watch = self.open_range(range, open, deadline).await?;
                 let messages = watch.next().await?;
-                feed.insert(Feed { watches: self.clone(), range, watch, confirmed: 0, completed: 0 })
-                    .page(messages)
+                feed.insert(Feed { watches: self.clone(), range, watch, confirmed_round: 0, completed_round: 0 })
+                    .build_page(messages)
             }
             Some(Request::Change(change)) => {
                 let command = wire::decode_change(change)?;
-                let is_needed = !is_acknowledged(&*self.point(range)?, &command);
+                let is_needed = !is_acknowledged(&*self.applied_point(range)?, &command);
                 let is_deletion = command.change == ConsumerChange::Delete;
                 let has_changed =
                     is_needed && self.requests.change_consumer(range, command, deadline).await?;
                 if is_deletion {
-                    self.first_slice_settled(range, deadline).await?;
+                    self.await_first_slice(range, deadline).await?;
                 }
                 Ok(Reply::Changed(has_changed))
             }
@@ -88,21 +88,21 @@ impl Watches {
         open: v1::OpenFeed,
         deadline: Deadline,
     ) -> Result<Watch, RequestError> {
-        let wanted = wire::decode_start(open.start)?;
-        let is_new = wanted == FeedStart::Beginning;
+        let requested = wire::decode_start(open.start)?;
+        let is_new = requested == FeedStart::Beginning;
         let catalog = self.requests.router.cluster.catalog_state();
         let retains = catalog.group(range).is_some_and(|group| group.limits.event_retention_ms > 0);
-        if (is_new && retains) || matches!(wanted, FeedStart::At(WatchStart::Consumer(_))) {
+        if (is_new && retains) || matches!(requested, FeedStart::At(WatchStart::Consumer(_))) {
             self.requests.barrier(range, deadline).await?;
         }
-        let start = wanted.resolve(&*self.point(range)?);
+        let start = requested.resolve(&*self.applied_point(range)?);
         // Without retention, the subscription must precede the first slice, so it does not wait for a leader.
         let is_early = is_new && start == WatchStart::Now;
         let topics = open.topics.into_iter().collect();
         let spec =
             WatchSpec { start, topics, key: None, progress: true, is_strict: open.strict && !is_early };
         let mut watch = self.open(range, &spec, Duration::from_micros(open.gathering_us), deadline).await?;
-        if is_early && !is_unused(&*self.point(range)?) {
+        if is_early && !is_unused(&*self.applied_point(range)?) {
             watch.first.insert(1, WatchMessage::Missed { count: 0 });
         }
         Ok(watch)
@@ -110,10 +110,10 @@ impl Watches {
 
     /// Waits while the first slice of a split or merge is in flight from this range. That slice has a copy of
     /// its consumers.
-    async fn first_slice_settled(&self, range: GroupId, deadline: Deadline) -> Result<(), RequestError> {
+    async fn await_first_slice(&self, range: GroupId, deadline: Deadline) -> Result<(), RequestError> {
         let outgoing = |point: &AppliedPoint| Some(point.range.as_ref()?.outgoing.as_ref()?.id.number);
-        while outgoing(&*self.point(range)?) == Some(1) {
-            if !deadline.allows_another_look().await {
+        while outgoing(&*self.applied_point(range)?) == Some(1) {
+            if !deadline.wait_for_next_poll().await {
                 let why = "the first slice of a split or merge is in flight".to_owned();
                 return Err(RequestError::GroupNotReady { group: range, why });
             }
@@ -121,7 +121,7 @@ impl Watches {
         Ok(())
     }
 
-    fn point(&self, range: GroupId) -> Result<Arc<AppliedPoint>, RequestError> {
+    fn applied_point(&self, range: GroupId) -> Result<Arc<AppliedPoint>, RequestError> {
         Ok(self.requests.router.replica(range)?.shared.point())
     }
 }
@@ -135,25 +135,25 @@ impl Feed {
     ) -> Result<Reply, RequestError> {
         loop {
             let Some(Request::ReadRound(round)) = request.request else { return Err(wire::malformed()) };
-            if round > self.confirmed {
+            if round > self.confirmed_round {
                 self.watches.requests.barrier(self.range, Deadline::after(ROUND_TIMEOUT)).await?;
-                self.confirmed = round;
+                self.confirmed_round = round;
             }
-            if self.completed < self.confirmed {
+            if self.completed_round < self.confirmed_round {
                 let messages = self.watch.applied().await?;
                 if messages.is_empty() {
-                    self.completed = self.confirmed;
+                    self.completed_round = self.confirmed_round;
                 }
-                return self.page(messages);
+                return self.build_page(messages);
             }
             tokio::select! {
-                messages = self.watch.next() => return self.page(messages?),
+                messages = self.watch.next() => return self.build_page(messages?),
                 next = requests.next() => request = next.ok_or(RequestError::ShuttingDown)?,
             }
         }
     }
 
-    fn page(&mut self, mut messages: Vec<WatchMessage>) -> Result<Reply, RequestError> {
+    fn build_page(&mut self, mut messages: Vec<WatchMessage>) -> Result<Reply, RequestError> {
         let mut bytes = 0;
         let last = messages.iter().position(|message| {
             if let WatchMessage::Event { event, .. } = message {
@@ -166,8 +166,8 @@ impl Feed {
         }
         Ok(Reply::Page(v1::FeedPage {
             messages: messages.into_iter().map(wire::encode_message).collect(),
-            generation: self.watches.point(self.range)?.range.as_ref().map_or(0, |range| range.generation),
-            round: self.completed,
+            generation: self.watches.applied_point(self.range)?.range.as_ref().map_or(0, |range| range.generation),
+            round: self.completed_round,
         }))
     }
 }

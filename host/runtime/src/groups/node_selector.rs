@@ -8,50 +8,50 @@ use std::{sync::Arc, time::Duration};
 
 /// For this long after startup, placement waits for known nodes that are unreachable, because they may be
 /// starting too.
-const START_MAX: Duration = Duration::from_secs(10);
+const STARTUP_GRACE_PERIOD: Duration = Duration::from_secs(10);
 /// The wait for unreachable nodes after the startup grace period, when they are more likely to be down.
-const NODES_WAIT: Duration = Duration::from_secs(1);
+const UNREACHABLE_NODES_WAIT: Duration = Duration::from_secs(1);
 /// The longest wait for the labels of a new cluster's nodes.
 const LABELS_WAIT: Duration = Duration::from_secs(3);
 
 /// Chooses nodes for the replicas of new groups.
-pub(crate) struct NodeChoice {
+pub(crate) struct NodeSelector {
     pub(crate) cluster: Arc<Cluster>,
     /// The monotonic time at which this node started.
     pub(crate) started: Duration,
     pub(crate) reservations: Reservations,
 }
 
-impl NodeChoice {
+impl NodeSelector {
     /// Returns the deadline for waiting for known nodes that are unreachable.
-    fn patience(&self, deadline: Deadline) -> Deadline {
-        let runs = clock::monotonic().saturating_sub(self.started);
-        deadline.at_most(START_MAX.saturating_sub(runs).max(NODES_WAIT))
+    fn unreachable_deadline(&self, deadline: Deadline) -> Deadline {
+        let uptime = clock::monotonic().saturating_sub(self.started);
+        deadline.at_most(STARTUP_GRACE_PERIOD.saturating_sub(uptime).max(UNREACHABLE_NODES_WAIT))
     }
 
     /// Chooses nodes for a new group's data replicas. Waits briefly for unreachable nodes, because the
     /// cluster may still be starting. On failure, returns the number of eligible nodes and why there are no
     /// more.
-    pub(super) async fn nodes(
+    pub(super) async fn select_data_nodes(
         &self,
         wanted: usize,
-        taken: &[NodeId],
+        excluded: &[NodeId],
         placement: &GroupPlacement,
         reservation: &Reservation<'_>,
         deadline: Deadline,
     ) -> Result<Vec<NodeId>, (usize, String)> {
         self.wait_for_labels(deadline).await;
-        let patience = self.patience(deadline);
+        let wait_deadline = self.unreachable_deadline(deadline);
         loop {
             let placed = reservation.choose(&self.cluster, |candidates| {
-                place(candidates, taken, self.wanted(candidates, wanted, placement))
+                place(candidates, excluded, self.requirements(candidates, wanted, placement))
             });
             let error = match placed {
                 Ok(nodes) => return Ok(nodes),
                 Err(error) => error,
             };
             let known = self.cluster.known_nodes().len();
-            if wanted > known || !patience.allows_another_look().await {
+            if wanted > known || !wait_deadline.wait_for_next_poll().await {
                 return Err((error.fitting(), error.to_string()));
             }
         }
@@ -59,7 +59,7 @@ impl NodeChoice {
 
     /// Chooses nodes for the witnesses of a new group whose data replicas are on `data`. Also waits briefly
     /// for unreachable nodes.
-    pub(super) async fn witnesses(
+    pub(super) async fn select_witness_nodes(
         &self,
         data: &[NodeId],
         wanted: usize,
@@ -70,24 +70,24 @@ impl NodeChoice {
         if wanted == 0 {
             return Ok(Vec::new());
         }
-        let patience = self.patience(deadline);
+        let wait_deadline = self.unreachable_deadline(deadline);
         loop {
             let placed = reservation.choose(&self.cluster, |candidates| {
-                place_witnesses(candidates, data, self.wanted(candidates, wanted, placement))
+                place_witnesses(candidates, data, self.requirements(candidates, wanted, placement))
             });
             let error = match placed {
                 Ok(nodes) => return Ok(nodes),
                 Err(error) => error,
             };
             let known = self.cluster.known_nodes().len();
-            if data.len() + wanted > known || !patience.allows_another_look().await {
+            if data.len() + wanted > known || !wait_deadline.wait_for_next_poll().await {
                 let why = format!("among the nodes without a data replica of the group, {error}");
                 return Err(RequestError::NotEnoughNodes { wanted, available: error.fitting(), why });
             }
         }
     }
 
-    fn wanted<'a>(
+    fn requirements<'a>(
         &self,
         candidates: &'a [Candidate],
         replicas: usize,
@@ -105,14 +105,14 @@ impl NodeChoice {
     /// Nodes publish their labels shortly after they register. A group that is placed in between might end up
     /// in one zone, so a labeled node that has just started expects labels on its peers too.
     async fn wait_for_labels(&self, deadline: Deadline) {
-        if self.cluster.config.labels.is_empty() || clock::monotonic() > self.started + START_MAX {
+        if self.cluster.config.labels.is_empty() || clock::monotonic() > self.started + STARTUP_GRACE_PERIOD {
             return;
         }
-        let patience = deadline.at_most(LABELS_WAIT);
+        let wait_deadline = deadline.at_most(LABELS_WAIT);
         loop {
             let state = self.cluster.catalog_state();
-            let is_labelled = |node| state.node(node).is_some_and(|node| !node.labels().is_empty());
-            if self.cluster.reachable().into_iter().all(is_labelled) || !patience.allows_another_look().await
+            let is_labeled = |node| state.node(node).is_some_and(|node| !node.labels().is_empty());
+            if self.cluster.reachable().into_iter().all(is_labeled) || !wait_deadline.wait_for_next_poll().await
             {
                 return;
             }
@@ -121,20 +121,20 @@ impl NodeChoice {
 
     /// Reserves the nodes that the request names, once they are registered. Waits briefly for initial nodes
     /// that may still be starting.
-    pub(super) async fn named(
+    pub(super) async fn reserve_named_nodes(
         &self,
         nodes: Vec<NodeId>,
         reservation: &Reservation<'_>,
         deadline: Deadline,
     ) -> Result<Vec<NodeId>, RequestError> {
-        let patience = self.patience(deadline);
+        let wait_deadline = self.unreachable_deadline(deadline);
         loop {
             let state = self.cluster.catalog_state();
             let Some(missing) = nodes.iter().copied().find(|node| state.node(*node).is_none()) else {
                 reservation.add(&nodes);
                 return Ok(nodes);
             };
-            if !self.cluster.known_nodes().contains(&missing) || !patience.allows_another_look().await {
+            if !self.cluster.known_nodes().contains(&missing) || !wait_deadline.wait_for_next_poll().await {
                 return Err(RequestError::NodeNotFound { node: missing });
             }
         }

@@ -24,33 +24,33 @@ impl Counter {
 
 /// The upper bounds of the histogram buckets, in microseconds. They range from a fast disk write to a request
 /// timeout.
-const BOUNDS_US: [u32; 16] = [
+const BUCKET_BOUNDS_US: [u32; 16] = [
     100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000,
     2_500_000, 5_000_000, 10_000_000,
 ];
-const MICROSECONDS: f64 = 1e6;
-const NANOSECONDS: f64 = 1e9;
+const MICROS_PER_SECOND: f64 = 1e6;
+const NANOS_PER_SECOND: f64 = 1e9;
 
 /// A lock-free histogram of durations.
 #[derive(Debug, Default)]
-pub(crate) struct Durations {
+pub(crate) struct DurationHistogram {
     /// One count per bound, plus a final bucket without an upper bound.
-    buckets: [AtomicU64; BOUNDS_US.len() + 1],
+    buckets: [AtomicU64; BUCKET_BOUNDS_US.len() + 1],
     sum_ns: AtomicU64,
 }
 
-impl Durations {
-    pub(crate) fn note(&self, took: Duration) {
-        let bucket = BOUNDS_US.partition_point(|bound| Duration::from_micros(u64::from(*bound)) < took);
+impl DurationHistogram {
+    pub(crate) fn record(&self, duration: Duration) {
+        let bucket = BUCKET_BOUNDS_US.partition_point(|bound| Duration::from_micros(u64::from(*bound)) < duration);
         self.buckets[bucket].fetch_add(1, Ordering::Relaxed);
-        self.sum_ns.fetch_add(u64::try_from(took.as_nanos()).unwrap_or(u64::MAX), Ordering::Relaxed);
+        self.sum_ns.fetch_add(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     /// Records the time elapsed since `started`. Does nothing for `None`, which means that timing is
     /// disabled.
-    pub(crate) fn end(&self, begun: Option<Instant>) {
-        if let Some(begun) = begun {
-            self.note(begun.elapsed());
+    pub(crate) fn record_since(&self, started: Option<Instant>) {
+        if let Some(started) = started {
+            self.record(started.elapsed());
         }
     }
 
@@ -62,11 +62,11 @@ impl Durations {
     }
 
     pub(crate) fn read(&self) -> Distribution {
-        let bounds = BOUNDS_US.iter().map(|bound| f64::from(*bound) / MICROSECONDS).chain([f64::INFINITY]);
+        let bounds = BUCKET_BOUNDS_US.iter().map(|bound| f64::from(*bound) / MICROS_PER_SECOND).chain([f64::INFINITY]);
         let counts = self.buckets.iter().map(|count| count.load(Ordering::Relaxed));
         Distribution {
             buckets: bounds.zip(counts).collect(),
-            sum: self.sum_ns.load(Ordering::Relaxed) as f64 / NANOSECONDS,
+            sum: self.sum_ns.load(Ordering::Relaxed) as f64 / NANOS_PER_SECOND,
         }
     }
 }
@@ -76,10 +76,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_counts_in_the_first_bucket_that_holds_it() {
-        let durations = Durations::default();
+    fn duration_is_counted_in_the_first_matching_bucket() {
+        let durations = DurationHistogram::default();
         for micros in [0, 100, 101, 10_000_000, 10_000_001] {
-            durations.note(Duration::from_micros(micros));
+            durations.record(Duration::from_micros(micros));
         }
         let Distribution { buckets, sum } = durations.read();
         let counted: Vec<(f64, u64)> = buckets.into_iter().filter(|(_, count)| *count > 0).collect();

@@ -11,13 +11,13 @@ use std::sync::Arc;
 use tokio::time::timeout;
 
 /// Restricts a plugin's preferences to those that the cluster supports.
-pub(crate) struct ExecutionChoice {
+pub(crate) struct ExecutionSelector {
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) plugins: Arc<PluginCache>,
     pub(crate) bytes: Arc<PluginBytes>,
 }
 
-impl ExecutionChoice {
+impl ExecutionSelector {
     /// Returns the state version of a plugin, after fetching and compiling it if necessary.
     pub(crate) async fn state_version(&self, code: CodeId, deadline: Deadline) -> Result<u32, RequestError> {
         Ok(self.compiled(code, deadline).await?.state_version())
@@ -29,12 +29,12 @@ impl ExecutionChoice {
         code: CodeId,
         deadline: Deadline,
     ) -> Result<Arc<dyn Plugin>, RequestError> {
-        self.of(code.plugin, deadline).await?;
+        self.select(code.plugin, deadline).await?;
         let plugin = self.plugins.get(code).await;
-        plugin.map_err(|error| RequestError::InvalidArgument { what: "the plugin", why: error.to_string() })
+        plugin.map_err(|error| RequestError::InvalidArgument { argument: "the plugin", why: error.to_string() })
     }
 
-    pub(super) async fn of(
+    pub(super) async fn select(
         &self,
         plugin: PluginDigest,
         deadline: Deadline,
@@ -58,9 +58,9 @@ impl ExecutionChoice {
                         cluster.reachable().into_iter().filter(|node| *node != cluster.node()).collect();
                     let is_fetched =
                         timeout(deadline.remaining(), self.bytes.fetch(plugin, &others)).await == Ok(true);
-                    if !is_fetched && !deadline.allows_another_look().await {
-                        let what = "another node to send the plugin".to_owned();
-                        return Err(RequestError::DeadlineExceeded { what, waited: deadline.waited() });
+                    if !is_fetched && !deadline.wait_for_next_poll().await {
+                        let waiting_for = "another node to send the plugin".to_owned();
+                        return Err(RequestError::DeadlineExceeded { waiting_for, waited: deadline.elapsed() });
                     }
                 }
                 Err(error) => return Err(RequestError::Internal { why: error.to_string() }),
