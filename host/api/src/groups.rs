@@ -311,7 +311,7 @@ impl v1::groups_server::Groups for Api {
     ) -> Result<Response<v1::UnfreezeGroupResponse>, Status> {
         self.answer(request, |request, deadline| async move {
             let name: GroupName = validate::name("name", &request.name)?;
-            self.node.groups.order(&name, Order::Unfreeze, deadline).await?;
+            self.node.groups.propose_order(&name, Order::Unfreeze, deadline).await?;
             Ok(v1::UnfreezeGroupResponse {})
         })
         .await
@@ -356,7 +356,7 @@ impl v1::groups_server::Groups for Api {
         self.answer(request, |request, deadline| async move {
             let v1::SetPoisonPolicyRequest { name, freeze_after_traps } = request;
             let name: GroupName = validate::name("name", &name)?;
-            self.node.groups.order(&name, Order::FreezeAfter { traps: freeze_after_traps }, deadline).await?;
+            self.node.groups.propose_order(&name, Order::FreezeAfter { traps: freeze_after_traps }, deadline).await?;
             Ok(v1::SetPoisonPolicyResponse {})
         })
         .await

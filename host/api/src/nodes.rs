@@ -67,7 +67,7 @@ impl v1::nodes_server::Nodes for Api {
     ) -> Result<Response<v1::ListNodesResponse>, Status> {
         self.answer_to(request, |_, deadline, asker| async move {
             // Ignore errors, so that an unavailable node still reports its local view.
-            let _ = self.node.groups.hear_catalog(deadline.at_most(CATALOG_WAIT_MAX)).await;
+            let _ = self.node.groups.catch_up_with_catalog(deadline.at_most(CATALOG_WAIT_MAX)).await;
             let nodes = self.node.nodes.list().into_iter().map(convert::node);
             let mut nodes: Vec<v1::Node> = nodes.map(|node| asker.redact_node(node)).collect();
             nodes.sort_by_key(|node| node.id);
@@ -88,7 +88,7 @@ impl v1::nodes_server::Nodes for Api {
     ) -> Result<Response<v1::ClusterVersionResponse>, Status> {
         self.answer(request, |_, deadline| async move {
             // Operators need this most when the cluster has no quorum.
-            let _ = self.node.groups.hear_catalog(deadline.at_most(CATALOG_WAIT_MAX)).await;
+            let _ = self.node.groups.catch_up_with_catalog(deadline.at_most(CATALOG_WAIT_MAX)).await;
             Ok(convert::cluster_version(&self.node.nodes.cluster_version()))
         })
         .await
@@ -110,7 +110,7 @@ impl v1::nodes_server::Nodes for Api {
         request: Request<v1::CatchUpRequest>,
     ) -> Result<Response<v1::CatchUpResponse>, Status> {
         self.answer(request, |_, _| async move {
-            let waits_for = self.node.nodes.catches_up();
+            let waits_for = self.node.nodes.catch_up_pending_reason();
             Ok(v1::CatchUpResponse {
                 caught_up: waits_for.is_none(),
                 waits_for: waits_for.unwrap_or_default(),

@@ -77,7 +77,7 @@ impl v1::plugins_server::Plugins for Api {
     ) -> Result<Response<v1::ListPluginsResponse>, Status> {
         self.answer_to(request, |request, deadline, asker| async move {
             let tenant = validate::tenant(&request.tenant)?;
-            self.node.groups.hear_catalog(deadline).await?;
+            self.node.groups.catch_up_with_catalog(deadline).await?;
             let mut plugins = self.node.plugins.list();
             plugins.retain(|plugin| self.node.rights.shows_plugin(&asker.caller(), &plugin.reference));
             plugins.retain(|plugin| tenant.is_none_or(|tenant| plugin.reference.name.tenant() == tenant));

@@ -92,7 +92,7 @@ impl AtNode {
 
     fn counted(&self, outcomes: Vec<BatchedOutcome>) -> Vec<Outcome> {
         let refusals = outcomes.iter().filter_map(|(_, outcome)| outcome.as_ref().err());
-        refusals.for_each(|error| self.node.metrics.note_refusal(error.reason()));
+        refusals.for_each(|error| self.node.metrics.record_refusal(error.reason()));
         outcomes.into_iter().map(|(place, outcome)| (place, outcome.map_err(ApiError::from))).collect()
     }
 }

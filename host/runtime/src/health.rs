@@ -29,7 +29,7 @@ pub(crate) enum StorageFailure {
     Stalled,
     /// The cluster has refused this node, for example because it was removed or has a different data
     /// directory on record.
-    Disowned(RequestError),
+    RefusedByCluster(RequestError),
 }
 
 impl From<&StorageError> for StorageFailure {
@@ -40,12 +40,12 @@ impl From<&StorageError> for StorageFailure {
 
 impl StorageFailure {
     /// Converts the failure of `node` into the error that clients receive.
-    pub(crate) fn of(self, node: NodeId) -> RequestError {
+    pub(crate) fn into_error(self, node: NodeId) -> RequestError {
         match self {
             Self::Full(why) => RequestError::StorageFull { node, why },
             Self::Failed(why) => RequestError::StorageFailed { node, why },
             Self::Stalled => RequestError::StorageStalled { node },
-            Self::Disowned(why) => why,
+            Self::RefusedByCluster(why) => why,
         }
     }
 }
@@ -74,7 +74,7 @@ impl StorageHealth {
     }
 
     /// Whether no permanent failure has occurred. A stall does not count.
-    pub(crate) fn is_sound(&self) -> bool {
+    pub(crate) fn is_intact(&self) -> bool {
         self.failure.get().is_none()
     }
 
@@ -91,7 +91,7 @@ impl StorageHealth {
 
     /// Returns an error if the node is unavailable because of a failure or a stall.
     pub(crate) fn check(&self, node: NodeId) -> Result<(), RequestError> {
-        self.failure().map_or(Ok(()), |failure| Err(failure.of(node)))
+        self.failure().map_or(Ok(()), |failure| Err(failure.into_error(node)))
     }
 }
 
@@ -101,7 +101,7 @@ mod tests {
     use std::io;
 
     #[test]
-    fn the_first_failure_refuses_every_request_from_then_on() {
+    fn first_failure_refuses_all_later_requests() {
         let health = StorageHealth::default();
         assert!(health.check(NodeId(1)).is_ok());
         let io = |kind: io::ErrorKind| StorageError::Io {
@@ -118,11 +118,11 @@ mod tests {
     }
 
     #[test]
-    fn a_stalled_disk_refuses_requests_until_it_goes_on() {
+    fn stalled_disk_refuses_requests_until_it_resumes() {
         let health = StorageHealth::default();
         health.set_stalled(true);
         assert_eq!(health.check(NodeId(1)).expect_err("the disk is stalled").reason(), "STORAGE_STALLED");
-        assert!(health.is_sound(), "a stall is not a permanent failure");
+        assert!(health.is_intact(), "a stall is not a permanent failure");
         health.set_stalled(false);
         assert!(health.check(NodeId(1)).is_ok());
     }

@@ -26,7 +26,7 @@ impl Meters {
     }
 
     /// Returns the tenant's meter, creating it if necessary.
-    pub(crate) fn of(&self, tenant: &str) -> Arc<Meter> {
+    pub(crate) fn for_tenant(&self, tenant: &str) -> Arc<Meter> {
         let meter = || Arc::new(Meter::new(self.memory.of(tenant)));
         self.lock().entry(tenant.to_owned()).or_insert_with(meter).clone()
     }
@@ -44,13 +44,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_groups_of_a_tenant_have_one_together_for_as_long_as_there_are_any() {
+    fn tenant_meter_is_shared_and_evicted_when_unused() {
         let meters = Meters::default();
-        let (a, b, other) = (meters.of("acme"), meters.of("acme"), meters.of("other"));
+        let (a, b, other) = (meters.for_tenant("acme"), meters.for_tenant("acme"), meters.for_tenant("other"));
         assert!(Arc::ptr_eq(&a, &b) && !Arc::ptr_eq(&a, &other));
         drop((a, other));
-        let left: Vec<String> = meters.all().into_iter().map(|(tenant, _)| tenant).collect();
-        assert_eq!(left, ["acme"]);
+        let remaining: Vec<String> = meters.all().into_iter().map(|(tenant, _)| tenant).collect();
+        assert_eq!(remaining, ["acme"]);
         drop(b);
         assert!(meters.all().is_empty());
     }

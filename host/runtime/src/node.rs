@@ -107,6 +107,6 @@ impl Node {
         self: &Arc<Self>,
         write: impl FnOnce(Vec<Family>) -> T + Send + 'static,
     ) -> Option<T> {
-        self.metrics.clone().write(write).await
+        self.metrics.clone().scrape(write).await
     }
 }

@@ -6,7 +6,7 @@ use crate::{
     cluster::Cluster,
     controller::ControllerHandle,
     health::{StorageFailure, StorageHealth},
-    inbox::ShardInbox,
+    inbox::RaftInbox,
     placement::Reports,
     plugins::PluginBytes,
     quotas::TenantQuotas,
@@ -47,7 +47,7 @@ pub(crate) struct PeerReceiver {
     pub(crate) registry: Arc<Registry>,
     pub(crate) control: Arc<ControllerHandle>,
     pub(crate) health: Arc<StorageHealth>,
-    pub(crate) inbox: Arc<ShardInbox>,
+    pub(crate) inbox: Arc<RaftInbox>,
     pub(crate) runtime: Handle,
     pub(crate) background: Arc<Background>,
 }
@@ -80,7 +80,7 @@ impl HeldReplicas for PeerReceiver {
         if !self.is_open(group, replica) {
             return self.control.lock().hosting().has_stopped(group, replica);
         }
-        !self.health.is_sound() || self.registry.failure(group).is_some()
+        !self.health.is_intact() || self.registry.failure(group).is_some()
     }
 
     fn applied(&self, group: GroupId, replica: ReplicaId) -> Option<u64> {
@@ -97,7 +97,7 @@ impl PeerReceiver {
             match deliver(message, self) {
                 Delivery::Shard { message, snapshot: None } => for_shard.push(Input::Message(message)),
                 Delivery::Shard { message, snapshot: Some(index) } => {
-                    if self.inbox.messages([Input::Message(message)]) > 0
+                    if self.inbox.push_messages([Input::Message(message)]) > 0
                         && let Some(replica) = self.registry.get(group)
                     {
                         replica.apply(ApplyInput::SnapshotUnused { index });
@@ -112,7 +112,7 @@ impl PeerReceiver {
         if for_shard.is_empty() {
             return;
         }
-        let dropped = self.inbox.messages(for_shard);
+        let dropped = self.inbox.push_messages(for_shard);
         if dropped > 0 {
             tracing::debug!(%from, dropped, "dropped peer messages: the Raft worker is busy");
         }
@@ -128,12 +128,12 @@ impl PeerReceiver {
             Admission::RunsTwice => RequestError::DirectoryDuplicated { node, reported_by: by },
             _ => RequestError::DirectoryLost { node, reported_by: by },
         };
-        if !self.health.fail(StorageFailure::Disowned(error.clone())) {
+        if !self.health.fail(StorageFailure::RefusedByCluster(error.clone())) {
             return;
         }
         tracing::error!(reason = error.reason(), remedy = error.remedy(), "{error}");
         let groups = self.registry.groups().into_iter();
-        self.inbox.feedback(groups.map(|group| Input::Close { group }));
+        self.inbox.push_feedback(groups.map(|group| Input::Close { group }));
         if why == Admission::RunsTwice {
             // Otherwise a peer that starts later would mistake this copy for the original node.
             let peers = self.cluster.peers.clone();
@@ -176,7 +176,7 @@ impl PeerInbound for Inbound {
 
     fn unreachable(&self, node: NodeId) {
         if let Some(receiver) = self.receiver() {
-            receiver.inbox.messages([Input::Unreachable { node }]);
+            receiver.inbox.push_messages([Input::Unreachable { node }]);
         }
     }
 

@@ -1,6 +1,6 @@
 //! Applies a changed configuration to a running node, all or nothing.
 
-use crate::{LiveConfig, NodeConfig, controller::ControllerHandle, inbox::ShardInbox, quotas::TenantQuotas};
+use crate::{LiveConfig, NodeConfig, controller::ControllerHandle, inbox::RaftInbox, quotas::TenantQuotas};
 use quorate_storage::DataFolder;
 use quorate_transport::{PeerServer, PeersHandle};
 use std::{
@@ -67,7 +67,7 @@ crate::thread_safety::threads_share!(Reloader { source, targets });
 /// The parts that keep their own copy of a limit. All others read [`LiveConfig`].
 pub(crate) struct ReloadTargets {
     pub(crate) config: LiveConfig,
-    pub(crate) inbox: Arc<ShardInbox>,
+    pub(crate) inbox: Arc<RaftInbox>,
     pub(crate) control: Arc<ControllerHandle>,
     pub(crate) quotas: Arc<TenantQuotas>,
     pub(crate) directory: Arc<DataFolder>,

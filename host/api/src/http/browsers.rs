@@ -66,7 +66,7 @@ impl Http {
         host.parse::<IpAddr>().is_ok()
             || host.eq_ignore_ascii_case("localhost")
             || self.node.config.current().http_hosts.iter().any(|known| known.eq_ignore_ascii_case(host))
-            || self.node.nodes.is_host(host)
+            || self.node.nodes.is_cluster_host(host)
     }
 
     /// Returns the response to a CORS preflight request, or `None` for any other request.

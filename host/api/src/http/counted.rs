@@ -45,7 +45,7 @@ impl Service<Request<Body>> for Counted {
             // Only a response that fails before its first message has the status in its headers.
             let refused = Status::from_header_map(answer.headers());
             if let Some(info) = refused.and_then(|status| status.get_details_error_info()) {
-                node.metrics.note_refusal(&info.reason);
+                node.metrics.record_refusal(&info.reason);
             }
         };
         self.routes.call(request).map(|answer| answer.inspect(note)).boxed()

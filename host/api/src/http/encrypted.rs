@@ -19,7 +19,7 @@ impl Http {
         if !has_to || !is_plain() || is_open() {
             return Ok(());
         }
-        self.node.metrics.note_refusal(reason::TLS_REQUIRED);
+        self.node.metrics.record_refusal(reason::TLS_REQUIRED);
         Err(ApiError::TlsRequired.into())
     }
 }

@@ -111,7 +111,7 @@ impl Http {
             Ok(answer) => answer,
             Err(refused) => {
                 if refused.is_own {
-                    self.node.metrics.note_refusal(&refused.reason());
+                    self.node.metrics.record_refusal(&refused.reason());
                 }
                 if refused.may_pass() && events::comes_back(&parts) {
                     events::ended(&refused)
@@ -186,7 +186,7 @@ impl Http {
             Resource::Ready => {
                 let must_catch_up =
                     query_string(parts).iter().any(|(name, value)| name == "caught-up" && value != "false");
-                Ok(told(self.health.is_ready() && !(must_catch_up && self.node.nodes.catches_up().is_some())))
+                Ok(told(self.health.is_ready() && !(must_catch_up && self.node.nodes.catch_up_pending_reason().is_some())))
             }
             Resource::Console { file: None } => Ok(console::redirect()),
             Resource::Console { file: Some(name) } => console::file(&name, &parts.headers),

@@ -34,8 +34,8 @@ impl ApplyWorker {
     pub(super) fn execute(&mut self, effect: ApplyEffect<Caller>) {
         let (shared, handles) = (&self.shared, &self.handles);
         match effect {
-            ApplyEffect::Tell(event) => handles.inbox.feedback([Input::group(shared.group, event)]),
-            ApplyEffect::Close => handles.inbox.feedback([Input::Close { group: shared.group }]),
+            ApplyEffect::Tell(event) => handles.inbox.push_feedback([Input::group(shared.group, event)]),
+            ApplyEffect::Close => handles.inbox.push_feedback([Input::Close { group: shared.group }]),
             ApplyEffect::Changed => self.publish_progress(),
             ApplyEffect::LeadersSeen(leaders) => shared.progress().leaders_seen = leaders,
             ApplyEffect::Applied(applied) => self.on_applied(applied),

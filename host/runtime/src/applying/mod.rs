@@ -21,7 +21,7 @@ use crate::{
     controller::ControllerHandle,
     counters::{CpuAccount, Metrics},
     health::StorageHealth,
-    inbox::ShardInbox,
+    inbox::RaftInbox,
     pool::{Mailbox, Worker, Workers},
     replicas::{ApplyQueue, ApplyWork, Caller, ReplicaShared},
     traces::Traces,
@@ -44,7 +44,7 @@ use tokio::{runtime::Handle, sync::watch, task::AbortHandle};
 /// The handles with which apply workers execute their effects. All replicas share one allocation.
 pub(crate) struct ApplyHandles {
     pub(crate) directory: Arc<DataFolder>,
-    pub(crate) inbox: Arc<ShardInbox>,
+    pub(crate) inbox: Arc<RaftInbox>,
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) attestations: AttestationSender,
     pub(crate) control: Arc<ControllerHandle>,

@@ -4,7 +4,7 @@ use super::CloseSignal;
 use crate::{
     RequestError,
     counters::{CallKind, CpuAccount, Metrics, CallTally},
-    inbox::ShardInbox,
+    inbox::RaftInbox,
     pool::Worker,
     replicas::{Caller, ReplicaShared},
     view::Queried,
@@ -45,7 +45,7 @@ pub(crate) enum ObserveWork {
 pub(crate) struct ObserveWorker {
     observer_index: usize,
     shared: Arc<ReplicaShared>,
-    inbox: Arc<ShardInbox>,
+    inbox: Arc<RaftInbox>,
     waiters: Arc<Waiters>,
     metrics: Arc<Metrics>,
     /// `None` after the worker is closed.
@@ -57,7 +57,7 @@ impl ObserveWorker {
         observer_index: usize,
         shared: Arc<ReplicaShared>,
         observer: Observer,
-        inbox: Arc<ShardInbox>,
+        inbox: Arc<RaftInbox>,
         waiters: Arc<Waiters>,
         metrics: Arc<Metrics>,
     ) -> Self {
@@ -166,7 +166,7 @@ impl ObserveWorker {
             if self.shared.point().range.is_some() { Command::local(command) } else { Command::new(command) };
         let propose = Input::command(self.shared.group, self.waiters.number(), command);
         let name = &self.shared.info.name;
-        if self.inbox.request(name.tenant(), propose).is_err() {
+        if self.inbox.push_request(name.tenant(), propose).is_err() {
             tracing::warn!(group = %name, "dropped a plugin's proposal: the node is overloaded");
         }
     }

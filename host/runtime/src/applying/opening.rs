@@ -149,7 +149,7 @@ impl ReplicaOpener {
             timer_traps: replica.timer_traps().clone(),
             leaders_seen: Vec::new(),
         };
-        let meter = self.meters.of(info.name.tenant());
+        let meter = self.meters.for_tenant(info.name.tenant());
         let shared = Arc::new(ReplicaShared::new(
             replica_id,
             info,
@@ -179,7 +179,7 @@ impl ReplicaOpener {
         // Overdue timers must not fire before the control task has checked whether the group is paused.
         shared.set_paused(!shared.group.is_catalog());
         self.registry.insert(Arc::new(LocalReplica { shared, apply }));
-        self.handles.inbox.feedback(inputs);
+        self.handles.inbox.push_feedback(inputs);
         self.registry.announce();
         Ok(())
     }
@@ -214,7 +214,7 @@ impl ReplicaOpener {
         let stored = self.directory.raft().load_replica(group.id)?;
         tracing::debug!(group = %group.name, replica = %stored.replica, last = stored.last.index, "witness opened");
         self.registry.insert_witness(Arc::new(LocalWitness::new(group.id, stored.replica)));
-        self.handles.inbox.feedback([open_witness(stored.into_raft_state())]);
+        self.handles.inbox.push_feedback([open_witness(stored.into_raft_state())]);
         self.registry.announce();
         Ok(())
     }

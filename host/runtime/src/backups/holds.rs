@@ -2,7 +2,7 @@
 //! their limits.
 
 use super::lock;
-use crate::{LiveConfig, clock, inbox::ShardInbox};
+use crate::{LiveConfig, clock, inbox::RaftInbox};
 use quorate_consensus::Input;
 use quorate_node::backup::{Holder, LogHolds};
 use quorate_types::GroupId;
@@ -20,12 +20,12 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The log holds of this node.
 pub(crate) struct Holds {
     table: Mutex<LogHolds>,
-    inbox: Arc<ShardInbox>,
+    inbox: Arc<RaftInbox>,
     next_export: AtomicU64,
 }
 
 impl Holds {
-    pub(crate) fn new(inbox: Arc<ShardInbox>) -> Self {
+    pub(crate) fn new(inbox: Arc<RaftInbox>) -> Self {
         Self { table: Mutex::default(), inbox, next_export: AtomicU64::new(0) }
     }
 
@@ -71,7 +71,7 @@ impl Holds {
         let mut table = lock(&self.table);
         let mut groups = 0;
         for input in change(&mut table) {
-            self.inbox.aside(input);
+            self.inbox.push_without_wakeup(input);
             groups += 1;
         }
         groups

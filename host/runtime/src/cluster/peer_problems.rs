@@ -40,7 +40,7 @@ impl PeerProblems {
             NodeFailure::DiskFailed(why) => StorageFailure::Failed(why),
             NodeFailure::DiskStalled => StorageFailure::Stalled,
         };
-        Some(failure.of(node))
+        Some(failure.into_error(node))
     }
 
     /// Returns why a group's leader cannot take snapshots, if it has reported a failure.

@@ -65,7 +65,7 @@ impl ControlTask {
 
     /// Sends a request to Raft without waiting for its result.
     fn send_raft_request(&self, group: GroupId, request: Request) {
-        self.inbox.feedback([Input::request(group, self.waiters.number(), request)]);
+        self.inbox.push_feedback([Input::request(group, self.waiters.number(), request)]);
     }
 
     async fn change_catalog(&self, id: ChangeId, change: Change) {
@@ -109,7 +109,7 @@ impl ControlTask {
         let (reply, answer) = oneshot::channel();
         let waiting = self.waiters.wait(Waiter::Answer(reply));
         let request = Request::ChangeMembers { members, promote_when_caught_up: false, replacing };
-        self.inbox.feedback([Input::request(group, waiting.request(), request)]);
+        self.inbox.push_feedback([Input::request(group, waiting.request(), request)]);
         let refused = match timeout(REQUEST_TIMEOUT, answer).await {
             Ok(Ok(Err(Unanswered::Refused(refusal)))) => Some(refusal.to_string()),
             Ok(Ok(Err(Unanswered::Unknown { why: cause }))) => Some(cause.to_owned()),

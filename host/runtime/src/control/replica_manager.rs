@@ -4,7 +4,7 @@ use crate::{
     applying::{OpenError, ReplicaOpener},
     blocking::run_blocking,
     controller::ControllerHandle,
-    inbox::{Retirement, ShardInbox},
+    inbox::{ReplicaRemoval, RaftInbox},
     plugins::{PluginCache, PluginFailure},
     replicas::{ApplyWork, Registry},
 };
@@ -43,7 +43,7 @@ pub(crate) struct ReplicaManager {
     plugins: Arc<PluginCache>,
     registry: Arc<Registry>,
     control: Arc<ControllerHandle>,
-    inbox: Arc<ShardInbox>,
+    inbox: Arc<RaftInbox>,
     stopping: CancellationToken,
     open_permits: Semaphore,
 }
@@ -53,7 +53,7 @@ impl ReplicaManager {
         opener: Arc<ReplicaOpener>,
         plugins: Arc<PluginCache>,
         control: Arc<ControllerHandle>,
-        inbox: Arc<ShardInbox>,
+        inbox: Arc<RaftInbox>,
         stopping: CancellationToken,
     ) -> Self {
         let (directory, registry) = (opener.directory.clone(), opener.registry.clone());
@@ -137,7 +137,7 @@ impl ReplicaManager {
     /// until then are answered.
     pub(super) async fn remove(&self, group: GroupId, replica: ReplicaId) {
         let (done, removed) = oneshot::channel();
-        self.inbox.retire(Retirement { group, replica, done });
+        self.inbox.remove_replica(ReplicaRemoval { group, replica, done });
         // No reply means that the node is shutting down or its disk has failed. The replica is then removed
         // after the next start.
         let Ok(removed) = removed.await else { return };

@@ -8,7 +8,7 @@ use crate::{
     cluster::{Cluster, JoinState},
     controller::ControllerHandle,
     health::StorageHealth,
-    inbox::ShardInbox,
+    inbox::RaftInbox,
     nodes::ClusterJoiner,
     replicas::{LocalReplica, Registry},
     requests::Requests,
@@ -46,7 +46,7 @@ pub(crate) struct ControlTask {
     pub(crate) registry: Arc<Registry>,
     pub(crate) control: Arc<ControllerHandle>,
     pub(crate) health: Arc<StorageHealth>,
-    pub(crate) inbox: Arc<ShardInbox>,
+    pub(crate) inbox: Arc<RaftInbox>,
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) replica_manager: Arc<ReplicaManager>,
     pub(crate) plugins: Arc<PluginManager>,
@@ -98,7 +98,7 @@ impl ControlTask {
     fn reconcile(&self, refreshed: Option<RefreshResult>, refreshes: &mut JoinSet<RefreshResult>) -> Duration {
         // After a permanent storage failure, the node is unavailable until it restarts, so there is nothing
         // to reconcile.
-        if !self.health.is_sound() {
+        if !self.health.is_intact() {
             return Duration::MAX;
         }
         let now = clock::now().monotonic;

@@ -49,8 +49,8 @@ pub struct Groups {
     pub(crate) requests: Arc<Requests>,
     pub(crate) router: Arc<Router>,
     pub(crate) views: Arc<ReplicaViews>,
-    pub(crate) choice: NodeSelector,
-    pub(crate) execution: ExecutionSelector,
+    pub(crate) node_selector: NodeSelector,
+    pub(crate) execution_selector: ExecutionSelector,
     pub(crate) quotas: Arc<TenantQuotas>,
     /// Whether the local catalog has caught up with the leader since this node started.
     pub(crate) has_caught_up: AtomicBool,
@@ -61,26 +61,26 @@ impl Groups {
     ///
     /// # Errors
     /// If the name is taken, the plugin is not published, or there are not enough nodes.
-    pub async fn create(&self, asked: CreateGroup, deadline: Deadline) -> Result<GroupView, RequestError> {
-        self.published(&asked.plugin, deadline).await?;
-        if let Some(sharding) = &asked.sharding {
-            return self.create_sharded(&asked, sharding, deadline).await;
+    pub async fn create(&self, request: CreateGroup, deadline: Deadline) -> Result<GroupView, RequestError> {
+        self.find_plugin(&request.plugin, deadline).await?;
+        if let Some(sharding) = &request.sharding {
+            return self.create_sharded(&request, sharding, deadline).await;
         }
-        if self.cluster.catalog_state().group_named(&asked.name).is_some() {
+        if self.cluster.catalog_state().group_named(&request.name).is_some() {
             // The local catalog may be stale, and the existing group may have been deleted.
             self.requests.barrier(GroupId::CATALOG, deadline).await?;
         }
-        if let Some(group) = self.cluster.catalog_state().group_named(&asked.name).cloned() {
-            return self.created_before(&asked, &group, deadline).await;
+        if let Some(group) = self.cluster.catalog_state().group_named(&request.name).cloned() {
+            return self.handle_repeated_create(&request, &group, deadline).await;
         }
-        let (group, reservation) = self.place(asked.clone(), deadline).await?;
+        let (group, reservation) = self.place(request.clone(), deadline).await?;
         let changed = self.catalog.change(Change::CreateGroup(group), deadline).await;
         drop(reservation);
         let changed = match changed {
             // Another node created the group before the local catalog showed it.
             Err(RequestError::NameTaken { name }) => {
                 let group = self.catalog.find_record(&name, deadline).await?;
-                return self.created_before(&asked, &group, deadline).await;
+                return self.handle_repeated_create(&request, &group, deadline).await;
             }
             changed => changed?,
         };
@@ -92,7 +92,7 @@ impl Groups {
         Ok(self.catalog.group_view(&group))
     }
 
-    async fn published(
+    async fn find_plugin(
         &self,
         plugin: &PluginReference,
         deadline: Deadline,
@@ -123,16 +123,16 @@ impl Groups {
             freeze_after_traps,
             sharding: _,
         } = create;
-        let (kind, digest) = self.published(&plugin, deadline).await?;
+        let (kind, digest) = self.find_plugin(&plugin, deadline).await?;
         if kind == MachineKind::Memory {
             self.quotas.admit_memory_machine(name.tenant(), deadline).await?;
         }
-        let names_nodes = !nodes.is_empty() || !witness_nodes.is_empty();
-        let reservation = self.choice.reservations.begin(name.clone());
+        let has_explicit_nodes = !nodes.is_empty() || !witness_nodes.is_empty();
+        let reservation = self.node_selector.reservations.begin(name.clone());
         let nodes = if nodes.is_empty() {
             let voters = REPLICAS_DEFAULT.min(self.cluster.known_nodes().len());
             let wanted = replicas.unwrap_or_else(|| voters.saturating_sub(witnesses).max(1));
-            let chosen = self.choice.select_data_nodes(wanted, &witness_nodes, &placement, &reservation, deadline).await;
+            let chosen = self.node_selector.select_data_nodes(wanted, &witness_nodes, &placement, &reservation, deadline).await;
             chosen.map_err(|(available, why)| RequestError::GroupUnplaced {
                 name: name.clone(),
                 plugin: plugin.clone(),
@@ -140,14 +140,14 @@ impl Groups {
                 why,
             })?
         } else {
-            self.choice.reserve_named_nodes(nodes, &reservation, deadline).await?
+            self.node_selector.reserve_named_nodes(nodes, &reservation, deadline).await?
         };
         let witnesses = if witness_nodes.is_empty() {
-            self.choice.select_witness_nodes(&nodes, witnesses, &placement, &reservation, deadline).await?
+            self.node_selector.select_witness_nodes(&nodes, witnesses, &placement, &reservation, deadline).await?
         } else {
-            self.choice.reserve_named_nodes(witness_nodes, &reservation, deadline).await?
+            self.node_selector.reserve_named_nodes(witness_nodes, &reservation, deadline).await?
         };
-        let Preferences { execution, retries_timers } = self.execution.select(digest, deadline).await?;
+        let Preferences { execution, retries_timers } = self.execution_selector.select(digest, deadline).await?;
         if plugin_chooses_timer_retries && retries_timers {
             limits.timer_retry_ms_max = GroupLimits::REQUESTED_TIMER_RETRY_MS;
         }
@@ -162,7 +162,7 @@ impl Groups {
                 .require_finalized(Level::PLACEMENT, "setting placement preferences", deadline)
                 .await?;
         }
-        placement.is_pinned |= names_nodes && self.cluster.catalog_state().level() >= Level::PLACEMENT;
+        placement.is_pinned |= has_explicit_nodes && self.cluster.catalog_state().level() >= Level::PLACEMENT;
         let group = NewGroup {
             name,
             plugin,
@@ -179,14 +179,14 @@ impl Groups {
 
     /// Handles a request to create a group that already exists. If the group matches the request, this
     /// succeeds like the original call, because a client retries after a lost response or `GROUP_NOT_READY`.
-    async fn created_before(
+    async fn handle_repeated_create(
         &self,
-        asked: &CreateGroup,
+        request: &CreateGroup,
         group: &Group,
         deadline: Deadline,
     ) -> Result<GroupView, RequestError> {
-        if group.is_sharded() || group.range.is_some() || !is_as_asked(group, asked) {
-            return Err(RequestError::NameTaken { name: asked.name.clone() });
+        if group.is_sharded() || group.range.is_some() || !matches_request(group, request) {
+            return Err(RequestError::NameTaken { name: request.name.clone() });
         }
         self.wait_for_leader(group, deadline).await?;
         Ok(self.catalog.group_view(group))
@@ -206,14 +206,14 @@ impl Groups {
                 Ok(()) => return Ok(()),
                 Err(error) => error,
             };
-            let passing = matches!(
+            let is_transient = matches!(
                 error,
                 RequestError::GroupNotReady { .. }
                     | RequestError::NotLeader { .. }
                     | RequestError::GroupNotFound { .. }
                     | RequestError::Overloaded { .. }
             );
-            if !passing || !deadline.wait_for_next_poll().await {
+            if !is_transient || !deadline.wait_for_next_poll().await {
                 let why = format!("the group was created but has no leader yet: {error}");
                 return Err(RequestError::GroupNotReady { group: group.id, why });
             }
@@ -263,7 +263,7 @@ impl Groups {
     ///
     /// # Errors
     /// If this node does not lead the group, or the outcome is unknown.
-    pub async fn order(
+    pub async fn propose_order(
         &self,
         name: &GroupName,
         order: Order,
@@ -292,7 +292,7 @@ impl Groups {
         tenant: Option<&str>,
         deadline: Deadline,
     ) -> Result<Vec<GroupView>, RequestError> {
-        self.hear_catalog(deadline).await?;
+        self.catch_up_with_catalog(deadline).await?;
         let state = self.cluster.catalog_state();
         let groups = records(&state)
             .into_iter()
@@ -305,7 +305,7 @@ impl Groups {
     ///
     /// # Errors
     /// If the node belongs to no cluster.
-    pub async fn hear_catalog(&self, deadline: Deadline) -> Result<(), RequestError> {
+    pub async fn catch_up_with_catalog(&self, deadline: Deadline) -> Result<(), RequestError> {
         if !self.has_caught_up.load(Ordering::Relaxed) {
             match self.requests.barrier(GroupId::CATALOG, deadline.at_most(CATALOG_WAIT_MAX)).await {
                 Ok(()) => self.has_caught_up.store(true, Ordering::Relaxed),
@@ -337,11 +337,11 @@ fn records(state: &CatalogState) -> Vec<&Group> {
 }
 
 /// Whether this creation request would have produced `group`.
-fn is_as_asked(group: &Group, asked: &CreateGroup) -> bool {
-    let fits = |are_witnesses: bool, count: Option<usize>, named: &[NodeId]| {
+fn matches_request(group: &Group, request: &CreateGroup) -> bool {
+    let members_match = |are_witnesses: bool, count: Option<usize>, named: &[NodeId]| {
         // An imported group has only one initial member, so compare its current members instead.
-        let first = if group.origin.is_some() { &group.members } else { &group.founders };
-        let members = first.iter().filter(|member| member.role.is_witness() == are_witnesses);
+        let initial_members = if group.origin.is_some() { &group.members } else { &group.founders };
+        let members = initial_members.iter().filter(|member| member.role.is_witness() == are_witnesses);
         let nodes: BTreeSet<NodeId> = members.map(|member| member.node).collect();
         if named.is_empty() {
             count.is_none_or(|count| count == nodes.len())
@@ -349,18 +349,18 @@ fn is_as_asked(group: &Group, asked: &CreateGroup) -> bool {
             nodes == named.iter().copied().collect()
         }
     };
-    let mut limits = asked.limits.clone();
-    if asked.plugin_chooses_timer_retries {
+    let mut limits = request.limits.clone();
+    if request.plugin_chooses_timer_retries {
         limits.timer_retry_ms_max = group.limits.timer_retry_ms_max;
     }
-    group.plugin == asked.plugin
-        && group.placement.spread == asked.placement.spread
-        && group.placement.lead == asked.placement.lead
+    group.plugin == request.plugin
+        && group.placement.spread == request.placement.spread
+        && group.placement.lead == request.placement.lead
         && group.limits == limits
-        && group.checkpoints == asked.checkpoints
-        && group.freeze_after_traps == asked.freeze_after_traps
-        && fits(false, asked.replicas, &asked.nodes)
-        && fits(true, Some(asked.witnesses), &asked.witness_nodes)
+        && group.checkpoints == request.checkpoints
+        && group.freeze_after_traps == request.freeze_after_traps
+        && members_match(false, request.replicas, &request.nodes)
+        && members_match(true, Some(request.witnesses), &request.witness_nodes)
 }
 
 fn plugin_not_found(reference: &PluginReference) -> RequestError {

@@ -1,6 +1,6 @@
 //! Creates sharded groups.
 
-use super::{Groups, Reservation, is_as_asked};
+use super::{Groups, Reservation, matches_request};
 use crate::{CreateGroup, Deadline, GroupView, RequestError, Sharding};
 use bytes::Bytes;
 use quorate_catalog::{Change, NewRange, NewSharded, RangeChange, ShardedGroup, limits::RANGES_MAX};
@@ -37,7 +37,7 @@ impl Groups {
             .filter_map(|range| state.group(range.group))
             .collect();
         let is_repeat = sharded.is_some_and(|sharded| has_layout(sharded, sharding))
-            && ranges.first().is_some_and(|range| is_as_asked(range, request));
+            && ranges.first().is_some_and(|range| matches_request(range, request));
         if !is_new && !is_repeat {
             return Err(RequestError::NameTaken { name: request.name.clone() });
         }

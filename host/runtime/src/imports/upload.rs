@@ -94,7 +94,7 @@ impl Imports {
         let limits = state_limits(&self.catalog.cluster.catalog_state(), &group);
         let mut header =
             first_snapshot(&group, &limits, state_version, timers).map_err(|error| invalid(&name, &error))?;
-        let expected = self.groups.execution.state_version(group.code(), deadline).await?;
+        let expected = self.groups.execution_selector.state_version(group.code(), deadline).await?;
         if state_version != expected {
             return Err(invalid(
                 &name,

@@ -1,11 +1,11 @@
 //! The inbox of the node's Raft workers. Routes each input to the queue of its group's worker, preserving
 //! order.
 
-mod awaited;
+mod wakeable_mutex;
 mod queue;
 
 use crate::counters::DurationHistogram;
-use queue::{ShardQueue, Wakeup};
+use queue::{RaftWorkerQueue, Wakeup};
 use quorate_consensus::{Input, Partition, ReplicaLag, ReplicaStatus, RaftWorker, RaftWorkerStats};
 use quorate_storage::StorageError;
 use quorate_types::{GroupId, ReplicaId};
@@ -23,11 +23,11 @@ use tokio::sync::oneshot::{self, error::RecvError};
 const MESSAGES_BYTES_MAX: usize = 64 << 20;
 /// The minimum message capacity of each Raft worker, which fits the entries that one group may have in
 /// flight.
-const SHARD_MESSAGES_BYTES_MIN: usize = 16 << 20;
+const WORKER_MESSAGES_BYTES_MIN: usize = 16 << 20;
 
 /// A request to remove a replica from this node permanently. The replica is closed, and deleted after its
 /// pending writes.
-pub(crate) struct Retirement {
+pub(crate) struct ReplicaRemoval {
     pub(crate) group: GroupId,
     pub(crate) replica: ReplicaId,
     pub(crate) done: oneshot::Sender<Result<(), StorageError>>,
@@ -38,19 +38,19 @@ pub(crate) struct Retirement {
 type Inspection = Box<dyn FnOnce(&RaftWorker, Duration) + Send>;
 
 /// A task that a Raft thread runs after a step.
-pub(crate) enum ShardCall {
+pub(crate) enum RaftWorkerCall {
     Inspect(Inspection),
     /// Removes a replica that has been closed.
-    Retire(Retirement),
+    RemoveReplica(ReplicaRemoval),
 }
 
 /// Load statistics of all Raft workers.
-pub(crate) struct Survey {
+pub(crate) struct RaftStats {
     pub(crate) work: RaftWorkerStats,
     /// The lagging replicas, sorted by group.
     pub(crate) lags: Vec<ReplicaLag>,
     /// The total time that each Raft worker has spent in steps.
-    pub(crate) busy: Vec<Duration>,
+    pub(crate) busy_times: Vec<Duration>,
 }
 
 /// Why the inbox refuses a request.
@@ -62,28 +62,28 @@ pub(crate) enum InboxError {
     Stopped,
 }
 
-pub(crate) struct ShardInbox {
+pub(crate) struct RaftInbox {
     partition: Partition,
-    queues: Vec<ShardQueue>,
+    queues: Vec<RaftWorkerQueue>,
     /// The limit for each queue. With a shared limit, one slow Raft worker would cause refusals on all.
     requests_max: AtomicUsize,
-    waits: Arc<DurationHistogram>,
+    queue_delay: Arc<DurationHistogram>,
 }
 
-crate::thread_safety::threads_share!(ShardInbox { partition, queues, requests_max, waits });
+crate::thread_safety::threads_share!(RaftInbox { partition, queues, requests_max, queue_delay });
 
-impl ShardInbox {
-    pub(crate) fn new(partition: Partition, requests_max: usize, measures_waits: bool) -> Self {
-        let waits = Arc::<DurationHistogram>::default();
-        let bytes_max = (MESSAGES_BYTES_MAX / partition.raft_workers()).max(SHARD_MESSAGES_BYTES_MIN);
-        let queue = |_| ShardQueue::new(bytes_max, measures_waits.then(|| waits.clone()));
+impl RaftInbox {
+    pub(crate) fn new(partition: Partition, requests_max: usize, measures_delay: bool) -> Self {
+        let queue_delay = Arc::<DurationHistogram>::default();
+        let bytes_max = (MESSAGES_BYTES_MAX / partition.raft_workers()).max(WORKER_MESSAGES_BYTES_MIN);
+        let queue = |_| RaftWorkerQueue::new(bytes_max, measures_delay.then(|| queue_delay.clone()));
         let queues = (0..partition.raft_workers()).map(queue).collect();
-        Self { partition, queues, requests_max: requests_max.into(), waits }
+        Self { partition, queues, requests_max: requests_max.into(), queue_delay }
     }
 
     /// Returns the queue of the Raft worker with this index.
-    pub(crate) fn queue(&self, shard: usize) -> &ShardQueue {
-        &self.queues[shard]
+    pub(crate) fn queue(&self, raft_worker: usize) -> &RaftWorkerQueue {
+        &self.queues[raft_worker]
     }
 
     /// Changes how many requests each Raft worker may have queued. Requests that are already queued stay.
@@ -93,90 +93,90 @@ impl ShardInbox {
 
     /// Queues a request for a group of `tenant`. A batch of commands is accepted or refused as a whole. A full queue
     /// refuses only tenants that have used their share of it.
-    pub(crate) fn request(&self, tenant: &str, input: Input) -> Result<(), InboxError> {
+    pub(crate) fn push_request(&self, tenant: &str, input: Input) -> Result<(), InboxError> {
         let (max, mut result) = (self.requests_max.load(Ordering::Relaxed), Ok(()));
-        self.partition.route(input, |shard, input| result = self.queues[shard].request(tenant, input, max));
+        self.partition.route(input, |raft_worker, input| result = self.queues[raft_worker].push_request(tenant, input, max));
         result
     }
 
     /// Queues a session's keep-alive. Keep-alives have their own capacity, equal to that of requests.
-    pub(crate) fn sign_of_life(&self, input: Input) -> Result<(), InboxError> {
+    pub(crate) fn push_keep_alive(&self, input: Input) -> Result<(), InboxError> {
         let (max, mut result) = (self.requests_max.load(Ordering::Relaxed), Ok(()));
-        self.partition.route(input, |shard, input| result = self.queues[shard].keep_alive(input, max));
+        self.partition.route(input, |raft_worker, input| result = self.queues[raft_worker].push_keep_alive(input, max));
         result
     }
 
     /// Queues a peer's messages, and returns how many were dropped.
-    pub(crate) fn messages(&self, messages: impl Into<Vec<Input>>) -> usize {
-        self.split(messages.into()).map(|(queue, messages, wakeup)| queue.messages(messages, wakeup)).sum()
+    pub(crate) fn push_messages(&self, messages: impl Into<Vec<Input>>) -> usize {
+        self.split(messages.into()).map(|(queue, messages, wakeup)| queue.push_messages(messages, wakeup)).sum()
     }
 
     /// Queues the results of a log write. The caller must hold no lock that a Raft worker needs, because the
     /// step may run inline.
-    pub(crate) fn written(&self, inputs: Vec<Input>) {
-        self.split(inputs).for_each(|(queue, inputs, wakeup)| queue.feedback(inputs, wakeup));
+    pub(crate) fn push_write_results(&self, inputs: Vec<Input>) {
+        self.split(inputs).for_each(|(queue, inputs, wakeup)| queue.push_feedback(inputs, wakeup));
     }
 
     /// Queues the results of a Raft worker's effects, or the node's own requests. These inputs are not
     /// subject to the queue limits.
-    pub(crate) fn feedback(&self, inputs: impl IntoIterator<Item = Input>) {
+    pub(crate) fn push_feedback(&self, inputs: impl IntoIterator<Item = Input>) {
         for (queue, inputs, _) in self.split(inputs.into_iter().collect()) {
-            queue.feedback(inputs, Wakeup::Thread);
+            queue.push_feedback(inputs, Wakeup::Thread);
         }
     }
 
     /// Queues feedback that is not urgent, without waking the Raft worker.
-    pub(crate) fn aside(&self, input: Input) {
-        self.partition.route(input, |shard, input| self.queues[shard].feedback([input], Wakeup::None));
+    pub(crate) fn push_without_wakeup(&self, input: Input) {
+        self.partition.route(input, |raft_worker, input| self.queues[raft_worker].push_feedback([input], Wakeup::None));
     }
 
     /// Splits `inputs` by Raft worker, and returns each affected queue with its inputs and the way to wake
     /// it.
-    fn split(&self, inputs: Vec<Input>) -> impl Iterator<Item = (&ShardQueue, Vec<Input>, Wakeup)> {
+    fn split(&self, inputs: Vec<Input>) -> impl Iterator<Item = (&RaftWorkerQueue, Vec<Input>, Wakeup)> {
         let parts = self.partition.split(inputs);
         // Run inline only for a single Raft worker. A sender would step several of them sequentially, not in
         // parallel.
-        let is_for_one = parts.iter().filter(|part| !part.is_empty()).count() == 1;
-        let wakeup = if is_for_one { Wakeup::Inline } else { Wakeup::Thread };
+        let has_single_target = parts.iter().filter(|part| !part.is_empty()).count() == 1;
+        let wakeup = if has_single_target { Wakeup::Inline } else { Wakeup::Thread };
         let parts = self.queues.iter().zip(parts).filter(|(_, part)| !part.is_empty());
         parts.map(move |(queue, part)| (queue, part, wakeup))
     }
 
     /// Closes a replica and removes it permanently.
-    pub(crate) fn retire(&self, retirement: Retirement) {
-        let queue = &self.queues[self.partition.raft_worker_of(retirement.group)];
-        queue.feedback([Input::Close { group: retirement.group }], Wakeup::None);
-        queue.call(ShardCall::Retire(retirement));
+    pub(crate) fn remove_replica(&self, removal: ReplicaRemoval) {
+        let queue = &self.queues[self.partition.raft_worker_of(removal.group)];
+        queue.push_feedback([Input::Close { group: removal.group }], Wakeup::None);
+        queue.push_call(RaftWorkerCall::RemoveReplica(removal));
     }
 
     /// Returns the status of all replicas, in no particular order.
     pub(crate) async fn statuses(&self) -> Result<Vec<ReplicaStatus>, RecvError> {
-        let statuses = self.inspect(|shard, _| shard.statuses().collect::<Vec<_>>()).await?;
+        let statuses = self.inspect(|raft_worker, _| raft_worker.statuses().collect::<Vec<_>>()).await?;
         Ok(statuses.into_iter().flatten().collect())
     }
 
     /// Returns the status of the open replicas of these groups, in no particular order.
     pub(crate) async fn statuses_of(&self, groups: Arc<[GroupId]>) -> Result<Vec<ReplicaStatus>, RecvError> {
-        let statuses = self.inspect(move |shard, _| {
-            groups.iter().filter_map(|group| shard.status(*group)).collect::<Vec<_>>()
+        let statuses = self.inspect(move |raft_worker, _| {
+            groups.iter().filter_map(|group| raft_worker.status(*group)).collect::<Vec<_>>()
         });
         Ok(statuses.await?.into_iter().flatten().collect())
     }
 
     /// Returns the bytes that log holds retain in each group.
     pub(crate) async fn held_logs(&self) -> Result<Vec<(GroupId, u64)>, RecvError> {
-        Ok(self.inspect(|shard, _| shard.held_logs()).await?.concat())
+        Ok(self.inspect(|raft_worker, _| raft_worker.held_logs()).await?.concat())
     }
 
     /// Collects load statistics from all Raft workers.
-    pub(crate) async fn survey(&self) -> Result<Survey, RecvError> {
-        let shards =
-            self.inspect(|shard, busy| (shard.stats(), busy, shard.lags().collect::<Vec<_>>())).await?;
-        let work = shards.iter().map(|(work, ..)| *work).sum();
-        let busy = shards.iter().map(|(_, busy, _)| *busy).collect();
-        let mut lags: Vec<_> = shards.into_iter().flat_map(|(.., lags)| lags).collect();
+    pub(crate) async fn stats(&self) -> Result<RaftStats, RecvError> {
+        let raft_workers =
+            self.inspect(|raft_worker, busy| (raft_worker.stats(), busy, raft_worker.lags().collect::<Vec<_>>())).await?;
+        let work = raft_workers.iter().map(|(work, ..)| *work).sum();
+        let busy_times = raft_workers.iter().map(|(_, busy, _)| *busy).collect();
+        let mut lags: Vec<_> = raft_workers.into_iter().flat_map(|(.., lags)| lags).collect();
         lags.sort_by_key(|lag| lag.group);
-        Ok(Survey { work, lags, busy })
+        Ok(RaftStats { work, lags, busy_times })
     }
 
     /// Calls `read` on every Raft worker after its next step. Fails if the inbox is stopped.
@@ -188,7 +188,7 @@ impl ShardInbox {
         for queue in &self.queues {
             let (sender, reply) = oneshot::channel();
             let read = read.clone();
-            queue.call(ShardCall::Inspect(Box::new(move |shard, busy| _ = sender.send(read(shard, busy)))));
+            queue.push_call(RaftWorkerCall::Inspect(Box::new(move |raft_worker, busy| _ = sender.send(read(raft_worker, busy)))));
             replies.push(reply);
         }
         let mut results = Vec::new();
@@ -210,12 +210,12 @@ impl ShardInbox {
 
     /// Returns the number of queued requests and messages.
     pub(crate) fn count(&self) -> usize {
-        self.queues.iter().map(ShardQueue::count).sum()
+        self.queues.iter().map(RaftWorkerQueue::count).sum()
     }
 
     /// Returns the histogram of how long the first request of each step was queued.
-    pub(crate) fn waits(&self) -> &DurationHistogram {
-        &self.waits
+    pub(crate) fn queue_delay(&self) -> &DurationHistogram {
+        &self.queue_delay
     }
 
     /// Whether the node is shutting down, or a Raft worker has panicked.
@@ -225,6 +225,6 @@ impl ShardInbox {
 
     /// Refuses further input. Each Raft thread exits once its queue is empty.
     pub(crate) fn stop(&self) {
-        self.queues.iter().for_each(ShardQueue::stop);
+        self.queues.iter().for_each(RaftWorkerQueue::stop);
     }
 }

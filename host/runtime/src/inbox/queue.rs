@@ -4,8 +4,8 @@
 //! there is never more of it than the worker asked for.
 
 use super::{
-    InboxError, ShardCall,
-    awaited::{Awaited, Locked},
+    InboxError, RaftWorkerCall,
+    wakeable_mutex::{WakeableMutex, WakeState},
 };
 use crate::counters::DurationHistogram;
 use quorate_consensus::{GroupInput, Input};
@@ -32,172 +32,172 @@ pub(super) enum Wakeup {
 }
 
 #[derive(Default)]
-struct Waiting {
+struct QueueState {
     inputs: Vec<Input>,
-    calls: Vec<ShardCall>,
+    calls: Vec<RaftWorkerCall>,
     requests: usize,
     /// The number of requests that each tenant has added since the queue became half full.
     shares: SharedRoom,
     keep_alives: usize,
     /// When the oldest queued request arrived.
-    requested: Option<Instant>,
+    first_request_at: Option<Instant>,
     messages: usize,
     messages_bytes: usize,
     stopped: bool,
 }
 
-type Guard<'a> = MutexGuard<'a, Locked<Waiting>>;
+type Guard<'a> = MutexGuard<'a, WakeState<QueueState>>;
 
-pub(crate) struct ShardQueue {
-    waiting: Awaited<Waiting>,
+pub(crate) struct RaftWorkerQueue {
+    state: WakeableMutex<QueueState>,
     messages_bytes_max: usize,
     /// Records how long the first request of each step was queued.
-    waits: Option<Arc<DurationHistogram>>,
+    queue_delay: Option<Arc<DurationHistogram>>,
 }
 
-impl ShardQueue {
-    pub(super) fn new(messages_bytes_max: usize, waits: Option<Arc<DurationHistogram>>) -> Self {
-        Self { waiting: Awaited::default(), messages_bytes_max, waits }
+impl RaftWorkerQueue {
+    pub(super) fn new(messages_bytes_max: usize, queue_delay: Option<Arc<DurationHistogram>>) -> Self {
+        Self { state: WakeableMutex::default(), messages_bytes_max, queue_delay }
     }
 
-    pub(super) fn request(&self, tenant: &str, input: Input, requests_max: usize) -> Result<(), InboxError> {
-        let (count, half) = (requests_in(&input), requests_max / 2);
-        let mut waiting = self.open()?;
-        if waiting.requests >= requests_max && !waiting.shares.is_below_its_part(tenant, half) {
+    pub(super) fn push_request(&self, tenant: &str, input: Input, requests_max: usize) -> Result<(), InboxError> {
+        let (count, half) = (request_count(&input), requests_max / 2);
+        let mut state = self.lock_if_running()?;
+        if state.requests >= requests_max && !state.shares.is_below_its_part(tenant, half) {
             return Err(InboxError::Full);
         }
-        waiting.requests += count;
+        state.requests += count;
         // Per-tenant accounting starts only when the queue is more than half full.
-        if waiting.requests > half {
-            waiting.shares.take(tenant, count);
+        if state.requests > half {
+            state.shares.take(tenant, count);
         }
-        self.admit(waiting, input);
+        self.admit(state, input);
         Ok(())
     }
 
-    pub(super) fn keep_alive(&self, input: Input, keep_alives_max: usize) -> Result<(), InboxError> {
-        let mut waiting = self.open()?;
-        if waiting.keep_alives >= keep_alives_max {
+    pub(super) fn push_keep_alive(&self, input: Input, keep_alives_max: usize) -> Result<(), InboxError> {
+        let mut state = self.lock_if_running()?;
+        if state.keep_alives >= keep_alives_max {
             return Err(InboxError::Full);
         }
-        waiting.keep_alives += 1;
-        self.admit(waiting, input);
+        state.keep_alives += 1;
+        self.admit(state, input);
         Ok(())
     }
 
-    fn open(&self) -> Result<Guard<'_>, InboxError> {
-        let waiting = self.waiting.lock();
-        if waiting.stopped { Err(InboxError::Stopped) } else { Ok(waiting) }
+    fn lock_if_running(&self) -> Result<Guard<'_>, InboxError> {
+        let state = self.state.lock();
+        if state.stopped { Err(InboxError::Stopped) } else { Ok(state) }
     }
 
-    fn admit(&self, mut waiting: Guard<'_>, input: Input) {
-        if self.waits.is_some() {
-            waiting.requested.get_or_insert_with(Instant::now);
+    fn admit(&self, mut state: Guard<'_>, input: Input) {
+        if self.queue_delay.is_some() {
+            state.first_request_at.get_or_insert_with(Instant::now);
         }
-        waiting.inputs.push(input);
-        self.wake(waiting, Wakeup::Inline);
+        state.inputs.push(input);
+        self.wake(state, Wakeup::Inline);
     }
 
-    fn wake(&self, waiting: Guard<'_>, wakeup: Wakeup) {
+    fn wake(&self, state: Guard<'_>, wakeup: Wakeup) {
         match wakeup {
-            Wakeup::Inline => self.waiting.wake_or_drive(waiting),
-            Wakeup::Thread => self.waiting.wake(waiting),
+            Wakeup::Inline => self.state.wake_or_run_inline(state),
+            Wakeup::Thread => self.state.wake(state),
             Wakeup::None => {}
         }
     }
 
     /// Queues peer messages, and returns the number dropped.
-    pub(super) fn messages(&self, messages: Vec<Input>, wakeup: Wakeup) -> usize {
-        let Ok(mut waiting) = self.open() else { return messages.len() };
+    pub(super) fn push_messages(&self, messages: Vec<Input>, wakeup: Wakeup) -> usize {
+        let Ok(mut state) = self.lock_if_running() else { return messages.len() };
         let mut dropped = 0;
         for message in messages {
-            let bytes = waiting.messages_bytes.saturating_add(entry_bytes(&message));
-            if waiting.messages >= MESSAGES_MAX || (waiting.messages > 0 && bytes > self.messages_bytes_max) {
+            let bytes = state.messages_bytes.saturating_add(entry_bytes(&message));
+            if state.messages >= MESSAGES_MAX || (state.messages > 0 && bytes > self.messages_bytes_max) {
                 dropped += 1;
             } else {
-                waiting.messages += 1;
-                waiting.messages_bytes = bytes;
-                waiting.inputs.push(message);
+                state.messages += 1;
+                state.messages_bytes = bytes;
+                state.inputs.push(message);
             }
         }
-        self.wake(waiting, wakeup);
+        self.wake(state, wakeup);
         dropped
     }
 
-    pub(super) fn feedback(&self, inputs: impl IntoIterator<Item = Input>, wakeup: Wakeup) {
-        let Ok(mut waiting) = self.open() else { return };
-        waiting.inputs.extend(inputs);
-        self.wake(waiting, wakeup);
+    pub(super) fn push_feedback(&self, inputs: impl IntoIterator<Item = Input>, wakeup: Wakeup) {
+        let Ok(mut state) = self.lock_if_running() else { return };
+        state.inputs.extend(inputs);
+        self.wake(state, wakeup);
     }
 
     /// Queues `call`. The Raft worker handles it after all inputs that were queued before it.
-    pub(super) fn call(&self, call: ShardCall) {
-        let Ok(mut waiting) = self.open() else { return };
-        waiting.calls.push(call);
-        self.waiting.wake(waiting);
+    pub(super) fn push_call(&self, call: RaftWorkerCall) {
+        let Ok(mut state) = self.lock_if_running() else { return };
+        state.calls.push(call);
+        self.state.wake(state);
     }
 
     pub(super) fn weight(&self, tenant: &str) -> u32 {
-        self.waiting.lock().shares.weight(tenant)
+        self.state.lock().shares.weight(tenant)
     }
 
     pub(super) fn set_weights(&self, weights: BTreeMap<String, u32>) {
-        self.waiting.lock().shares.set_weights(weights);
+        self.state.lock().shares.set_weights(weights);
     }
 
     pub(super) fn count(&self) -> usize {
-        let waiting = self.waiting.lock();
-        waiting.requests + waiting.keep_alives + waiting.messages
+        let state = self.state.lock();
+        state.requests + state.keep_alives + state.messages
     }
 
     pub(super) fn is_stopped(&self) -> bool {
-        self.waiting.lock().stopped
+        self.state.lock().stopped
     }
 
     pub(super) fn stop(&self) {
-        let mut waiting = self.waiting.lock();
-        waiting.stopped = true;
-        self.waiting.wake(waiting);
+        let mut state = self.state.lock();
+        state.stopped = true;
+        self.state.wake(state);
     }
 
     /// Sets the function with which a sender runs a step inline while the Raft thread sleeps.
-    pub(crate) fn when_asleep(&self, drive: impl Fn() -> bool + Send + Sync + 'static) {
-        self.waiting.drive_by(drive);
+    pub(crate) fn set_inline_step(&self, inline_step: impl Fn() -> bool + Send + Sync + 'static) {
+        self.state.set_inline_step(inline_step);
     }
 
     /// Ends the current or the next [`wait`](Self::wait).
     pub(crate) fn wake_thread(&self) {
-        self.waiting.wake(self.waiting.lock());
+        self.state.wake(self.state.lock());
     }
 
     /// Blocks the Raft thread until it is woken or `timeout` expires.
     pub(crate) fn wait(&self, timeout: Duration) {
-        self.waiting.wait(timeout);
+        self.state.wait(timeout);
     }
 
     /// Replaces `inputs` and `calls` with the queue's content. Returns false if the queue is stopped and was empty.
-    pub(crate) fn take(&self, inputs: &mut Vec<Input>, calls: &mut Vec<ShardCall>) -> bool {
+    pub(crate) fn drain_into(&self, inputs: &mut Vec<Input>, calls: &mut Vec<RaftWorkerCall>) -> bool {
         inputs.clear();
-        let mut waiting = self.waiting.lock();
+        let mut state = self.state.lock();
         // The thread of a stopped queue never sleeps again.
-        waiting.has_news = waiting.stopped;
-        mem::swap(inputs, &mut waiting.inputs);
-        *calls = mem::take(&mut waiting.calls);
-        waiting.requests = 0;
-        waiting.shares.clear();
-        waiting.keep_alives = 0;
-        waiting.messages = 0;
-        waiting.messages_bytes = 0;
-        let (requested, stopped) = (waiting.requested.take(), waiting.stopped);
-        drop(waiting);
-        if let Some(waits) = &self.waits {
-            waits.record_since(requested);
+        state.has_new_work = state.stopped;
+        mem::swap(inputs, &mut state.inputs);
+        *calls = mem::take(&mut state.calls);
+        state.requests = 0;
+        state.shares.clear();
+        state.keep_alives = 0;
+        state.messages = 0;
+        state.messages_bytes = 0;
+        let (first_request_at, stopped) = (state.first_request_at.take(), state.stopped);
+        drop(state);
+        if let Some(queue_delay) = &self.queue_delay {
+            queue_delay.record_since(first_request_at);
         }
         !(stopped && inputs.is_empty() && calls.is_empty())
     }
 }
 
-fn requests_in(input: &Input) -> usize {
+fn request_count(input: &Input) -> usize {
     match input {
         Input::Group { event: GroupInput::Commands { commands, .. }, .. } => commands.len(),
         _ => 1,

@@ -10,7 +10,7 @@ use std::{
 };
 
 /// The interval at which the node checks whether it still leads any group.
-const HAND_OVER_LOOK: Duration = Duration::from_millis(5);
+const HAND_OVER_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl Leadership {
     /// Lets the placement driver send leaders to this node again after a [`hand_over`](Self::hand_over).
@@ -22,38 +22,38 @@ impl Leadership {
     /// timeouts for the transfers to finish.
     pub async fn hand_over(&self) {
         self.is_yielding.store(true, Ordering::Relaxed);
-        let led = || {
+        let leading_replicas = || {
             let replicas = self.registry.all().into_iter();
             replicas.filter(|replica| replica.shared.leads()).collect::<Vec<_>>()
         };
         let clocks = self.cluster.clocks.borrow().clone();
         let statuses = self.requests.statuses().await.unwrap_or_default();
-        for replica in led() {
+        for replica in leading_replicas() {
             let shared = &replica.shared;
             let applied = shared.progress().applied.clone();
             let is_reachable = |node| self.cluster.is_reachable(node);
             let progress = statuses.get(&shared.group).map_or(&[][..], |status| &status.progress);
-            let is_lagging = |node| progress.iter().any(|of| of.member.node == node && of.is_apply_lagging);
+            let is_lagging = |node| progress.iter().any(|follower| follower.member.node == node && follower.is_apply_lagging);
             let is_ready = |node| is_reachable(node) && !is_lagging(node);
-            let (configuration, own) = (&applied.configuration, self.cluster.node());
+            let (configuration, this_node) = (&applied.configuration, self.cluster.node());
             // A lagging successor is still better than an election.
-            let successor = successor_at_stop(configuration, own, &clocks, is_ready)
-                .or_else(|| successor_at_stop(configuration, own, &clocks, is_reachable));
+            let successor = successor_at_stop(configuration, this_node, &clocks, is_ready)
+                .or_else(|| successor_at_stop(configuration, this_node, &clocks, is_reachable));
             if let Some(to) = successor {
                 let transfer = Input::request(
                     shared.group,
                     self.waiters.number(),
                     Request::TransferLeader { to: Some(to.replica) },
                 );
-                self.inbox.feedback([transfer]);
+                self.inbox.push_feedback([transfer]);
             }
         }
         let handed_over = async {
-            let alone = |replica: &Arc<LocalReplica>| {
+            let is_only_member = |replica: &Arc<LocalReplica>| {
                 replica.shared.progress().applied.configuration.members.len() <= 1
             };
-            while !led().iter().all(alone) {
-                tokio::time::sleep(HAND_OVER_LOOK).await;
+            while !leading_replicas().iter().all(is_only_member) {
+                tokio::time::sleep(HAND_OVER_POLL_INTERVAL).await;
             }
         };
         if tokio::time::timeout(self.config.election_timeout * 2, handed_over).await.is_err() {

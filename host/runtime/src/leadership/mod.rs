@@ -8,7 +8,7 @@ use crate::{
     catalog::Catalog,
     clock,
     cluster::Cluster,
-    inbox::ShardInbox,
+    inbox::RaftInbox,
     replicas::{LocalReplica, Registry},
     requests::{Requests, Router},
     view::LeadershipMoved,
@@ -34,7 +34,7 @@ pub struct Leadership {
     pub(crate) requests: Arc<Requests>,
     pub(crate) router: Arc<Router>,
     pub(crate) registry: Arc<Registry>,
-    pub(crate) inbox: Arc<ShardInbox>,
+    pub(crate) inbox: Arc<RaftInbox>,
     pub(crate) waiters: Arc<Waiters>,
     /// Whether the placement driver must keep leaders away from this node.
     pub(crate) is_yielding: Arc<AtomicBool>,
@@ -89,7 +89,7 @@ impl Leadership {
         let successor = self.find_successor(group, name, to, deadline).await?;
         let (reply, answer) = oneshot::channel();
         let waiting = self.waiters.wait(Waiter::Transfer(reply));
-        self.inbox.feedback([Input::request(
+        self.inbox.push_feedback([Input::request(
             group,
             waiting.request(),
             Request::TransferLeader { to: Some(successor.replica) },
@@ -162,7 +162,7 @@ impl Leadership {
     /// followers' progress.
     fn keep_awake(&self, group: GroupId) {
         let (request, mode) = (self.waiters.number(), ReadMode::Linearizable);
-        self.inbox.feedback([Input::request(group, request, Request::Read(mode))]);
+        self.inbox.push_feedback([Input::request(group, request, Request::Read(mode))]);
     }
 
     /// Returns the new leader, once this node knows that another node leads in a term after `term`.

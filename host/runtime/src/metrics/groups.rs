@@ -1,10 +1,10 @@
 //! Builds the metrics of replicas: node-wide totals, and per-group series for a bounded number of groups.
 
-use super::{Family, Labels, NodeMetrics, retention, troubles};
+use super::{Family, Labels, NodeMetrics, retention, problems};
 use crate::{
     cluster::has_lost_quorum,
     counters::label,
-    inbox::Survey,
+    inbox::RaftStats,
     replicas::{LocalReplica, ReplicaShared},
     view::ReplicaState,
 };
@@ -55,13 +55,13 @@ impl ReplicaCounts {
 }
 
 impl NodeMetrics {
-    pub(super) fn replicas(&self, stats: Option<&Survey>) -> Vec<Family> {
+    pub(super) fn replicas(&self, stats: Option<&RaftStats>) -> Vec<Family> {
         // Detached groups must neither raise alerts nor duplicate the labels of the group that has their name.
         let catalog = self.cluster.catalog_state();
         let replicas = self.registry.all_that(|replica| !catalog.is_detached(replica.shared.group));
-        let stats = stats.map(|stats| Survey {
+        let stats = stats.map(|stats| RaftStats {
             lags: reported_lags(&catalog, &stats.lags),
-            busy: stats.busy.clone(),
+            busy_times: stats.busy_times.clone(),
             ..*stats
         });
         let stats = stats.as_ref();
@@ -94,12 +94,12 @@ impl NodeMetrics {
         families.extend(stats.map(|stats| raft_worker_families(stats, counts.without_quorum)).unwrap_or_default());
         families.extend(self.per_group(&replicas, stats));
         families.extend(retention::families(&replicas, self.config.current().metrics_groups_max));
-        families.extend(troubles::families(&replicas, &catalog, &self.cluster.reachable()));
+        families.extend(problems::families(&replicas, &catalog, &self.cluster.reachable()));
         families
     }
 
     /// Returns the per-group series, excluding the catalog.
-    fn per_group(&self, replicas: &[Arc<LocalReplica>], stats: Option<&Survey>) -> Vec<Family> {
+    fn per_group(&self, replicas: &[Arc<LocalReplica>], stats: Option<&RaftStats>) -> Vec<Family> {
         let lags: BTreeMap<GroupId, ReplicaLag> =
             stats.iter().flat_map(|stats| &stats.lags).map(|lag| (lag.group, *lag)).collect();
         let groups =
@@ -158,7 +158,7 @@ pub(super) fn labels(replica: &ReplicaShared) -> Labels {
 }
 
 /// Returns the metrics that only the Raft workers can provide.
-fn raft_worker_families(Survey { work, lags, .. }: &Survey, without_quorum: u64) -> Vec<Family> {
+fn raft_worker_families(RaftStats { work, lags, .. }: &RaftStats, without_quorum: u64) -> Vec<Family> {
     let max_lag = |lag: fn(&ReplicaLag) -> u64| lags.iter().map(lag).max().unwrap_or_default();
     let without_leader: u64 = lags.iter().map(|lag| u64::from(!lag.has_leader)).sum();
     vec![

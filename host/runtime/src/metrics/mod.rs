@@ -10,7 +10,7 @@ mod retention;
 mod scrape;
 mod system;
 mod tenants;
-mod troubles;
+mod problems;
 
 pub use crate::counters::{Distribution, Family, MetricKind, Labels, Sample, SampleValue};
 pub use scrape::NodeMetrics;

@@ -6,7 +6,7 @@ use crate::{
     cluster::Cluster,
     counters::{Metrics, calls, label},
     health::StorageHealth,
-    inbox::{ShardInbox, Survey},
+    inbox::{RaftInbox, RaftStats},
     meters::Meters,
     placement::Placement,
     pool::Workers,
@@ -24,7 +24,7 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
 
 /// How long a scrape waits for the Raft workers. After the timeout, their metrics are omitted.
-const SURVEY_TIMEOUT: Duration = Duration::from_secs(1);
+const RAFT_STATS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Collects a node's metrics from its components.
 pub struct NodeMetrics {
@@ -33,7 +33,7 @@ pub struct NodeMetrics {
     pub(crate) registry: Arc<Registry>,
     pub(crate) config: LiveConfig,
     pub(crate) metrics: Arc<Metrics>,
-    pub(crate) inbox: Arc<ShardInbox>,
+    pub(crate) inbox: Arc<RaftInbox>,
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) traces: Arc<Traces>,
     pub(crate) workers: Arc<Workers>,
@@ -69,15 +69,15 @@ crate::thread_safety::threads_share!(NodeMetrics {
 
 impl NodeMetrics {
     /// Collects all metrics and passes them to `write` on a background thread. Returns `None` if that panics.
-    pub(crate) async fn write<T: Send + 'static>(
+    pub(crate) async fn scrape<T: Send + 'static>(
         self: Arc<Self>,
         write: impl FnOnce(Vec<Family>) -> T + Send + 'static,
     ) -> Option<T> {
-        let survey = timeout(SURVEY_TIMEOUT, self.inbox.survey()).await.ok().and_then(Result::ok);
+        let stats = timeout(RAFT_STATS_TIMEOUT, self.inbox.stats()).await.ok().and_then(Result::ok);
         let written = spawn_blocking_on(&self.background.handle(), move || {
-            let mut families = self.families(survey.as_ref());
+            let mut families = self.families(stats.as_ref());
             families.extend(self.tenants(&self.quotas));
-            families.push(self.giving_way());
+            families.push(self.throttled_tenants());
             families.extend(self.placement());
             families.extend(self.ranges());
             write(families)
@@ -86,19 +86,19 @@ impl NodeMetrics {
     }
 
     /// Counts an error response with this reason code.
-    pub fn note_refusal(&self, reason: &str) {
+    pub fn record_refusal(&self, reason: &str) {
         self.metrics.record_refusal(reason);
     }
 
-    fn families(&self, survey: Option<&Survey>) -> Vec<Family> {
+    fn families(&self, stats: Option<&RaftStats>) -> Vec<Family> {
         let mut families = calls::families(&self.metrics.calls);
         families.extend(self.requests());
-        families.extend(self.replicas(survey));
-        let busy = survey.into_iter().flat_map(|survey| &survey.busy).enumerate();
+        families.extend(self.replicas(stats));
+        let busy = stats.into_iter().flat_map(|stats| &stats.busy_times).enumerate();
         families.push(Family::counters(
             "quorate_shard_busy_seconds_total",
             "Time that each shard has spent running Raft. A rate near 1 means that its consensus thread is saturated.",
-            busy.map(|(shard, busy)| (label("shard", shard.to_string()), busy.as_secs_f64())),
+            busy.map(|(raft_worker, busy)| (label("shard", raft_worker.to_string()), busy.as_secs_f64())),
         ));
         families.extend(self.system());
         families
@@ -109,12 +109,12 @@ impl NodeMetrics {
         let Self { metrics, inbox, waiters, traces, .. } = self;
         let refusals = errors::ALL.iter().zip(&metrics.refusals).filter(|(kind, _)| kind.code.is_some());
         let hops = [
-            ("inbox", inbox.waits()),
+            ("inbox", inbox.queue_delay()),
             ("disk", &metrics.log_write_latency),
             ("majority", &metrics.commit_latency),
             ("apply", &metrics.apply_latency),
         ];
-        let (taken, lost) = traces.told();
+        let (exported, lost) = traces.told();
         let queues = [
             ("inbox", inbox.count()),
             ("apply", self.workers.apply.waiting()),
@@ -141,7 +141,7 @@ impl NodeMetrics {
                 "Latency of each stage of the write path: queuing for the shard, one log write with fsync, \
                  replication to a quorum (sampled from one group at a time), and applying a committed \
                  batch.",
-                hops.map(|(hop, took)| (label("hop", hop), took.read())),
+                hops.map(|(hop, latency)| (label("hop", hop), latency.read())),
             ),
             Family::gauges(
                 "quorate_queue_length",
@@ -151,7 +151,7 @@ impl NodeMetrics {
             Family::counters(
                 "quorate_trace_spans_total",
                 "Trace spans accepted by the collector, and spans that were lost.",
-                [("taken", taken), ("lost", lost)].map(|(result, count)| (label("result", result), count)),
+                [("taken", exported), ("lost", lost)].map(|(result, count)| (label("result", result), count)),
             ),
             Family::gauge("quorate_requests_in_flight", "Commands and queries in flight.", waiters.count()),
             Family::counter(

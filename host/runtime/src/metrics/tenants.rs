@@ -27,7 +27,7 @@ fn quotas(
 
 impl NodeMetrics {
     /// Returns the gauge of the tenants that are throttled on this node. Every node exports it.
-    pub(super) fn giving_way(&self) -> Family {
+    pub(super) fn throttled_tenants(&self) -> Family {
         let tenants = self.meters.all().into_iter().filter(|(_, meter)| meter.load().gives_way());
         Family::gauges(
             "quorate_tenant_gives_way",
@@ -38,10 +38,10 @@ impl NodeMetrics {
         )
     }
 
-    pub(super) fn tenants(&self, counted: &TenantQuotas) -> [Family; 2] {
+    pub(super) fn tenants(&self, tenant_quotas: &TenantQuotas) -> [Family; 2] {
         let (mut used, mut allowed) = (Vec::new(), Vec::new());
         let state = self.cluster.catalog_state();
-        let shares = counted.shares(self.cluster.node(), None);
+        let shares = tenant_quotas.shares(self.cluster.node(), None);
         let shown = if shares.is_some() { self.config.current().metrics_groups_max } else { 0 };
         for tenant in state.access().tenants().take(shown) {
             let share = shares.as_ref().and_then(|shares| shares.get(&tenant.name)).copied();

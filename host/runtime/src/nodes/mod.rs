@@ -8,12 +8,12 @@ mod passed_on;
 mod pods;
 mod readiness;
 mod removal;
-mod troubles;
+mod health_reports;
 
 pub(crate) use catch_up::CatchUp;
 pub use finalization::ClusterVersion;
 pub(crate) use joining::ClusterJoiner;
-pub(crate) use troubles::TroubleReporter;
+pub(crate) use health_reports::HealthReporter;
 
 use crate::{
     Deadline, NodeConfig, RequestError,
@@ -62,20 +62,20 @@ impl Nodes {
 
     /// Returns whether this node is participating: it is a cluster member, and its disk and data directory
     /// are healthy. Waits until the result differs from `previous`.
-    pub async fn takes_part(&self, told: Option<bool>) -> bool {
+    pub async fn is_participating(&self, previous: Option<bool>) -> bool {
         // Subscribe before checking, so that no change is missed. The senders live as long as `self`.
-        let (mut stalled, mut standing) = (self.health.stalled(), self.cluster.join_state.subscribe());
+        let (mut stalled, mut membership) = (self.health.stalled(), self.cluster.join_state.subscribe());
         loop {
-            let is_sound = self.health.is_sound();
-            let takes_part =
+            let is_healthy = self.health.is_intact();
+            let is_participating =
                 self.health.failure().is_none() && *self.cluster.join_state.borrow() == JoinState::Joined;
-            if told != Some(takes_part) {
-                return takes_part;
+            if previous != Some(is_participating) {
+                return is_participating;
             }
             tokio::select! {
-                () = self.health.failed(), if is_sound => {}
+                () = self.health.failed(), if is_healthy => {}
                 _ = stalled.changed() => {}
-                _ = standing.changed() => {}
+                _ = membership.changed() => {}
             }
         }
     }
@@ -91,26 +91,26 @@ impl Nodes {
     /// they have. Failed replicas and groups without a quorum do not count. The first call starts the check,
     /// so callers poll.
     #[must_use]
-    pub fn catches_up(&self) -> Option<String> {
+    pub fn catch_up_pending_reason(&self) -> Option<String> {
         self.catch_up.pending_reason()
     }
 
     /// Wakes the Raft workers and waits until they have taken a step, which needs neither peers nor the disk.
     ///
     /// Returns `false` if a worker has stopped, and does not return while one is stuck.
-    pub async fn shard_steps(&self) -> bool {
+    pub async fn ping_raft_workers(&self) -> bool {
         self.requests.shard_steps().await
     }
 
     /// Whether `host` is the host name of a cluster node, according to the configuration or the catalog.
     #[must_use]
-    pub fn is_host(&self, host: &str) -> bool {
-        let is_it = |address: &str| {
+    pub fn is_cluster_host(&self, host: &str) -> bool {
+        let matches_host = |address: &str| {
             address.rsplit_once(':').is_some_and(|(known, _)| known.eq_ignore_ascii_case(host))
         };
-        is_it(&self.config.address)
-            || self.config.initial_nodes.iter().any(|(_, address)| is_it(address))
-            || self.cluster.catalog_state().nodes().any(|node| is_it(&node.address))
+        matches_host(&self.config.address)
+            || self.config.initial_nodes.iter().any(|(_, address)| matches_host(address))
+            || self.cluster.catalog_state().nodes().any(|node| matches_host(&node.address))
     }
 
     /// Returns the status of this node and of all its replicas, including those that are not running.
@@ -131,7 +131,7 @@ impl Nodes {
             address: self.config.address.clone(),
             data_format: self.views.folder.format(),
             registered: self.control.lock().is_registered(&self.cluster.catalog_state()),
-            failure: self.own_failure(),
+            failure: self.local_failure(),
             alarms: self.alarms_of(self.cluster.node()),
             catalog_leader: self.catalog.leader(),
             replicas: Vec::new(),
@@ -142,7 +142,7 @@ impl Nodes {
     pub fn list(&self) -> Vec<NodeView> {
         let state = self.cluster.catalog_state();
         let replicas = state.replicas_by_node();
-        let own_failure = self.own_failure();
+        let local_failure = self.local_failure();
         let views = state.nodes().map(|node| NodeView {
             id: node.id,
             address: node.address.clone(),
@@ -154,7 +154,7 @@ impl Nodes {
             is_drain_requested: node.drain.is_some(),
             labels: node.labels(),
             failure: if node.id == self.cluster.node() {
-                own_failure.clone()
+                local_failure.clone()
             } else {
                 self.cluster.failure_of(node.id)
             },
@@ -173,7 +173,7 @@ impl Nodes {
                 status: quorate_catalog::NodeStatus::Active,
                 is_drain_requested: false,
                 labels: self.config.labels.clone(),
-                failure: own_failure,
+                failure: local_failure,
                 alarms: self.alarms_of(self.cluster.node()),
                 is_clock_wrong: false,
             });
@@ -192,8 +192,8 @@ impl Nodes {
         if node != self.cluster.node() {
             return alarms;
         }
-        if let Some(own) = &self.certificates {
-            alarms.extend(certificates::alarms(own, SystemTime::now()));
+        if let Some(local_certificates) = &self.certificates {
+            alarms.extend(certificates::alarms(local_certificates, SystemTime::now()));
         }
         if self.views.folder.is_state_damaged() {
             let alarm = "its state database is corrupt: check the disk, and restart the node while all others are \
@@ -204,7 +204,7 @@ impl Nodes {
     }
 
     /// Returns the reason why this node is unavailable, if it is.
-    fn own_failure(&self) -> Option<RequestError> {
+    fn local_failure(&self) -> Option<RequestError> {
         self.health.check(self.cluster.node()).err().or_else(|| self.cluster.not_joined_error())
     }
 

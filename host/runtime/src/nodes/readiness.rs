@@ -18,7 +18,7 @@ impl Nodes {
     pub fn readiness<'a>(&'a self, config: &'a LiveConfig) -> impl Stream<Item = bool> + Send + 'a {
         stream::unfold((Isolation::default(), None), move |(mut isolation, reported)| async move {
             loop {
-                let is_participating = self.takes_part(None).await;
+                let is_participating = self.is_participating(None).await;
                 let (now, grace) = (clock::monotonic(), config.current().ready_without_leader);
                 isolation.observe(now, self.reaches_catalog_leader());
                 let is_isolated =
@@ -30,7 +30,7 @@ impl Nodes {
                     }
                     return Some((is_ready, (isolation, Some(is_ready))));
                 }
-                let _ = timeout(POLL_INTERVAL, self.takes_part(Some(is_participating))).await;
+                let _ = timeout(POLL_INTERVAL, self.is_participating(Some(is_participating))).await;
             }
         })
     }

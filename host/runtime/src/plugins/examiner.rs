@@ -60,7 +60,7 @@ impl Examiner {
         tenant: &str,
         work: impl FnOnce(&Engine) -> T + Send + 'static,
     ) -> Result<T, String> {
-        let (meter, usual) = (self.meters.of(tenant), self.usual.clone());
+        let (meter, usual) = (self.meters.for_tenant(tenant), self.usual.clone());
         let giving_way =
             if meter.load().gives_way() { Some(self.giving_way.clone().lock_owned().await) } else { None };
         run_blocking(move || {
@@ -95,7 +95,7 @@ mod tests {
     {
         let engine = Engine::new(&EngineConfig { instances_max: 16, ..EngineConfig::default() });
         let examiner = Examiner::new(&engine.expect("the engine starts"), Arc::default());
-        let (busy, modest) = (examiner.meters.of("busy"), Load::default());
+        let (busy, modest) = (examiner.meters.for_tenant("busy"), Load::default());
         let niceness = || getpriority_process(None).expect("the priority is readable");
         let mut seen = Vec::new();
         for computes in [0, 200, 0].map(Duration::from_millis) {

@@ -25,7 +25,7 @@ impl PluginBytes {
         let put = crate::spawn_blocking(move || stored.put(digest, &bytes)).await;
         match put {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(error)) => Err(StorageFailure::from(&error).of(node)),
+            Ok(Err(error)) => Err(StorageFailure::from(&error).into_error(node)),
             Err(error) => Err(RequestError::Internal { why: error.to_string() }),
         }
     }

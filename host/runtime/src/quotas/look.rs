@@ -1,7 +1,7 @@
 //! Runs the periodic pass that reports the tenants' usage on this node and enforces their quotas.
 
 use super::{TELL_TIMEOUT, TenantQuotas, connections_key, rates_max};
-use crate::{Deadline, clock, inbox::ShardInbox, replicas::LocalReplica};
+use crate::{Deadline, clock, inbox::RaftInbox, replicas::LocalReplica};
 use quorate_catalog::{CatalogState, Change, LifecycleChange, Tenant, catalog_group};
 use quorate_consensus::{GroupInput, Input};
 use quorate_node::{
@@ -193,7 +193,7 @@ fn fill(
     known: &mut Known,
     now: Duration,
     leading: &Leading,
-    inbox: &ShardInbox,
+    inbox: &RaftInbox,
 ) -> Vec<GroupName> {
     let mut evicting = Vec::new();
     known.fullness.retain(|tenant, _| leading.contains_key(tenant));
@@ -228,7 +228,7 @@ fn fill(
                 group.apply(ApplyInput::Full(wanted));
             }
             if storage.measures && needs_expiry(state, group) {
-                inbox.feedback([Input::group(group.shared.group, GroupInput::ProposeTimers)]);
+                inbox.push_feedback([Input::group(group.shared.group, GroupInput::ProposeTimers)]);
             }
             let StoredBytes { measured, since } = stored(group);
             if step.measures && since > 0 && known.measuring.is_due(now, group.shared.group, measured) {

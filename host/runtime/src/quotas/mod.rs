@@ -1,7 +1,7 @@
 //! Tracks the tenants' usage and enforces their quotas. Each node measures the groups that it leads, and the
 //! catalog's leader sums the usage and divides the quotas among the nodes.
 
-mod giving_way;
+mod throttling;
 mod held;
 mod look;
 mod management;
@@ -12,7 +12,7 @@ pub use management::ManagementPermit;
 pub use tasks::ConnectionTasks;
 
 use crate::{
-    Deadline, LiveConfig, RequestError, catalog::Catalog, clock, cluster::Cluster, inbox::ShardInbox,
+    Deadline, LiveConfig, RequestError, catalog::Catalog, clock, cluster::Cluster, inbox::RaftInbox,
     meters::Meters, pool::Workers, replicas::Registry,
 };
 use held::Holdings;
@@ -45,7 +45,7 @@ pub struct TenantQuotas {
     cluster: Arc<Cluster>,
     catalog: Arc<Catalog>,
     registry: Arc<Registry>,
-    inbox: Arc<ShardInbox>,
+    inbox: Arc<RaftInbox>,
     meters: Arc<Meters>,
     workers: Arc<Workers>,
     background: Arc<Background>,
@@ -64,7 +64,7 @@ impl TenantQuotas {
     pub(crate) fn new(
         catalog: Arc<Catalog>,
         live_config: LiveConfig,
-        inbox: Arc<ShardInbox>,
+        inbox: Arc<RaftInbox>,
         meters: Arc<Meters>,
         workers: Arc<Workers>,
         background: Arc<Background>,
@@ -126,7 +126,7 @@ impl TenantQuotas {
         if held.place > WATCHES_SERVED_AT_ONCE {
             let steps = u32::try_from(held.place % GATHERING_STEPS).unwrap_or_default();
             (runtime, pause) = (self.background.handle(), GATHERING + GATHERING_STEP * steps);
-            let meter = self.meters.of(tenant);
+            let meter = self.meters.for_tenant(tenant);
             connection.inspect(|connection| connection.give_way_while(move || meter.load().gives_way()));
         }
         let tasks = ConnectionTasks::on(runtime);

@@ -169,7 +169,7 @@ impl Ranges {
             (None, None, _) => return Err(RequestError::RangeRequired { name: name.clone() }),
         };
         let source = self.catalog.find_group(&name.range(range), deadline).await?;
-        if !self.groups.execution.compiled(source.code(), deadline).await?.reshards() {
+        if !self.groups.execution_selector.compiled(source.code(), deadline).await?.reshards() {
             return Err(refused(
                 name,
                 format!("its plugin, {}, does not export `resharding`", source.plugin),

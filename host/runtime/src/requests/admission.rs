@@ -112,7 +112,7 @@ impl Requests {
         let input = Input::group(group, GroupInput::Commands { first, commands: accepted });
         let tenant = replica.shared.info.name.tenant();
         let queued =
-            if is_keep_alive { inbox.sign_of_life(input) } else { inbox.request(tenant, input) };
+            if is_keep_alive { inbox.push_keep_alive(input) } else { inbox.push_request(tenant, input) };
         if let Err(error) = queued {
             let error = inbox_error(error);
             refused.extend(pending.iter().map(|command| (command.sequence, Err(error.clone()))));

@@ -13,7 +13,7 @@ pub(crate) use router::Router;
 use crate::{
     Deadline, NodeConfig, RequestError,
     counters::Metrics,
-    inbox::{InboxError, ShardInbox},
+    inbox::{InboxError, RaftInbox},
     replicas::{Caller, EventReceiver, ReplicaShared},
     traces::Traces,
     view::{SnapshotTaken, Submitted},
@@ -41,7 +41,7 @@ const SESSION_TIMEOUT_MS_DEFAULT: u64 = 60_000;
 /// Passes requests to the replicas on this node, and waits for their outcomes.
 pub struct Requests {
     pub(crate) router: Arc<Router>,
-    inbox: Arc<ShardInbox>,
+    inbox: Arc<RaftInbox>,
     waiters: Arc<Waiters>,
     metrics: Arc<Metrics>,
     traces: Arc<Traces>,
@@ -63,7 +63,7 @@ impl Requests {
     pub(crate) fn new(
         config: &NodeConfig,
         router: Arc<Router>,
-        inbox: Arc<ShardInbox>,
+        inbox: Arc<RaftInbox>,
         waiters: Arc<Waiters>,
         metrics: Arc<Metrics>,
         traces: Arc<Traces>,
@@ -147,7 +147,7 @@ impl Requests {
     ) -> Result<Answer, Unanswered> {
         let (reply, answer) = oneshot::channel();
         let waiting = self.waiters.wait(Waiter::Answer(reply));
-        self.inbox.feedback([Input::request(group, waiting.request(), request)]);
+        self.inbox.push_feedback([Input::request(group, waiting.request(), request)]);
         answered(deadline, answer).await
     }
 
@@ -202,7 +202,7 @@ impl Requests {
 
     /// Waits for each Raft worker's next step. Returns `false` if a worker has stopped.
     pub(crate) async fn shard_steps(&self) -> bool {
-        self.inbox.survey().await.is_ok()
+        self.inbox.stats().await.is_ok()
     }
 
     /// Returns the Raft status of each local replica, by group.

@@ -179,7 +179,7 @@ impl Requests {
         };
         let registration = self.waiters.wait(Waiter::Read(ticket));
         let read = Input::request(group, registration.request(), Request::Read(mode));
-        self.inbox.request(replica.shared.info.name.tenant(), read).map_err(inbox_error)?;
+        self.inbox.push_request(replica.shared.info.name.tenant(), read).map_err(inbox_error)?;
         Ok(ReadAttempt { answer, is_confirmed, _registration: Some(registration) })
     }
 

@@ -49,7 +49,7 @@ impl Router {
     /// Waits until this node is a cluster member and its catalog replica is open.
     pub(crate) async fn entered(&self, deadline: Deadline) -> Result<(), RequestError> {
         let mut standing = self.cluster.join_state.subscribe();
-        let decided = standing.wait_for(|standing| *standing == JoinState::Joined || !self.health.is_sound());
+        let decided = standing.wait_for(|standing| *standing == JoinState::Joined || !self.health.is_intact());
         let is_decided = tokio::select! {
             biased;
             () = self.stopping.cancelled() => return Err(RequestError::ShuttingDown),

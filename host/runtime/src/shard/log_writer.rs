@@ -3,7 +3,7 @@
 use crate::{
     counters::Metrics,
     health::{StorageFailure, StorageHealth},
-    inbox::ShardInbox,
+    inbox::RaftInbox,
     replicas::Registry,
     thread_priority::take_short_turns,
 };
@@ -27,7 +27,7 @@ pub(crate) type LogWork = quorate_node::LogWork<oneshot::Sender<Result<(), Stora
 /// Starts the thread. It ends when all senders are dropped and everything is written.
 pub(crate) fn start(
     store: Arc<RaftStore>,
-    inbox: Arc<ShardInbox>,
+    inbox: Arc<RaftInbox>,
     health: Arc<StorageHealth>,
     metrics: Arc<Metrics>,
     registry: Arc<Registry>,
@@ -48,7 +48,7 @@ pub(crate) fn start(
 struct LogWriterThread {
     writer: LogWriter,
     store: Arc<RaftStore>,
-    inbox: Arc<ShardInbox>,
+    inbox: Arc<RaftInbox>,
     health: Arc<StorageHealth>,
     metrics: Arc<Metrics>,
     registry: Arc<Registry>,
@@ -69,7 +69,7 @@ impl LogWriterThread {
                 received.extend(more);
             }
             let work = fair_queue.next(received, |group| self.tenant_and_weight(group));
-            if !self.health.is_sound() {
+            if !self.health.is_intact() {
                 // Persist nothing more: another data directory may hold this node's votes and
                 // acknowledgments.
                 self.writer.stop();
@@ -100,7 +100,7 @@ impl LogWriterThread {
             Ok(refused) => {
                 let refused = refused.into_iter().map(|(group, error)| (group, to_refused_write(group, &error)));
                 let WriteOutcome { inputs, stopped } = self.writer.written(refused);
-                self.inbox.written(inputs);
+                self.inbox.push_write_results(inputs);
                 stopped.into_iter().for_each(|(group, why)| self.stop_replica(group, why));
                 for reply in removed {
                     let _ = reply.send(Ok(()));
@@ -130,7 +130,7 @@ impl LogWriterThread {
     fn fail(&mut self, failure: StorageFailure) {
         tracing::error!(?failure, "failed to write the Raft log; this node is unavailable");
         self.health.fail(failure);
-        self.inbox.feedback(self.writer.failed(self.registry.groups()));
+        self.inbox.push_feedback(self.writer.failed(self.registry.groups()));
     }
 }
 
@@ -172,14 +172,14 @@ mod tests {
             batch.create(NewReplica::bootstrap(group, ReplicaId(1), Vec::new()));
         }
         store.write(batch).expect("written");
-        let inbox = Arc::new(ShardInbox::new(Partition::new(1), 1, true));
+        let inbox = Arc::new(RaftInbox::new(Partition::new(1), 1, true));
         let (health, metrics) = (Arc::<StorageHealth>::default(), Arc::new(Metrics::new(true)));
         let (writer, registry) = (LogWriter::default(), Arc::default());
         LogWriterThread { writer, store, inbox: inbox.clone(), health: health.clone(), metrics, registry }
             .write(work);
         let mut inputs = Vec::new();
-        inbox.queue(0).take(&mut inputs, &mut Vec::new());
-        (inputs, health.is_sound())
+        inbox.queue(0).drain_into(&mut inputs, &mut Vec::new());
+        (inputs, health.is_intact())
     }
 
     #[test]

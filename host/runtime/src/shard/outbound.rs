@@ -3,7 +3,7 @@
 
 use crate::{
     blocking::run_blocking,
-    inbox::ShardInbox,
+    inbox::RaftInbox,
     replicas::{Caller, LocalReplica},
     snapshot_source::{StateSource, StoredSource},
 };
@@ -23,18 +23,18 @@ use tokio::{runtime::Handle, sync::oneshot};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) struct Outbound {
-    pub(crate) inbox: Arc<ShardInbox>,
+    pub(crate) inbox: Arc<RaftInbox>,
     pub(crate) runtime: Handle,
     pub(crate) peers: PeersHandle,
     pub(crate) store: Arc<RaftStore>,
-    pub(crate) transfers: Arc<Transfers>,
+    pub(crate) transfers: Arc<SnapshotTransfers>,
 }
 
 /// The snapshot transfers in flight, with the tokens that cancel them.
 #[derive(Default)]
-pub(crate) struct Transfers(Mutex<BTreeMap<SnapshotTransferId, CancellationToken>>);
+pub(crate) struct SnapshotTransfers(Mutex<BTreeMap<SnapshotTransferId, CancellationToken>>);
 
-impl Transfers {
+impl SnapshotTransfers {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<SnapshotTransferId, CancellationToken>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -65,7 +65,7 @@ impl Outbound {
                 tracing::warn!(%group, first, last, %error, "failed to read log entries");
                 Vec::new()
             });
-            inbox.feedback([Input::group(group, GroupInput::Fetched { first, entries })]);
+            inbox.push_feedback([Input::group(group, GroupInput::Fetched { first, entries })]);
         });
     }
 
@@ -83,15 +83,15 @@ impl Outbound {
         transfers.lock().insert(id, cancelled.clone());
         self.runtime.spawn(async move {
             // The guard notifies Raft even if the task panics, or is canceled by the runtime's shutdown.
-            let mut report = Report { inbox, transfers, id, delivered: false };
+            let mut report = TransferReportGuard { inbox, transfers, id, delivered: false };
             // Hold only a weak reference, because the replica may be closed while the transfer is queued.
             let Some(replica) = replica.map(|replica| Arc::downgrade(&replica)) else { return };
             let transfer = async move {
                 let replica =
                     replica.upgrade().ok_or_else(|| io::Error::other("the replica is no longer open"))?;
                 let opened = match replica.shared.kind {
-                    MachineKind::Memory => stored(&replica, message).await,
-                    MachineKind::Store => state_now(&replica, message).await,
+                    MachineKind::Memory => open_stored_snapshot(&replica, message).await,
+                    MachineKind::Store => open_current_state(&replica, message).await,
                 };
                 let (source, message) = opened.map_err(io::Error::other)?;
                 let point = message.snapshot.as_ref();
@@ -111,10 +111,10 @@ impl Outbound {
 }
 
 /// A snapshot that is ready to send, and the Raft message that announces it.
-type Opened = (Box<dyn SnapshotSource>, RaftMessage);
+type OpenedSnapshot = (Box<dyn SnapshotSource>, RaftMessage);
 
 /// Opens the stored snapshot that `message` refers to.
-async fn stored(replica: &LocalReplica, message: RaftMessage) -> Result<Opened, String> {
+async fn open_stored_snapshot(replica: &LocalReplica, message: RaftMessage) -> Result<OpenedSnapshot, String> {
     let index = message.snapshot.as_ref().map_or(0, |point| point.index);
     let snapshots = replica.shared.snapshots.clone();
     let source = run_blocking(move || StoredSource::open(&snapshots, index)).await?;
@@ -123,32 +123,32 @@ async fn stored(replica: &LocalReplica, message: RaftMessage) -> Result<Opened, 
 
 /// Opens the current state of a store machine, which is at or after the index in `message`, and updates the
 /// message to match.
-async fn state_now(replica: &LocalReplica, message: RaftMessage) -> Result<Opened, String> {
+async fn open_current_state(replica: &LocalReplica, message: RaftMessage) -> Result<OpenedSnapshot, String> {
     let (reply, state) = oneshot::channel();
     replica.apply(ApplyInput::StateAsked(Caller::State(reply)));
     let state = state.await.map_err(|_| "the replica has stopped".to_owned())?;
     let stream = state.into_stream();
     let point = &stream.header().point;
-    let place = LogPoint { index: point.index, term: point.term };
-    let message = with_snapshot_point(message, place, &point.configuration);
+    let log_point = LogPoint { index: point.index, term: point.term };
+    let message = with_snapshot_point(message, log_point, &point.configuration);
     let snapshots = replica.shared.snapshots.clone();
     let source = run_blocking(move || StateSource::open(&snapshots, stream)).await?;
     Ok((Box::new(source), message))
 }
 
 /// Reports the outcome of a snapshot transfer to Raft when dropped, however the transfer ended.
-struct Report {
-    inbox: Arc<ShardInbox>,
-    transfers: Arc<Transfers>,
+struct TransferReportGuard {
+    inbox: Arc<RaftInbox>,
+    transfers: Arc<SnapshotTransfers>,
     id: SnapshotTransferId,
     delivered: bool,
 }
 
-impl Drop for Report {
+impl Drop for TransferReportGuard {
     fn drop(&mut self) {
         let (id, delivered) = (self.id, self.delivered);
         // Remove the transfer first, because the report may start another transfer with the same ID.
         self.transfers.lock().remove(&id);
-        self.inbox.feedback([Input::group(id.group, GroupInput::SnapshotSent { id, delivered })]);
+        self.inbox.push_feedback([Input::group(id.group, GroupInput::SnapshotSent { id, delivered })]);
     }
 }

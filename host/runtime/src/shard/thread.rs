@@ -8,7 +8,7 @@ use crate::{
     config,
     counters::Metrics,
     health::StorageHealth,
-    inbox::{Retirement, ShardCall, ShardInbox},
+    inbox::{ReplicaRemoval, RaftWorkerCall, RaftInbox},
     replicas::{Caller, Registry, raft_failed},
     thread_priority::take_short_turns,
     waiters::Waiters,
@@ -38,7 +38,7 @@ pub(crate) struct ShardThread {
     pub(crate) index: usize,
     pub(crate) tick: Duration,
     pub(crate) config: watch::Receiver<Arc<NodeConfig>>,
-    pub(crate) inbox: Arc<ShardInbox>,
+    pub(crate) inbox: Arc<RaftInbox>,
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) health: Arc<StorageHealth>,
     pub(crate) metrics: Arc<Metrics>,
@@ -81,7 +81,7 @@ impl ShardThread {
             has_panicked: false,
         }));
         let driven = Arc::downgrade(&shard);
-        inbox.queue(index).when_asleep(move || {
+        inbox.queue(index).set_inline_step(move || {
             let Some(shard) = driven.upgrade() else { return false };
             // The worker's own thread holds the lock, having woken for a tick.
             let Ok(mut shard) = shard.try_lock() else { return false };
@@ -242,7 +242,7 @@ impl Stepped {
     fn step(&mut self) -> bool {
         let Self { thread, inputs, effects, .. } = self;
         let mut calls = Vec::new();
-        if !thread.inbox.queue(thread.index).take(inputs, &mut calls) {
+        if !thread.inbox.queue(thread.index).drain_into(inputs, &mut calls) {
             return false;
         }
         if let Some(config) = config::changed(&mut thread.config) {
@@ -297,8 +297,8 @@ impl Stepped {
         reads.serve(&thread.registry);
         for call in calls {
             match call {
-                ShardCall::Inspect(inspect) => inspect(&thread.shard, self.busy),
-                ShardCall::Retire(Retirement { group, replica, done }) => {
+                RaftWorkerCall::Inspect(inspect) => inspect(&thread.shard, self.busy),
+                RaftWorkerCall::RemoveReplica(ReplicaRemoval { group, replica, done }) => {
                     thread.write(vec![LogWork::Remove { group, replica, who: done }]);
                 }
             }

@@ -16,9 +16,9 @@ use crate::{
     certificates,
     controller::ControllerHandle,
     counters::Metrics,
-    inbox::ShardInbox,
+    inbox::RaftInbox,
     meters::Meters,
-    nodes::TroubleReporter,
+    nodes::HealthReporter,
     peers::Inbound,
     plugins::PluginLoader,
     pool::Workers,
@@ -141,7 +141,7 @@ impl RunningNode {
                 stopping.run_until_cancelled(joiner.learn_cluster_id()).await;
             });
         }
-        let reporter = TroubleReporter {
+        let reporter = HealthReporter {
             cluster: cluster.clone(),
             registry: registry.clone(),
             health: shared.health.clone(),
@@ -156,7 +156,7 @@ impl RunningNode {
             tasks.spawn(certificates::reload_periodically(certificates, stopping.clone()));
         }
         tasks.spawn(node.parts.node.quotas.clone().keep(stopping.clone()));
-        tasks.spawn(node.parts.node.quotas.clone().have_busy_tenants_give_way(stopping.clone()));
+        tasks.spawn(node.parts.node.quotas.clone().run_throttling(stopping.clone()));
         tasks.spawn(node.parts.node.rights.refusals.clone().keep(stopping.clone()));
         tasks.spawn(run_schedule(shared.live_config.clone(), registry.clone(), stopping.clone()));
         let holds = node.parts.node.backups.holds.clone().enforce_limits(shared.live_config.clone());
@@ -216,7 +216,7 @@ impl RunningNode {
             cluster: Arc::new(new_cluster(config.clone(), peers.clone(), &identity)),
             peer_server: PeerServer::new(identity, peers_config, Arc::new(inbound.clone())),
             live_config: LiveConfig::new(config.clone()),
-            inbox: Arc::new(ShardInbox::new(partition, config.shard_inbox_max, config.metrics_of_requests)),
+            inbox: Arc::new(RaftInbox::new(partition, config.shard_inbox_max, config.metrics_of_requests)),
             waiters: Arc::default(),
             attesting,
             elected: Arc::default(),

@@ -180,12 +180,12 @@ impl SharedHandles {
             requests: requests.clone(),
             router: router.clone(),
             views: views.clone(),
-            choice: NodeSelector {
+            node_selector: NodeSelector {
                 cluster: cluster.clone(),
                 started: clock::monotonic(),
                 reservations: Default::default(),
             },
-            execution: ExecutionSelector {
+            execution_selector: ExecutionSelector {
                 catalog: catalog.clone(),
                 plugins: plugins.clone(),
                 bytes: plugin_exchange.clone(),

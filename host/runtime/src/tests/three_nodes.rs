@@ -256,7 +256,7 @@ async fn lists_are_complete_right_after_restart() {
     // The API waits for the catalog in the same way before it lists plugins.
     cluster.run(3).await;
     let node = cluster.node(3);
-    confirmed_in_time(|| node.groups.hear_catalog(soon())).await;
+    confirmed_in_time(|| node.groups.catch_up_with_catalog(soon())).await;
     assert_eq!(node.plugins.list(), cluster.node(2).plugins.list());
     drop(node);
     cluster.stop_all().await;

@@ -50,7 +50,7 @@ impl Starting {
             let watchdog = async {
                 if let Some(timeout) = sd_notify::watchdog_enabled() {
                     let keep_alive = || notify(&[NotifyState::Watchdog]);
-                    feed_watchdog(timeout, || node.nodes.shard_steps(), keep_alive).await;
+                    feed_watchdog(timeout, || node.nodes.ping_raft_workers(), keep_alive).await;
                 }
                 future::pending::<()>().await;
             };

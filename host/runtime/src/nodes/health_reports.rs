@@ -4,7 +4,7 @@
 use crate::{
     cluster::Cluster,
     health::{StorageFailure, StorageHealth},
-    inbox::ShardInbox,
+    inbox::RaftInbox,
     replicas::Registry,
     view::SnapshotFailureView,
 };
@@ -14,58 +14,58 @@ use std::{sync::Arc, time::Duration};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// The interval between health reports.
-const TELL_INTERVAL: Duration = Duration::from_secs(5);
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// The timeout for sending a report to one peer.
-const TELL_TIMEOUT: Duration = Duration::from_secs(3);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum number of snapshot failures in one report.
-const SNAPSHOTS_TOLD_MAX: usize = 1_000;
+const SNAPSHOT_FAILURES_MAX: usize = 1_000;
 
 /// Reports this node's problems to its peers.
-pub(crate) struct TroubleReporter {
+pub(crate) struct HealthReporter {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) registry: Arc<Registry>,
     pub(crate) health: Arc<StorageHealth>,
-    pub(crate) inbox: Arc<ShardInbox>,
+    pub(crate) inbox: Arc<RaftInbox>,
     pub(crate) stopping: CancellationToken,
     pub(crate) tasks: TaskTracker,
 }
 
-impl TroubleReporter {
-    fn troubles(&self) -> Troubles {
+impl HealthReporter {
+    fn current_problems(&self) -> Troubles {
         let failure = self.health.failure().and_then(|failure| match failure {
             StorageFailure::Full(why) => Some(NodeFailure::DiskFull(why)),
             StorageFailure::Failed(why) => Some(NodeFailure::DiskFailed(why)),
             StorageFailure::Stalled => Some(NodeFailure::DiskStalled),
             // The peers detected this failure, and report it themselves.
-            StorageFailure::Disowned(_) => None,
+            StorageFailure::RefusedByCluster(_) => None,
         });
         let leading = self.registry.all_that(|replica| replica.shared.leads());
         let snapshots = leading.iter().filter_map(|replica| {
             let failure = replica.shared.progress().snapshot_failure.clone()?;
-            let SnapshotFailureView { replica: number, why, since_ms, .. } = failure;
-            Some(SnapshotFailure { group: replica.shared.group, replica: number, why, since_ms })
+            let SnapshotFailureView { replica: replica_id, why: cause, since_ms, .. } = failure;
+            Some(SnapshotFailure { group: replica.shared.group, replica: replica_id, why: cause, since_ms })
         });
-        Troubles { failure, snapshots: snapshots.take(SNAPSHOTS_TOLD_MAX).collect() }
+        Troubles { failure, snapshots: snapshots.take(SNAPSHOT_FAILURES_MAX).collect() }
     }
 
     /// Sends health reports to all peers until the node stops.
     pub(crate) async fn run(self) {
-        let (mut told, mut has_left) = (Troubles::default(), false);
+        let (mut reported, mut has_left) = (Troubles::default(), false);
         loop {
             tokio::select! {
                 () = self.stopping.cancelled() => return,
-                () = tokio::time::sleep(TELL_INTERVAL) => {}
+                () = tokio::time::sleep(REPORT_INTERVAL) => {}
                 () = self.health.failed(), if !has_left => {
                     has_left = true;
                     self.leave_groups();
                 }
             }
-            let troubles = self.troubles();
+            let problems = self.current_problems();
             // Send one empty report when the problems have cleared.
-            if !troubles.is_empty() || !told.is_empty() {
-                self.tell_all(&troubles);
+            if !problems.is_empty() || !reported.is_empty() {
+                self.broadcast(&problems);
             }
-            told = troubles;
+            reported = problems;
         }
     }
 
@@ -73,16 +73,16 @@ impl TroubleReporter {
     /// detected the failure.
     fn leave_groups(&self) {
         let groups = self.registry.groups().into_iter();
-        self.inbox.feedback(groups.map(|group| Input::Close { group }));
+        self.inbox.push_feedback(groups.map(|group| Input::Close { group }));
         // End the local watches, which would otherwise wait forever. Their clients resume on another node.
         self.registry.all().iter().for_each(|replica| replica.shared.events.end());
     }
 
-    fn tell_all(&self, troubles: &Troubles) {
+    fn broadcast(&self, problems: &Troubles) {
         for node in self.cluster.known_nodes().into_iter().filter(|node| *node != self.cluster.node()) {
-            let (peers, troubles) = (self.cluster.peers.clone(), troubles.clone());
+            let (peers, problems) = (self.cluster.peers.clone(), problems.clone());
             self.tasks.spawn(async move {
-                if let Err(error) = peers.tell_troubles(node, &troubles, TELL_TIMEOUT).await {
+                if let Err(error) = peers.tell_troubles(node, &problems, REPORT_TIMEOUT).await {
                     tracing::debug!(%node, %error, "failed to send health report to peer");
                 }
             });

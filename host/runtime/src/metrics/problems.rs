@@ -22,8 +22,8 @@ pub(super) fn families(
             catalog.group(shared.group).map(|group| (group, report(shared, catalog, group, reachable)))
         })
         .collect();
-    let count = |holds: &dyn Fn(&Group, &ReplicaReport) -> bool| {
-        reports.iter().filter(|(group, report)| holds(group, report)).count()
+    let count = |predicate: &dyn Fn(&Group, &ReplicaReport) -> bool| {
+        reports.iter().filter(|(group, report)| predicate(group, report)).count()
     };
     let near = |limits: &[Limit]| {
         count(&|_, report| report.near_limits.iter().any(|near| limits.contains(&near.limit)))

@@ -14,36 +14,36 @@ const DECISION_INTERVAL: Duration = Duration::from_millis(100);
 impl TenantQuotas {
     /// Periodically decides which tenants are throttled and notifies the Raft workers, until the node stops.
     /// The pools read the decision from each tenant's `Load`.
-    pub(crate) async fn have_busy_tenants_give_way(self: Arc<Self>, stopping: CancellationToken) {
+    pub(crate) async fn run_throttling(self: Arc<Self>, stopping: CancellationToken) {
         if self.cluster.config.neighbour_delay_max.is_none() {
             return;
         }
         let decide = async {
-            let (mut decided, mut told) = (clock::monotonic(), ThrottledGroups::new());
+            let (mut decided_at, mut reported) = (clock::monotonic(), ThrottledGroups::new());
             loop {
                 tokio::time::sleep(DECISION_INTERVAL).await;
                 let now = clock::monotonic();
-                let groups = self.groups_giving_way(now.saturating_sub(mem::replace(&mut decided, now)));
-                if groups != told {
-                    self.inbox.feedback([Input::Throttle(groups.clone())]);
-                    told = groups;
+                let groups = self.update_throttled_groups(now.saturating_sub(mem::replace(&mut decided_at, now)));
+                if groups != reported {
+                    self.inbox.push_feedback([Input::Throttle(groups.clone())]);
+                    reported = groups;
                 }
             }
         };
         stopping.run_until_cancelled(decide).await;
         // Lift all throttling, so that a stopping node finishes its remaining work quickly.
-        self.groups_giving_way(Duration::MAX);
+        self.update_throttled_groups(Duration::MAX);
     }
 
-    fn groups_giving_way(&self, elapsed: Duration) -> ThrottledGroups {
+    fn update_throttled_groups(&self, elapsed: Duration) -> ThrottledGroups {
         let (state, catalog) = (self.cluster.catalog_state(), catalog_group().name);
         let mut meters = self.meters.all();
         meters.retain(|(tenant, _)| tenant != catalog.tenant());
         let loads = meters.iter().map(|(tenant, meter)| (&**meter.load(), weight(&state, tenant)));
-        let any_gives_way = decide_who_gives_way(&loads.collect::<Vec<_>>(), elapsed);
+        let is_any_throttled = decide_who_gives_way(&loads.collect::<Vec<_>>(), elapsed);
         let active = meters.iter().filter(|(_, meter)| meter.load().is_active());
         self.management.note_active(active.map(|(tenant, _)| tenant.as_str()));
-        if !any_gives_way {
+        if !is_any_throttled {
             return ThrottledGroups::new();
         }
         let tenants = meters.iter().filter(|(_, meter)| meter.load().gives_way());
