@@ -242,7 +242,7 @@ impl v1::access_server::Access for Api {
         request: Request<v1::GetCallerRequest>,
     ) -> Result<Response<v1::GetCallerResponse>, Status> {
         self.answer_to(request, |_, _, asker| async move {
-            let token = self.node.rights.token_of(&asker.caller());
+            let token = self.node.authorizer.token_of(&asker.caller());
             Ok(v1::GetCallerResponse { token: token.as_ref().map(tenancy::token) })
         })
         .await
@@ -253,7 +253,7 @@ impl v1::access_server::Access for Api {
         request: Request<v1::ListRefusalsRequest>,
     ) -> Result<Response<v1::ListRefusalsResponse>, Status> {
         self.answer_to(request, |request, _, asker| async move {
-            let mut refusals = self.node.rights.refusals.list().await?;
+            let mut refusals = self.node.authorizer.refusals.list().await?;
             let state = self.node.tenants.known();
             let view = state.audit_view(asker.caller().who);
             refusals.retain(|refusal| view.shows_refusal(refusal) && is_of(&refusal.tenant, &request.tenant));

@@ -107,7 +107,7 @@ impl Api {
         if Asked::IS_LIST {
             // The list may come from a newer catalog state, in which the caller's tenant was deleted and its
             // name reused.
-            self.node.rights.allow(&caller, Asked::ACT, Anything).map_err(ApiError::from)?;
+            self.node.authorizer.allow(&caller, Asked::ACT, Anything).map_err(ApiError::from)?;
         }
         if let Some(note) = note {
             note.end(answered.as_ref().err().map(ApiError::reason));

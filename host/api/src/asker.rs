@@ -39,7 +39,7 @@ fn address(node: &NodeHandle, metadata: &MetadataMap, extensions: &Extensions) -
     let connection = extensions.get::<ConnectionInfo>()?;
     let shown = metadata.get_bin(CALLED_FROM).and_then(|shown| shown.to_bytes().ok());
     shown
-        .and_then(|shown| node.nodes.passed_on(&shown, connection))
+        .and_then(|shown| node.nodes.forwarded_client_address(&shown, connection))
         .or_else(|| proxies::client_address(extensions))
 }
 
@@ -53,9 +53,9 @@ impl Asker {
         deadline: Deadline,
     ) -> Result<Self, ApiError> {
         let from = address(node, metadata, extensions);
-        let caller = node.rights.identify(shown(metadata), from, act, deadline).await?;
-        node.rights.allow(&caller, act, Anything)?;
-        let only = node.rights.only_of(&caller)?;
+        let caller = node.authorizer.identify(shown(metadata), from, act, deadline).await?;
+        node.authorizer.allow(&caller, act, Anything)?;
+        let only = node.authorizer.only_of(&caller)?;
         // The connections of forwarding nodes and trusted proxies are shared between tenants.
         if let (Some(tenant), Some(connection)) = (&only, extensions.get::<ConnectionInfo>())
             && connection.from == caller.from
@@ -71,7 +71,7 @@ impl Asker {
 
     /// The caller as plugins see it. Streams look it up for each message, because a token's role can change.
     pub(super) fn identity(&self) -> Result<Option<quorate_types::Caller>, ApiError> {
-        Ok(self.node.rights.identity(&self.caller)?)
+        Ok(self.node.authorizer.identity(&self.caller)?)
     }
 
     /// The only tenant that the caller may see, or `None` if it may see all tenants.
@@ -91,7 +91,7 @@ impl Asker {
 
     /// Whether the caller has the permissions of a cluster admin.
     pub(super) fn is_admin(&self) -> bool {
-        self.node.rights.might(&self.caller, Act::SetSecurity)
+        self.node.authorizer.might(&self.caller, Act::SetSecurity)
     }
 
     /// Checks that the caller may currently perform the call's action on `target`.
@@ -101,7 +101,7 @@ impl Asker {
 
     /// Like `authorize`, with an explicit action, for calls that involve several actions.
     pub(super) fn may_do<T: Named>(&self, act: Act, on: T) -> Result<Allowed<T>, ApiError> {
-        Ok(self.node.rights.allow(&self.caller, act, on)?)
+        Ok(self.node.authorizer.allow(&self.caller, act, on)?)
     }
 
     /// Parses the group name in a request field, and authorizes the call's action on that group.
@@ -144,13 +144,13 @@ impl Asker {
     /// Checks that the caller may use the plugin in a request field for a group.
     pub(super) fn may_run(&self, field: &'static str, text: &str) -> Result<(), ApiError> {
         let plugin: PluginReference = validate::name(field, text)?;
-        Ok(self.node.rights.allow_plugin(&self.caller, self.act, &plugin)?)
+        Ok(self.node.authorizer.allow_plugin(&self.caller, self.act, &plugin)?)
     }
 
     /// Checks that a tenant's caller that names specific nodes has the permission to change members.
     pub(super) fn may_place(&self, _field: &'static str, nodes: &[u64]) -> Result<(), ApiError> {
         if !nodes.is_empty() && self.only.is_some() {
-            self.node.rights.allow(&self.caller, Act::ChangeMembers, Anything)?;
+            self.node.authorizer.allow(&self.caller, Act::ChangeMembers, Anything)?;
         }
         Ok(())
     }
@@ -169,7 +169,7 @@ impl Asker {
 
     /// Starts an audit record of the call's action on `target`.
     pub(super) fn note_act(&self, on: &impl Named) -> ActNote {
-        self.node.rights.note_act(&self.caller, self.act, on)
+        self.node.authorizer.note_act(&self.caller, self.act, on)
     }
 
     /// Starts an audit record for the named group. Returns `None` if the name is invalid.
@@ -212,7 +212,7 @@ impl Asker {
     /// Resolves with the error once the caller loses the permission for this call, so that a stream can end.
     pub(super) fn lapse(&self) -> impl Future<Output = ApiError> + Send + use<> {
         let Self { node, caller, act, .. } = self.clone();
-        async move { ApiError::from(node.rights.lapsed(caller, act).await) }
+        async move { ApiError::from(node.authorizer.lapsed(caller, act).await) }
     }
 }
 

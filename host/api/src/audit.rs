@@ -3,7 +3,7 @@
 use super::{ApiError, access::is_of, gate::Gate, tenancy, validate};
 use quorate_catalog::{CatalogState, Who};
 use quorate_proto::v1::{self, watch_audit_response::Message};
-use quorate_runtime::{Held, NodeHandle, watch_ended};
+use quorate_runtime::{SlotGuard, NodeHandle, watch_ended};
 use quorate_types::GroupId;
 use std::time::Duration;
 use tokio::{
@@ -27,7 +27,7 @@ pub(super) fn start(
     reader: Who,
     request: v1::WatchAuditRequest,
     gate: Gate,
-    held: Held,
+    held: SlotGuard,
 ) -> Result<mpsc::Receiver<Result<v1::WatchAuditResponse, Status>>, ApiError> {
     let v1::WatchAuditRequest { tenant, after_index, after_ordinal } = request;
     if after_index == 0 && after_ordinal != 0 {
@@ -36,7 +36,7 @@ pub(super) fn start(
     let inside = gate.enter()?;
     // The catalog emits no events, but its stream ends when this node stops receiving changes.
     let mut catalog = node.requests.watch(GroupId::CATALOG)?;
-    let mut refusals = node.rights.refusals.subscribe();
+    let mut refusals = node.authorizer.refusals.subscribe();
     let mut seen = match after_index {
         0 => last(&node.tenants.known()).unwrap_or_default(),
         _ => (after_index, after_ordinal),

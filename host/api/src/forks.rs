@@ -122,7 +122,7 @@ fn start(call: &Call, request: &mut v1::ForkGroupRequest) -> Result<(), ApiError
         note.end(result.as_ref().err().map(|error| ApiError::from(error.clone()).reason()));
         sender.send_replace(Some(result));
     })?;
-    request.operation = format!("{}-{}", call.here(), call.api.node.rights.time_ms());
+    request.operation = format!("{}-{}", call.here(), call.api.node.authorizer.time_ms());
     operations.push_front(Operation { request: request.clone(), who: call.asker.caller().who, outcome });
     operations.truncate(OPERATIONS_MAX);
     Ok(())

@@ -90,7 +90,7 @@ async fn answer(node: &NodeHandle, mut stream: UnixStream, owner: u32) -> io::Re
 
 async fn reload_audited(node: &NodeHandle) -> Result<v1::ReloadNodeResponse, ApiError> {
     let note =
-        node.rights.note_act(&Caller { who: Who::Local, from: None }, Act::ReloadNode, &None::<TenantName>);
+        node.authorizer.note_act(&Caller { who: Who::Local, from: None }, Act::ReloadNode, &None::<TenantName>);
     let reloaded = reload(node).await;
     note.end(reloaded.as_ref().err().map(ApiError::reason));
     reloaded
@@ -106,7 +106,7 @@ async fn make_token(node: &NodeHandle, request: &[u8]) -> Result<v1::CreateToken
     }
     let caller = Caller { who: Who::Local, from: None };
     let owner = make.grant.tenant().cloned();
-    let note = node.rights.note_act(&caller, Act::CreateToken, &owner).unless_in_catalog();
+    let note = node.authorizer.note_act(&caller, Act::CreateToken, &owner).unless_in_catalog();
     let made = on_behalf_of(caller, node.tenants.make_token(make, deadline)).await;
     note.end(made.as_ref().err().map(RequestError::reason));
     let (token, text) = made?;

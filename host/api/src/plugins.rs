@@ -79,7 +79,7 @@ impl v1::plugins_server::Plugins for Api {
             let tenant = validate::tenant(&request.tenant)?;
             self.node.groups.catch_up_with_catalog(deadline).await?;
             let mut plugins = self.node.plugins.list();
-            plugins.retain(|plugin| self.node.rights.shows_plugin(&asker.caller(), &plugin.reference));
+            plugins.retain(|plugin| self.node.authorizer.shows_plugin(&asker.caller(), &plugin.reference));
             plugins.retain(|plugin| tenant.is_none_or(|tenant| plugin.reference.name.tenant() == tenant));
             let (plugins, next_page_token) = validate::page(
                 plugins,

@@ -168,7 +168,7 @@ pub(super) fn token(token: &Token) -> v1::Token {
 
 /// Returns this node's policy for clients without a token, and the ones that it has seen.
 pub(super) fn security(node: &NodeHandle) -> v1::GetSecurityResponse {
-    let rights = &node.rights;
+    let rights = &node.authorizer;
     let (since_ms, clients) = rights.strangers();
     let step = match rights.security().step {
         SecurityStep::Open => v1::SecurityStep::Open,

@@ -77,7 +77,7 @@ pub use metrics::NodeMetrics;
 pub use node::{Node, NodeHandle};
 pub use nodes::{ClusterVersion, Nodes};
 pub use placement::Placement;
-pub use plugins::{Examined, PluginLoader, PublishedPlugins, examine, examine_and_log};
+pub use plugins::{ValidatedPlugin, PluginLoader, PublishedPlugins, validate, validate_and_log};
 pub use quorate_catalog::{Upgrade, UpgradeOutcome};
 pub use quorate_machine::WASMTIME_VERSION;
 pub use quorate_node::quotas::RateExceeded;
@@ -85,7 +85,7 @@ pub use quorate_node::watching::{
     EventId, GroupEvent, ShardedCursor, Topics, WatchCursor, WatchMessage, WatchSpec, WatchStart,
 };
 pub use quorate_storage::FOLDER_FORMAT;
-pub use quotas::{ConnectionTasks, Held, ManagementPermit, TenantQuotas};
+pub use quotas::{ConnectionTasks, SlotGuard, ManagementPermit, TenantQuotas};
 pub use ranges::{RangeView, Ranges, RangesView, ReshardingView};
 pub use reload::{KeyChange, KeyValue, ReloadError, Reloader};
 pub use replicas::{EventReceiver, WatchItem};

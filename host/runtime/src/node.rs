@@ -63,7 +63,7 @@ pub struct Node {
     /// The distributed traces that pass through this node.
     pub traces: Arc<Traces>,
     /// Authenticates clients and authorizes their calls.
-    pub rights: Arc<Rights>,
+    pub authorizer: Arc<Rights>,
     /// Manages tenants and tokens.
     pub tenants: Tenants,
     /// The node's TLS certificates, or `None` if it does not use TLS.
@@ -91,7 +91,7 @@ crate::thread_safety::threads_share!(Node {
     metrics,
     monitor,
     traces,
-    rights,
+    authorizer,
     tenants,
     certificates,
     quotas

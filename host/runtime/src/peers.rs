@@ -7,8 +7,8 @@ use crate::{
     controller::ControllerHandle,
     health::{StorageFailure, StorageHealth},
     inbox::RaftInbox,
-    placement::Reports,
-    plugins::PluginBytes,
+    placement::SurveyResponder,
+    plugins::PluginExchange,
     quotas::TenantQuotas,
     replicas::Registry,
     resharding::Resharders,
@@ -38,9 +38,9 @@ use tokio::runtime::Handle;
 pub(crate) struct PeerReceiver {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) catalog: Arc<Catalog>,
-    pub(crate) plugins: Arc<PluginBytes>,
+    pub(crate) plugins: Arc<PluginExchange>,
     pub(crate) quotas: Arc<TenantQuotas>,
-    pub(crate) reports: Arc<Reports>,
+    pub(crate) reports: Arc<SurveyResponder>,
     pub(crate) resharders: Arc<Resharders>,
     pub(crate) watches: Watches,
     pub(crate) engine: Engine,
@@ -55,11 +55,11 @@ pub(crate) struct PeerReceiver {
 /// The transport's handle to the `PeerReceiver`. It is weak and set late, because the peer streams start
 /// before the node is fully built and may briefly outlive it.
 #[derive(Clone, Default)]
-pub(crate) struct Inbound {
+pub(crate) struct InboundHandle {
     receiver: Arc<OnceLock<Weak<PeerReceiver>>>,
 }
 
-impl Inbound {
+impl InboundHandle {
     /// Routes all further inbound traffic to `receiver`.
     pub(crate) fn connect(&self, receiver: &Arc<PeerReceiver>) {
         // The receiver is set only once, at startup.
@@ -91,11 +91,11 @@ impl HeldReplicas for PeerReceiver {
 
 impl PeerReceiver {
     fn deliver(&self, from: NodeId, messages: Vec<RaftMessage>) {
-        let mut for_shard = Vec::with_capacity(messages.len());
+        let mut raft_inputs = Vec::with_capacity(messages.len());
         for message in messages {
             let group = GroupId(message.group);
             match deliver(message, self) {
-                Delivery::Shard { message, snapshot: None } => for_shard.push(Input::Message(message)),
+                Delivery::Shard { message, snapshot: None } => raft_inputs.push(Input::Message(message)),
                 Delivery::Shard { message, snapshot: Some(index) } => {
                     if self.inbox.push_messages([Input::Message(message)]) > 0
                         && let Some(replica) = self.registry.get(group)
@@ -103,16 +103,16 @@ impl PeerReceiver {
                         replica.apply(ApplyInput::SnapshotUnused { index });
                     }
                 }
-                Delivery::Answer(answer) => {
-                    self.cluster.peers.send(NodeId(answer.to_node), Lane::Control, answer);
+                Delivery::Answer(response) => {
+                    self.cluster.peers.send(NodeId(response.to_node), Lane::Control, response);
                 }
                 Delivery::Nobody => {}
             }
         }
-        if for_shard.is_empty() {
+        if raft_inputs.is_empty() {
             return;
         }
-        let dropped = self.inbox.push_messages(for_shard);
+        let dropped = self.inbox.push_messages(raft_inputs);
         if dropped > 0 {
             tracing::debug!(%from, dropped, "dropped peer messages: the Raft worker is busy");
         }
@@ -121,7 +121,7 @@ impl PeerReceiver {
     /// Handles a peer's rejection of this node: the peer knows it with another data directory, knows it as
     /// removed, or is connected to another process with the same identity. This node's earlier votes and
     /// acknowledgments are then lost or invalid, so it must not vote or acknowledge again.
-    pub(crate) fn disowned(&self, by: NodeId, why: Admission) {
+    pub(crate) fn handle_rejection(&self, by: NodeId, why: Admission) {
         let node = self.cluster.node();
         let error = match why {
             Admission::Removed => RequestError::NodeRemoved { node, reported_by: by },
@@ -144,18 +144,18 @@ impl PeerReceiver {
     }
 
     /// Describes this node's cluster to a peer. Returns `None` while the response could be misleading.
-    fn meet(&self, greeting: &Greeting) -> Option<Met> {
+    fn describe_cluster(&self, handshake: &Greeting) -> Option<Met> {
         // Checked first, so that the response reflects at least this state of the catalog.
         let catalog = self.registry.get(GroupId::CATALOG);
         let has_caught_up = catalog.is_some_and(|catalog| catalog.shared.is_within(Duration::MAX));
-        let met = self.cluster.discovery_response(greeting);
+        let description = self.cluster.discovery_response(handshake);
         // A pod treats an unknown ID as free, but a catalog that is still being replayed may lack it.
-        let may_mislead = self.cluster.config.is_ordinal && met.is_member && met.knows == Acquaintance::None;
-        (has_caught_up || !may_mislead).then_some(met)
+        let may_mislead = self.cluster.config.is_ordinal && description.is_member && description.knows == Acquaintance::None;
+        (has_caught_up || !may_mislead).then_some(description)
     }
 
     /// Delivers the digest attestations of another node's replicas to the local leaders of their groups.
-    fn attested(&self, attestations: Vec<Attestation>) {
+    fn deliver_attestations(&self, attestations: Vec<Attestation>) {
         for attestation in attestations {
             if let Some(replica) = self.registry.get(attestation.group)
                 && replica.shared.leads()
@@ -167,7 +167,7 @@ impl PeerReceiver {
 }
 
 #[tonic::async_trait]
-impl PeerInbound for Inbound {
+impl PeerInbound for InboundHandle {
     fn receive(&self, from: NodeId, _lane: Lane, messages: Vec<RaftMessage>) {
         if let Some(receiver) = self.receiver() {
             receiver.deliver(from, messages);
@@ -180,18 +180,18 @@ impl PeerInbound for Inbound {
         }
     }
 
-    fn admits(&self, greeting: &Greeting) -> Admission {
-        self.receiver().map_or(Admission::Welcome, |receiver| receiver.cluster.admit_peer(greeting))
+    fn admits(&self, handshake: &Greeting) -> Admission {
+        self.receiver().map_or(Admission::Welcome, |receiver| receiver.cluster.admit_peer(handshake))
     }
 
-    fn left(&self, greeting: &Greeting) {
+    fn left(&self, handshake: &Greeting) {
         if let Some(receiver) = self.receiver() {
-            receiver.cluster.incarnations().leave(greeting);
+            receiver.cluster.incarnations().leave(handshake);
         }
     }
 
-    fn meet(&self, greeting: &Greeting) -> Option<Met> {
-        self.receiver()?.meet(greeting)
+    fn meet(&self, handshake: &Greeting) -> Option<Met> {
+        self.receiver()?.describe_cluster(handshake)
     }
 
     fn greeted(&self, by: NodeId, address: &str) {
@@ -210,7 +210,7 @@ impl PeerInbound for Inbound {
 
     fn disowned(&self, by: NodeId, why: Admission) {
         if let Some(receiver) = self.receiver() {
-            receiver.disowned(by, why);
+            receiver.handle_rejection(by, why);
         }
     }
 
@@ -262,18 +262,18 @@ impl PeerInbound for Inbound {
 
     fn attested(&self, _from: NodeId, attestations: Vec<Attestation>) {
         if let Some(receiver) = self.receiver() {
-            receiver.attested(attestations);
+            receiver.deliver_attestations(attestations);
         }
     }
 
-    fn troubled(&self, from: NodeId, troubles: Troubles) {
+    fn troubled(&self, from: NodeId, problems: Troubles) {
         if let Some(receiver) = self.receiver() {
-            receiver.cluster.peer_problems.record(from, troubles);
+            receiver.cluster.peer_problems.record(from, problems);
         }
     }
 
-    fn share_quotas(&self, from: NodeId, uses: Option<TenantUses>) -> Option<TenantShares> {
-        self.receiver()?.quotas.shares(from, uses)
+    fn share_quotas(&self, from: NodeId, usage: Option<TenantUses>) -> Option<TenantShares> {
+        self.receiver()?.quotas.shares(from, usage)
     }
 
     fn events(&self, requests: EventsRequests) -> Option<EventsReplies> {
@@ -287,7 +287,7 @@ impl PeerInbound for Inbound {
 
     async fn report(&self, survey: Survey) -> Option<NodeReport> {
         let reports = self.receiver()?.reports.clone();
-        reports.answer(survey).await
+        reports.respond(survey).await
     }
 
     async fn change_catalog(&self, _from: NodeId, command: Bytes, deadline: Duration) -> CatalogAnswer {

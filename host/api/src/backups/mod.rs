@@ -129,7 +129,7 @@ impl v1::backups_server::Backups for Api {
             let backups = &self.node.backups;
             let permit = backups.transfers.admit(TransferKind::Catalog, asker.only())?;
             // Read first, so that the export contains every change up to this time.
-            let time_ms = self.node.rights.time_ms();
+            let time_ms = self.node.authorizer.time_ms();
             let (cluster, state) = backups.catalog(request.local, deadline).await?;
             let first = v1::ExportCatalogResponse {
                 cluster: cluster.to_string(),

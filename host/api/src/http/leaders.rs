@@ -238,7 +238,7 @@ impl Http {
     fn pass_on(&self, caller: &Caller, to: NodeId, message: Bytes) -> Request<Bytes> {
         let mut request = caller.call(message);
         if let Some(from) = caller.address() {
-            let shown = MetadataValue::from_bytes(&self.node.nodes.pass_on(to, from));
+            let shown = MetadataValue::from_bytes(&self.node.nodes.forwarding_header(to, from));
             request.metadata_mut().insert_bin(CALLED_FROM, shown);
         }
         request

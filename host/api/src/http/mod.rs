@@ -92,7 +92,7 @@ impl Http {
     }
 
     fn asks_for_tokens(&self) -> bool {
-        self.node.rights.security().step == SecurityStep::Required
+        self.node.authorizer.security().step == SecurityStep::Required
     }
 
     /// Checks that the caller's role permits `action`, before the request body is read.

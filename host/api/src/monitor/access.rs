@@ -105,11 +105,11 @@ pub(super) async fn permissions(
     let state = node.tenants.known();
     let methods = Act::ALL.iter().map(|act| v1::MethodPermission {
         method: act.method().to_owned(),
-        allowed: node.rights.might(&caller, *act),
+        allowed: node.authorizer.might(&caller, *act),
         roles: act.roles().map(str::to_owned).collect(),
     });
     Ok(v1::GetPermissionsResponse {
-        token: node.rights.token_of(&caller).as_ref().map(tenancy::token),
+        token: node.authorizer.token_of(&caller).as_ref().map(tenancy::token),
         methods: methods.collect(),
         security: tenancy::security(node).step,
         coverage: Some(call.coverage()),

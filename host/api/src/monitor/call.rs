@@ -113,7 +113,7 @@ impl Call {
     }
 
     pub(super) fn coverage(&self) -> v1::Coverage {
-        let time_ms = self.api.node.rights.time_ms();
+        let time_ms = self.api.node.authorizer.time_ms();
         v1::Coverage { node: self.here().0, time_ms, stale: self.is_stale, missing: self.missing.clone() }
     }
 
@@ -171,7 +171,7 @@ impl Call {
         let channel = channel.ok_or_else(|| Status::unavailable("the node is unreachable"))?;
         let mut request = self.request(message.encode_to_vec().into(), wait);
         if let Some(from) = self.asker.caller().from {
-            let origin = MetadataValue::from_bytes(&self.api.node.nodes.pass_on(node.id, from));
+            let origin = MetadataValue::from_bytes(&self.api.node.nodes.forwarding_header(node.id, from));
             request.metadata_mut().insert_bin(CALLED_FROM, origin);
         }
         let path = format!("/{}", Asked::ACT.method()).parse().expect("a method's name is a valid path");

@@ -54,7 +54,7 @@ pub(super) async fn of_group(
 fn to_wire(call: &Call, families: Vec<Family>) -> v1::NodeMetrics {
     let all = |Family { name, samples, .. }| samples.into_iter().map(move |sample| series(name, sample));
     let series = families.into_iter().flat_map(all).collect();
-    v1::NodeMetrics { node: call.here().0, time_ms: call.api.node.rights.time_ms(), series }
+    v1::NodeMetrics { node: call.here().0, time_ms: call.api.node.authorizer.time_ms(), series }
 }
 
 fn series(name: &str, sample: Sample) -> v1::MetricSeries {

@@ -228,9 +228,9 @@ async fn a_lookup_that_refreshes_the_catalog_notices_that_its_tenant_was_deleted
     let secured = Secured::start(&[]).await;
     let (node, deadline) = (&secured.served.node, Deadline::after(PATIENCE));
     let token = secured.token("acme", TokenRole::Read).await;
-    let caller = node.rights.identify(Some(&token), None, Act::Query, deadline).await.expect("a valid token");
+    let caller = node.authorizer.identify(Some(&token), None, Act::Query, deadline).await.expect("a valid token");
     let name: GroupName = "acme/later".parse().expect("a name");
-    let allowed = node.rights.allow(&caller, Act::Query, name).expect("the group is in the token's tenant");
+    let allowed = node.authorizer.allow(&caller, Act::Query, name).expect("the group is in the token's tenant");
     secured
         .access()
         .delete_tenant(v1::DeleteTenantRequest { name: "acme".to_owned() })

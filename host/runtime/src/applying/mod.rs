@@ -164,7 +164,7 @@ impl Worker for ApplyWorker {
         Some(CpuAccount::Apply(self.shared.activity.clone()))
     }
 
-    fn work(&mut self, work: ApplyWork) {
+    fn process(&mut self, work: ApplyWork) {
         match work {
             ApplyWork::Input(input) => self.handle_input(input),
             ApplyWork::PluginReady { code, plugin } => {
@@ -178,7 +178,7 @@ impl Worker for ApplyWorker {
         }
     }
 
-    fn go_on(&mut self) -> bool {
+    fn resume(&mut self) -> bool {
         if !self.has_pending_work {
             return false;
         }
@@ -192,7 +192,7 @@ impl Worker for ApplyWorker {
         true
     }
 
-    fn panicked(&mut self, message: String) {
+    fn on_panic(&mut self, message: String) {
         // Effects that were emitted before the panic are still valid.
         self.execute_effects();
         self.handle_input(ApplyInput::Panicked(message));

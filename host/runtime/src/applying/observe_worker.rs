@@ -187,14 +187,14 @@ impl Worker for ObserveWorker {
         Some(CpuAccount::Observe(self.shared.activity.clone()))
     }
 
-    fn count(work: &ObserveWork) -> usize {
+    fn weight(work: &ObserveWork) -> usize {
         match work {
             ObserveWork::Query { ticket, .. } => ticket.requests.len(),
             _ => 1,
         }
     }
 
-    fn work(&mut self, work: ObserveWork) {
+    fn process(&mut self, work: ObserveWork) {
         let had_instance = self.driver.as_ref().is_some_and(ObserverDriver::keeps_instance);
         match work {
             ObserveWork::Query { point, ticket } => self.query(&point, ticket),
@@ -232,7 +232,7 @@ impl Worker for ObserveWorker {
         }
     }
 
-    fn panicked(&mut self, message: String) {
+    fn on_panic(&mut self, message: String) {
         tracing::error!(group = %self.shared.info.name, message, "observer panicked; restarting it");
         let fault = HostFault::because(message);
         self.request_replacement(ReplicaFault::Host { doing: "observing", fault });

@@ -99,7 +99,7 @@ fn throttle_callback(workers: &Workers, shared: &ReplicaShared) -> impl FnMut(u6
     move |bytes| {
         let pause = throttle.delay_after_chunk(started.elapsed(), bytes, shared.progress().bytes_since);
         // Do not sleep while other snapshots wait for this thread, because their groups' logs keep growing.
-        if !pause.is_zero() && workers.write.waiting() == 0 {
+        if !pause.is_zero() && workers.write.queued_mailboxes() == 0 {
             thread::sleep(pause);
         }
         started = Instant::now();

@@ -16,7 +16,7 @@ pub use quorate_node::backup::{Cursor, Gap, PluginIdentity, TransferKind};
 pub use transfer::{Transfer, TransferPermit, TransferPool};
 
 use crate::{
-    Deadline, RequestError, catalog::Catalog, clock, plugins::PluginBytes, requests::Router, view::GroupView,
+    Deadline, RequestError, catalog::Catalog, clock, plugins::PluginExchange, requests::Router, view::GroupView,
 };
 use bytes::Bytes;
 use quorate_catalog::{CatalogState, Group, Who};
@@ -39,7 +39,7 @@ pub struct Backups {
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) router: Arc<Router>,
     pub(crate) store: Arc<RaftStore>,
-    pub(crate) plugins: Arc<PluginBytes>,
+    pub(crate) plugins: Arc<PluginExchange>,
     pub(crate) engine_fingerprint: String,
     pub(crate) audit: Mutex<AuditPace>,
 }

@@ -3,7 +3,7 @@
 use crate::{
     blocking::run_blocking,
     controller::ControllerHandle,
-    plugins::{PluginBytes, PluginCache, PluginFailure},
+    plugins::{PluginExchange, PluginCache, PluginFailure},
     replicas::{ApplyWork, Registry},
 };
 use quorate_node::control::{ControlInput, NotCompiled};
@@ -18,7 +18,7 @@ use std::{
 
 /// Fetches and compiles plugins, retains them for replicas, and reports the results to the controller.
 pub(crate) struct PluginManager {
-    bytes: Arc<PluginBytes>,
+    bytes: Arc<PluginExchange>,
     cache: Arc<PluginCache>,
     registry: Arc<Registry>,
     control: Arc<ControllerHandle>,
@@ -28,7 +28,7 @@ pub(crate) struct PluginManager {
 
 impl PluginManager {
     pub(crate) fn new(
-        bytes: Arc<PluginBytes>,
+        bytes: Arc<PluginExchange>,
         cache: Arc<PluginCache>,
         registry: Arc<Registry>,
         control: Arc<ControllerHandle>,
@@ -75,12 +75,12 @@ impl PluginManager {
             for plugin in unneeded {
                 if stored.remove_unused(plugin, decided_at)? {
                     tracing::info!(%plugin, "unused plugin removed");
-                    cache.forget(plugin);
+                    cache.evict(plugin);
                     has_removed_any = true;
                 }
             }
             if has_removed_any {
-                stored.free_removed();
+                stored.reclaim_space();
             }
             Ok::<(), StorageError>(())
         });

@@ -3,7 +3,7 @@
 use crate::{
     Deadline, RequestError,
     catalog::Catalog,
-    plugins::{PluginBytes, PluginCache, PluginFailure, Preferences},
+    plugins::{PluginExchange, PluginCache, PluginFailure, PluginPreferences},
 };
 use quorate_replica::ports::Plugin;
 use quorate_types::{CodeId, ExecutionVersion, Level, PluginDigest};
@@ -14,7 +14,7 @@ use tokio::time::timeout;
 pub(crate) struct ExecutionSelector {
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) plugins: Arc<PluginCache>,
-    pub(crate) bytes: Arc<PluginBytes>,
+    pub(crate) bytes: Arc<PluginExchange>,
 }
 
 impl ExecutionSelector {
@@ -38,16 +38,16 @@ impl ExecutionSelector {
         &self,
         plugin: PluginDigest,
         deadline: Deadline,
-    ) -> Result<Preferences, RequestError> {
+    ) -> Result<PluginPreferences, RequestError> {
         let newest = self.catalog.cluster.newest_execution(deadline).await;
         if newest == ExecutionVersion::V1 {
-            return Ok(Preferences { execution: newest, retries_timers: false });
+            return Ok(PluginPreferences { execution: newest, retries_timers: false });
         }
         loop {
             match self.plugins.preferences(plugin).await {
-                Ok(Preferences { execution, retries_timers }) => {
+                Ok(PluginPreferences { execution, retries_timers }) => {
                     let can_retry = self.catalog.cluster.catalog_state().level() >= Level::SAFEGUARDS;
-                    return Ok(Preferences {
+                    return Ok(PluginPreferences {
                         execution: newest.min(execution),
                         retries_timers: retries_timers && can_retry,
                     });

@@ -14,7 +14,7 @@ use crate::{
     Deadline, RequestError,
     catalog::Catalog,
     cluster::Cluster,
-    plugins::Preferences,
+    plugins::PluginPreferences,
     quotas::TenantQuotas,
     replicas::ReplicaViews,
     requests::{Requests, Router},
@@ -147,7 +147,7 @@ impl Groups {
         } else {
             self.node_selector.reserve_named_nodes(witness_nodes, &reservation, deadline).await?
         };
-        let Preferences { execution, retries_timers } = self.execution_selector.select(digest, deadline).await?;
+        let PluginPreferences { execution, retries_timers } = self.execution_selector.select(digest, deadline).await?;
         if plugin_chooses_timer_retries && retries_timers {
             limits.timer_retry_ms_max = GroupLimits::REQUESTED_TIMER_RETRY_MS;
         }

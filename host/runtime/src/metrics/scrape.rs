@@ -117,8 +117,8 @@ impl NodeMetrics {
         let (exported, lost) = traces.told();
         let queues = [
             ("inbox", inbox.count()),
-            ("apply", self.workers.apply.waiting()),
-            ("observe", self.workers.observe.waiting()),
+            ("apply", self.workers.apply.queued_mailboxes()),
+            ("observe", self.workers.observe.queued_mailboxes()),
         ];
         vec![
             Family::counters(

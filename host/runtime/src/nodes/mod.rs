@@ -4,7 +4,7 @@ mod catch_up;
 mod disk_space;
 mod finalization;
 mod joining;
-mod passed_on;
+mod forwarding;
 mod pods;
 mod readiness;
 mod removal;

@@ -19,7 +19,7 @@ impl ClusterJoiner {
     pub(super) async fn handle_refusal(&self, by: NodeId, why: Admission) {
         let old = self.cluster.node();
         let Some(new) = ordinal::next_id(old).filter(|_| self.cluster.config.is_ordinal) else {
-            return self.receiver.disowned(by, why);
+            return self.receiver.handle_rejection(by, why);
         };
         let directory = self.opener.directory.clone();
         let renumbered = run_blocking(move || Ok::<_, String>(directory.renumber(new))).await;

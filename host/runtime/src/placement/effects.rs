@@ -44,7 +44,7 @@ pub(super) fn execute(
 async fn survey_node(placement: &Placement, node: NodeId, survey: Survey) -> Option<NodeReport> {
     let cluster = &placement.catalog.cluster;
     if node == cluster.node() {
-        return timeout(SURVEY_TIMEOUT, placement.reports.clone().answer(survey)).await.ok().flatten();
+        return timeout(SURVEY_TIMEOUT, placement.reports.clone().respond(survey)).await.ok().flatten();
     }
     let report = cluster.peers.survey(node, &survey, SURVEY_TIMEOUT).await;
     report.inspect_err(|error| tracing::debug!(%node, %error, "placement survey failed")).ok()
@@ -60,7 +60,7 @@ async fn propose(placement: &Placement, term: u64, decisions: Vec<PlacementDecis
     let reply = reply.inspect_err(|error| tracing::warn!(%error, "failed to commit placement decisions"));
     let Ok(CatalogReply::Decided { accepted: verdicts }) = reply else { return None };
     for (decision, is_accepted) in decisions.iter().zip(&verdicts) {
-        placement.stats().note_decision(decision, *is_accepted);
+        placement.stats().record_decision(decision, *is_accepted);
         if *is_accepted {
             log_accepted(placement, decision);
         } else {

@@ -15,7 +15,7 @@ pub use quorate_placement::{
     DrainMove, DrainStep, Explanation, GroupCounts, GroupFacts, HandOver, NodeFacts, NodeFigures, NodeHealth,
     NodeIntent, NodeVerdict, Obstacle, Problem, Rebalance,
 };
-pub(crate) use reports::Reports;
+pub(crate) use reports::SurveyResponder;
 pub(crate) use stats::PlacementStats;
 
 use crate::{Deadline, GroupView, RequestError, catalog::Catalog};
@@ -35,7 +35,7 @@ const INSPECTIONS_MAX: usize = 8;
 
 /// The placement driver. Its calls fail with `NOT_FINALIZED` until the cluster has reached [`Level::PLACEMENT`].
 pub struct Placement {
-    pub(crate) reports: Arc<Reports>,
+    pub(crate) reports: Arc<SurveyResponder>,
     catalog: Arc<Catalog>,
     background: Arc<Background>,
     inspection_permits: Arc<Semaphore>,
@@ -55,7 +55,7 @@ crate::thread_safety::threads_share!(Placement {
 });
 
 impl Placement {
-    pub(crate) fn new(catalog: Arc<Catalog>, reports: Arc<Reports>, background: Arc<Background>) -> Self {
+    pub(crate) fn new(catalog: Arc<Catalog>, reports: Arc<SurveyResponder>, background: Arc<Background>) -> Self {
         Self {
             reports,
             catalog,

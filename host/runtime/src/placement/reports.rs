@@ -24,10 +24,10 @@ use tokio_util::task::TaskTracker;
 const DISK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a message counts as recent contact with its sender. Exceeds the survey interval, so that every
 /// message is reported.
-const HEARD_WINDOW: Duration = Duration::from_secs(2);
+const CONTACT_WINDOW: Duration = Duration::from_secs(2);
 
 /// Measures this node, and starts the leader transfers that the driver requests.
-pub(crate) struct Reports {
+pub(crate) struct SurveyResponder {
     leadership: Leadership,
     background: Arc<Background>,
     tasks: TaskTracker,
@@ -38,7 +38,7 @@ pub(crate) struct Reports {
     samples: Arc<Mutex<Samples>>,
 }
 
-impl Reports {
+impl SurveyResponder {
     pub(crate) fn new(leadership: Leadership, background: Arc<Background>, tasks: TaskTracker) -> Self {
         Self {
             leadership,
@@ -77,7 +77,7 @@ impl Reports {
     }
 
     /// Starts the survey's transfers, and builds the report on a background thread. Returns `None` during shutdown.
-    pub(crate) async fn answer(self: Arc<Self>, survey: Survey) -> Option<NodeReport> {
+    pub(crate) async fn respond(self: Arc<Self>, survey: Survey) -> Option<NodeReport> {
         for &transfer in &survey.transfers {
             let leadership = self.leadership.clone();
             let stopping = leadership.router.stopping.clone();
@@ -110,16 +110,16 @@ impl Reports {
             is_failed: router.health.failure().is_some(),
             is_ready: self.has_applied_logs.load(Ordering::Relaxed) && !is_yielding.load(Ordering::Relaxed),
             is_clock_wrong,
-            hears: self.heard_nodes(),
+            hears: self.peers_in_contact(),
         }
     }
 
     /// Returns the healthy peers that this node is in contact with. Includes peers with only inbound traffic,
     /// so that a one-way partition does not look like a dead node.
-    fn heard_nodes(&self) -> Vec<NodeId> {
+    fn peers_in_contact(&self) -> Vec<NodeId> {
         let cluster = &self.leadership.cluster;
         let mut nodes = cluster.reachable();
-        nodes.extend(cluster.incarnations().heard_since(clock::monotonic().saturating_sub(HEARD_WINDOW)));
+        nodes.extend(cluster.incarnations().heard_since(clock::monotonic().saturating_sub(CONTACT_WINDOW)));
         nodes.retain(|node| *node != cluster.node() && cluster.peer_problems.failure_of(*node).is_none());
         nodes.into_iter().collect()
     }

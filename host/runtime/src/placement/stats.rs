@@ -18,7 +18,7 @@ pub(crate) struct PlacementStats {
 }
 
 impl PlacementStats {
-    pub(super) fn note_decision(&mut self, decision: &PlacementDecision, is_accepted: bool) {
+    pub(super) fn record_decision(&mut self, decision: &PlacementDecision, is_accepted: bool) {
         if is_accepted {
             *self.accepted.entry(decision.rule).or_default() += 1;
             self.cancelled_moves += u64::from(decision.action == PlacementAction::CancelMove);
@@ -27,11 +27,11 @@ impl PlacementStats {
         }
     }
 
-    pub(super) fn note_step(&mut self, before: &DriverMetrics, after: DriverMetrics, took: Duration) {
+    pub(super) fn record_step(&mut self, before: &DriverMetrics, after: DriverMetrics, elapsed: Duration) {
         self.failed_transfers += after.failed_transfers - before.failed_transfers;
         if after.plans > before.plans {
             self.plans += after.plans - before.plans;
-            self.planning_time += took;
+            self.planning_time += elapsed;
         }
         self.driver = (after.plans > 0).then_some(after);
     }

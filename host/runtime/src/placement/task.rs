@@ -105,7 +105,7 @@ impl TermState {
         let view = DriverView { catalog: &catalog, catalog_members: &members, wall_ms: time.wall_ms };
         let mut effects = Vec::new();
         let wake_at = driver.decide(now, &view, &mut effects);
-        placement.stats().note_step(&before, driver.metrics(), clock::monotonic().saturating_sub(now));
+        placement.stats().record_step(&before, driver.metrics(), clock::monotonic().saturating_sub(now));
 
         inspections.retain(|(_, request)| !request.is_closed());
         let ready: Vec<_> = inspections.extract_if(.., |(since, _)| driver.is_refreshed(*since)).collect();

@@ -25,7 +25,7 @@ pub trait PluginLoader: Send + Sync {
     }
 
     /// Removes the on-disk artifacts, such as compiled code, of a plugin whose bytes were deleted.
-    fn forget(&self, _plugin: PluginDigest) {}
+    fn evict(&self, _plugin: PluginDigest) {}
 }
 
 impl PluginLoader for Engine {
@@ -40,14 +40,14 @@ impl PluginLoader for Engine {
         quorate_machine::newest_execution_version(bytes)
     }
 
-    fn forget(&self, plugin: PluginDigest) {
+    fn evict(&self, plugin: PluginDigest) {
         self.remove_code(plugin);
     }
 }
 
 /// The settings that a plugin prefers for a new group.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Preferences {
+pub(crate) struct PluginPreferences {
     /// The newest execution version that can run the plugin.
     pub(crate) execution: ExecutionVersion,
     pub(crate) retries_timers: bool,
@@ -71,15 +71,15 @@ pub(crate) enum PluginFailure {
     },
 }
 
-type Cell = Arc<OnceCell<Weak<dyn Plugin>>>;
+type CacheCell = Arc<OnceCell<Weak<dyn Plugin>>>;
 
 /// Caches loaded plugins by weak reference, so a plugin is dropped once no replica runs it.
 pub(crate) struct PluginCache {
     loader: Arc<dyn PluginLoader>,
     store: Arc<RaftStore>,
-    loaded: Mutex<HashMap<CodeId, Cell>>,
+    loaded: Mutex<HashMap<CodeId, CacheCell>>,
     /// Avoids reading a large plugin again for each new group.
-    known_preferences: Mutex<HashMap<PluginDigest, Preferences>>,
+    cached_preferences: Mutex<HashMap<PluginDigest, PluginPreferences>>,
 }
 
 impl Plugins for PluginCache {
@@ -93,28 +93,28 @@ impl Plugins for PluginCache {
 impl PluginCache {
     /// Creates a cache that uses `loader` to load plugins from `store`.
     pub(crate) fn new(loader: Arc<dyn PluginLoader>, store: Arc<RaftStore>) -> Self {
-        Self { loader, store, loaded: Mutex::default(), known_preferences: Mutex::default() }
+        Self { loader, store, loaded: Mutex::default(), cached_preferences: Mutex::default() }
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<CodeId, Cell>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<CodeId, CacheCell>> {
         self.loaded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn known_preferences(&self) -> MutexGuard<'_, HashMap<PluginDigest, Preferences>> {
-        self.known_preferences.lock().unwrap_or_else(PoisonError::into_inner)
+    fn cached_preferences(&self) -> MutexGuard<'_, HashMap<PluginDigest, PluginPreferences>> {
+        self.cached_preferences.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The settings that a plugin prefers for a new group.
-    pub(crate) async fn preferences(&self, digest: PluginDigest) -> Result<Preferences, PluginFailure> {
-        if let Some(known) = self.known_preferences().get(&digest) {
-            return Ok(*known);
+    pub(crate) async fn preferences(&self, digest: PluginDigest) -> Result<PluginPreferences, PluginFailure> {
+        if let Some(cached) = self.cached_preferences().get(&digest) {
+            return Ok(*cached);
         }
         let read = self.with_bytes(digest, |loader, bytes| {
             let retries_timers = quorate_machine::requests_timer_retries(bytes);
-            Ok(Preferences { execution: loader.newest_execution(bytes), retries_timers })
+            Ok(PluginPreferences { execution: loader.newest_execution(bytes), retries_timers })
         });
         let preferences = read.await?;
-        self.known_preferences().insert(digest, preferences);
+        self.cached_preferences().insert(digest, preferences);
         Ok(preferences)
     }
 
@@ -127,7 +127,7 @@ impl PluginCache {
 
     /// Returns the cache cell for `code`. Creating a new cell also evicts the cells of plugins that are
     /// neither in use nor loading.
-    fn cell(&self, code: CodeId) -> Cell {
+    fn cell(&self, code: CodeId) -> CacheCell {
         let mut cells = self.lock();
         if let Some(cell) = cells.get(&code) {
             return cell.clone();
@@ -139,9 +139,9 @@ impl PluginCache {
     }
 
     /// Removes the cached preferences and the loader's artifacts of a plugin whose bytes were deleted.
-    pub(crate) fn forget(&self, digest: PluginDigest) {
-        self.known_preferences().remove(&digest);
-        self.loader.forget(digest);
+    pub(crate) fn evict(&self, digest: PluginDigest) {
+        self.cached_preferences().remove(&digest);
+        self.loader.evict(digest);
     }
 
     /// Returns the plugin, and loads it if necessary. Concurrent callers wait for the same load.
@@ -149,14 +149,14 @@ impl PluginCache {
         loop {
             let cell = self.cell(code);
             // Keeps a newly loaded plugin alive until the weak reference in the cell has been upgraded.
-            let mut made = None;
+            let mut strong = None;
             let loaded = cell
                 .get_or_try_init(|| async {
                     let plugin = self
                         .with_bytes(code.plugin, move |loader, bytes| loader.load(bytes, code.execution))
                         .await?;
                     let weak = Arc::downgrade(&plugin);
-                    made = Some(plugin);
+                    strong = Some(plugin);
                     Ok(weak)
                 })
                 .await?;
@@ -165,7 +165,7 @@ impl PluginCache {
             }
             // The plugin was dropped after its last use. Evict the cell and load it again.
             let mut cells = self.lock();
-            if cells.get(&code).is_some_and(|known| Arc::ptr_eq(known, &cell)) {
+            if cells.get(&code).is_some_and(|cached| Arc::ptr_eq(cached, &cell)) {
                 cells.remove(&code);
             }
         }
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn plugins_that_nobody_runs_any_more_leave_nothing_behind() {
+    async fn unused_plugins_are_evicted() {
         let disk = tempfile::tempdir().expect("a temporary directory");
         let identity = NodeIdentity { cluster: "test".to_owned(), node: NodeId(1) };
         let store = DataFolder::open(disk.path().join("data"), identity).expect("opened").raft();
@@ -221,12 +221,12 @@ mod tests {
             CodeId { plugin: digest, execution: ExecutionVersion::V1 }
         });
         let cache = PluginCache::new(Arc::new(Native), store);
-        let kept = cache.get(running).await.expect("loaded");
+        let in_use = cache.get(running).await.expect("loaded");
         drop(cache.get(ended).await.expect("loaded"));
         assert!(cache.get(refused).await.is_err());
         drop(cache.get(next).await.expect("loaded"));
-        let known: Vec<CodeId> = cache.lock().keys().copied().collect();
-        assert!(known.len() == 2 && known.contains(&running) && known.contains(&next), "{known:?}");
-        assert!(Arc::ptr_eq(&kept, &cache.get(running).await.expect("cached")));
+        let cached: Vec<CodeId> = cache.lock().keys().copied().collect();
+        assert!(cached.len() == 2 && cached.contains(&running) && cached.contains(&next), "{cached:?}");
+        assert!(Arc::ptr_eq(&in_use, &cache.get(running).await.expect("cached")));
     }
 }

@@ -9,16 +9,16 @@ use std::{sync::Arc, time::Duration};
 use tokio_util::sync::CancellationToken;
 
 /// The delay before a failed push to a peer is retried.
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Stores plugin bytes, and exchanges them with other nodes.
-pub(crate) struct PluginBytes {
+pub(crate) struct PluginExchange {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) stored: Arc<StoredPlugins>,
     pub(crate) stopping: CancellationToken,
 }
 
-impl PluginBytes {
+impl PluginExchange {
     /// Stores a plugin's bytes on this node's disk.
     pub(crate) async fn put(&self, digest: PluginDigest, bytes: Bytes) -> Result<(), RequestError> {
         let (stored, node) = (self.stored.clone(), self.cluster.node());
@@ -60,7 +60,7 @@ impl PluginBytes {
 
     /// Pushes a plugin to `node`, retrying until it is stored there. Returns `node`, or `None` on timeout or
     /// shutdown.
-    pub(super) async fn push_until_held(
+    pub(super) async fn push_with_retries(
         &self,
         node: NodeId,
         digest: PluginDigest,
@@ -74,12 +74,12 @@ impl PluginBytes {
                 Ok(()) => return Some(node),
                 Err(error) => tracing::debug!(%node, %digest, %error, "failed to send plugin to peer"),
             }
-            if deadline.remaining() <= RETRY_PAUSE {
+            if deadline.remaining() <= RETRY_DELAY {
                 return None;
             }
             tokio::select! {
                 () = self.stopping.cancelled() => return None,
-                () = tokio::time::sleep(RETRY_PAUSE) => {}
+                () = tokio::time::sleep(RETRY_DELAY) => {}
             }
         }
     }

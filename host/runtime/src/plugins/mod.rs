@@ -2,16 +2,16 @@
 //! the nodes, and then published in the catalog.
 
 mod cache;
-mod examine;
-mod examiner;
+mod validation;
+mod validator;
 mod exchange;
 mod stored;
 
 pub use cache::PluginLoader;
-pub(crate) use cache::{PluginCache, PluginFailure, Preferences};
-pub use examine::{Examined, examine, examine_and_log};
-pub(crate) use examiner::Examiner;
-pub(crate) use exchange::PluginBytes;
+pub(crate) use cache::{PluginCache, PluginFailure, PluginPreferences};
+pub use validation::{ValidatedPlugin, validate, validate_and_log};
+pub(crate) use validator::UploadValidator;
+pub(crate) use exchange::PluginExchange;
 pub(crate) use stored::StoredPlugins;
 
 use crate::{Deadline, RequestError, catalog::Catalog, cluster::Cluster, health::StorageHealth};
@@ -27,13 +27,13 @@ use tokio_util::task::TaskTracker;
 pub struct PublishedPlugins {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) catalog: Arc<Catalog>,
-    pub(crate) bytes: Arc<PluginBytes>,
-    pub(crate) examiner: Examiner,
+    pub(crate) exchange: Arc<PluginExchange>,
+    pub(crate) validator: UploadValidator,
     pub(crate) health: Arc<StorageHealth>,
     pub(crate) tasks: TaskTracker,
 }
 
-crate::thread_safety::threads_share!(PublishedPlugins { cluster, catalog, bytes, examiner, health, tasks });
+crate::thread_safety::threads_share!(PublishedPlugins { cluster, catalog, exchange, validator, health, tasks });
 
 impl PublishedPlugins {
     /// Validates a plugin, stores it on a majority of the nodes, and publishes it. Uploading the same bytes
@@ -62,12 +62,12 @@ impl PublishedPlugins {
         // stricter.
         if let Some(published) = published(digest) {
             // The cluster may have lost the bytes. The other nodes fetch them from here.
-            self.bytes.put(digest, bytes).await?;
+            self.exchange.put(digest, bytes).await?;
             return Ok(published);
         }
         // Also compile and test-run the plugin, so that a broken one is never published.
         let newest = self.catalog.cluster.newest_execution(deadline).await;
-        let checked = self.examiner.examine(reference.name.tenant(), bytes.clone(), newest, deadline).await?;
+        let checked = self.validator.validate(reference.name.tenant(), bytes.clone(), newest, deadline).await?;
         let digest = checked.digest;
         if let Some(published) = published(digest) {
             return Ok(published);
@@ -107,8 +107,8 @@ impl PublishedPlugins {
         // Check first that the catalog would accept the plugin, because stored bytes stay on the nodes' disks
         // for hours even if they are never published.
         self.catalog.check(&Change::PublishPlugin(plugin.clone()), deadline).await?;
-        self.bytes.put(digest, bytes.clone()).await?;
-        plugin.held_by = self.spread(&plugin.reference, digest, &bytes, deadline).await?;
+        self.exchange.put(digest, bytes.clone()).await?;
+        plugin.held_by = self.replicate(&plugin.reference, digest, &bytes, deadline).await?;
         match self.catalog.change(Change::PublishPlugin(plugin), deadline).await? {
             CatalogReply::Plugin(published) => {
                 tracing::info!(plugin = %published.reference, %digest, "plugin published");
@@ -139,7 +139,7 @@ impl PublishedPlugins {
 
     /// Pushes a plugin to the other nodes, and returns the holders once they are a majority. The remaining
     /// pushes continue in the background.
-    async fn spread(
+    async fn replicate(
         &self,
         reference: &PluginReference,
         digest: PluginDigest,
@@ -152,9 +152,9 @@ impl PublishedPlugins {
             .into_iter()
             .filter(|node| *node != self.cluster.node())
             .map(|node| {
-                let (kept, reference, bytes) = (self.bytes.clone(), reference.to_string(), bytes.clone());
+                let (exchange, reference, bytes) = (self.exchange.clone(), reference.to_string(), bytes.clone());
                 self.tasks.spawn(async move {
-                    kept.push_until_held(node, digest, &reference, bytes, deadline).await
+                    exchange.push_with_retries(node, digest, &reference, bytes, deadline).await
                 })
             })
             .collect();

@@ -23,35 +23,35 @@ pub(crate) struct StoredPlugins {
     /// unknown.
     started: Instant,
     /// When each plugin was last stored or read, within the last `unused_min`.
-    asked: Mutex<BTreeMap<PluginDigest, Instant>>,
+    last_used: Mutex<BTreeMap<PluginDigest, Instant>>,
 }
 
 impl StoredPlugins {
-    pub(crate) fn new(store: Arc<RaftStore>, develops_plugin: bool) -> Self {
-        let unused_min = if develops_plugin { DEVELOPMENT_UNUSED_MIN } else { UNUSED_MIN };
-        Self { store, unused_min, started: Instant::now(), asked: Mutex::default() }
+    pub(crate) fn new(store: Arc<RaftStore>, is_development: bool) -> Self {
+        let unused_min = if is_development { DEVELOPMENT_UNUSED_MIN } else { UNUSED_MIN };
+        Self { store, unused_min, started: Instant::now(), last_used: Mutex::default() }
     }
 
-    fn asked(&self) -> MutexGuard<'_, BTreeMap<PluginDigest, Instant>> {
-        self.asked.lock().unwrap_or_else(PoisonError::into_inner)
+    fn last_used(&self) -> MutexGuard<'_, BTreeMap<PluginDigest, Instant>> {
+        self.last_used.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn note(&self, digest: PluginDigest) {
-        let (mut asked, now) = (self.asked(), Instant::now());
-        asked.retain(|_, at| now.saturating_duration_since(*at) < self.unused_min);
-        asked.insert(digest, now);
+    fn record_use(&self, digest: PluginDigest) {
+        let (mut last_used, now) = (self.last_used(), Instant::now());
+        last_used.retain(|_, at| now.saturating_duration_since(*at) < self.unused_min);
+        last_used.insert(digest, now);
     }
 
     /// Stores a plugin, unless it is already stored.
     pub(super) fn put(&self, digest: PluginDigest, bytes: &Bytes) -> Result<(), StorageError> {
         // Record the use before the existence check, so that the plugin cannot be removed after it.
-        self.note(digest);
+        self.record_use(digest);
         self.store.put_plugin(digest, bytes)
     }
 
     /// Returns the bytes of a plugin, if it is stored.
     pub(super) fn get(&self, digest: PluginDigest) -> Result<Option<Bytes>, StorageError> {
-        self.note(digest);
+        self.record_use(digest);
         self.store.plugin(digest)
     }
 
@@ -59,18 +59,18 @@ impl StoredPlugins {
     /// was removed.
     pub(crate) fn remove_unused(&self, digest: PluginDigest, at: Instant) -> Result<bool, StorageError> {
         // Hold the lock during the removal, so that a concurrent `put` stores the plugin again.
-        let mut asked = self.asked();
-        let last = asked.get(&digest).copied().unwrap_or(self.started);
+        let mut last_used = self.last_used();
+        let last = last_used.get(&digest).copied().unwrap_or(self.started);
         if at.saturating_duration_since(last) < self.unused_min {
             return Ok(false);
         }
         self.store.remove_plugin(digest)?;
-        asked.remove(&digest);
+        last_used.remove(&digest);
         Ok(true)
     }
 
     /// Reclaims the disk space of removed plugins. May be slow.
-    pub(crate) fn free_removed(&self) {
+    pub(crate) fn reclaim_space(&self) {
         self.store.free_removed_plugins();
     }
 }
@@ -83,7 +83,7 @@ mod tests {
     use std::thread;
 
     #[test]
-    fn a_plugin_is_removed_only_when_nobody_has_asked_for_it_in_a_long_while() {
+    fn plugin_is_removed_only_after_long_disuse() {
         let disk = tempfile::tempdir().expect("a temporary directory");
         let identity = NodeIdentity { cluster: "test".to_owned(), node: NodeId(1) };
         let store = DataFolder::open(disk.path().join("data"), identity).expect("opened").raft();

@@ -1,6 +1,6 @@
 //! Detects long-running turns of a pool's threads, starts spare threads for them, and lowers their priority.
 
-use super::{Ready, Shared, lock, start_thread};
+use super::{PoolState, PoolShared, lock, start_thread};
 use crate::{
     clock::ThreadClock,
     thread_priority::{Priority, lower_priority},
@@ -194,21 +194,21 @@ impl MonitorSignal {
 
 /// Starts a spare thread for each long turn, and charges its tenant. Runs until all threads have exited, so
 /// that a long turn does not delay other tenants' remaining work during shutdown either.
-pub(super) fn run_monitor(shared: &Arc<Shared>) {
+pub(super) fn run_monitor(shared: &Arc<PoolShared>) {
     let (mut has_warned, mut last_long_turn) = (false, None::<Instant>);
     loop {
-        let mut state = lock(&shared.ready);
+        let mut state = lock(&shared.state);
         if state.stopped && state.threads == 0 {
             return;
         }
-        let Ready { mailboxes, slots, .. } = &mut *state;
+        let PoolState { mailboxes, slots, .. } = &mut *state;
         if slots.check_long_turns(|tenant, cost| mailboxes.charge(tenant, cost)) {
             last_long_turn = Some(Instant::now());
         }
         // After these charges, a tenant that was held back may be eligible to run.
-        let sleeper = state.take_sleeper(shared.turns_max);
+        let sleeper = state.take_sleeper(shared.tenant_turns_max);
         let is_drained = state.stopped && state.mailboxes.is_empty();
-        let needs_thread = !is_drained && state.threads < shared.threads() + state.slots.long_turn_count().min(SPARE_THREADS_MAX);
+        let needs_thread = !is_drained && state.threads < shared.base_thread_count() + state.slots.long_turn_count().min(SPARE_THREADS_MAX);
         let has_free_thread = state.has_free_thread();
         drop(state);
         if let Some(sleeper) = sleeper {
@@ -224,7 +224,7 @@ pub(super) fn run_monitor(shared: &Arc<Shared>) {
             );
         }
         if has_free_thread && last_long_turn.is_none_or(|last_long_turn| last_long_turn.elapsed() >= FREQUENT_CHECK_PERIOD) {
-            shared.long_turns.sleep();
+            shared.monitor_signal.sleep();
         }
         // Limits how often the monitor can be woken.
         thread::sleep(LONG_TURN_THRESHOLD);

@@ -1,6 +1,6 @@
 //! Defines mailboxes: queues whose work runs in order, on one pool thread at a time.
 
-use super::{Queue, Turn, lock};
+use super::{TenantQueue, Runnable, lock};
 use crate::{counters::CpuAccount, thread_priority::Priority};
 use quorate_node::quotas::Load;
 use std::{
@@ -11,7 +11,7 @@ use std::{
 };
 
 /// The time slice for which a thread processes one mailbox before it moves on to the next.
-pub(super) const TURN_MAX: Duration = Duration::from_millis(2);
+pub(super) const TIME_SLICE: Duration = Duration::from_millis(2);
 
 /// Processes the work items of one mailbox.
 pub(crate) trait Worker: Send + 'static {
@@ -19,7 +19,7 @@ pub(crate) trait Worker: Send + 'static {
     type Work: Send;
 
     /// Returns how much of the mailbox's capacity a queued item uses.
-    fn count(_work: &Self::Work) -> usize {
+    fn weight(_work: &Self::Work) -> usize {
         1
     }
 
@@ -29,10 +29,10 @@ pub(crate) trait Worker: Send + 'static {
     }
 
     /// Processes a work item, or starts it for `resume` to continue.
-    fn work(&mut self, work: Self::Work);
+    fn process(&mut self, work: Self::Work);
 
     /// Runs the next step of a work item in progress. Returns `false` if there is none.
-    fn go_on(&mut self) -> bool {
+    fn resume(&mut self) -> bool {
         false
     }
 
@@ -41,39 +41,39 @@ pub(crate) trait Worker: Send + 'static {
     fn end_turn(&mut self) {}
 
     /// Handles a panic of the worker, which may have left `self` in an inconsistent state.
-    fn panicked(&mut self, message: String);
+    fn on_panic(&mut self, message: String);
 }
 
 /// A stateless worker that runs closures.
-pub(super) struct Jobs;
+pub(super) struct JobRunner;
 
-impl Worker for Jobs {
+impl Worker for JobRunner {
     type Work = Box<dyn FnOnce() + Send>;
 
-    fn work(&mut self, job: Self::Work) {
+    fn process(&mut self, job: Self::Work) {
         job();
     }
 
-    fn panicked(&mut self, message: String) {
+    fn on_panic(&mut self, message: String) {
         tracing::error!(message, "background task panicked");
     }
 }
 
-struct WaitingWork<W: Worker> {
+struct PendingWork<W: Worker> {
     queue: VecDeque<W::Work>,
     /// The total [weight](Worker::weight) of the queued items.
-    count: usize,
+    weight: usize,
     scheduled: bool,
 }
 
-impl<W: Worker> WaitingWork<W> {
+impl<W: Worker> PendingWork<W> {
     fn push(&mut self, work: W::Work) {
-        self.count += W::count(&work);
+        self.weight += W::weight(&work);
         self.queue.push_back(work);
     }
 
     fn pop(&mut self) -> Option<W::Work> {
-        self.queue.pop_front().inspect(|work| self.count -= W::count(work))
+        self.queue.pop_front().inspect(|work| self.weight -= W::weight(work))
     }
 }
 
@@ -82,21 +82,21 @@ pub(crate) struct Mailbox<W: Worker> {
     /// The load of the mailbox's tenant.
     load: Arc<Load>,
     account: Option<CpuAccount>,
-    usual: Queue,
+    normal: TenantQueue,
     /// The queue to use instead while the tenant is throttled.
-    giving_way: Queue,
-    waiting: Mutex<WaitingWork<W>>,
+    throttled: TenantQueue,
+    waiting: Mutex<PendingWork<W>>,
     worker: Mutex<W>,
 }
 
 impl<W: Worker> Mailbox<W> {
-    pub(super) fn new(load: Arc<Load>, usual: Queue, giving_way: Queue, worker: W) -> Arc<Self> {
-        let waiting = Mutex::new(WaitingWork { queue: VecDeque::new(), count: 0, scheduled: false });
+    pub(super) fn new(load: Arc<Load>, normal: TenantQueue, throttled: TenantQueue, worker: W) -> Arc<Self> {
+        let waiting = Mutex::new(PendingWork { queue: VecDeque::new(), weight: 0, scheduled: false });
         Arc::new(Self {
             load,
             account: worker.account(),
-            usual,
-            giving_way,
+            normal,
+            throttled,
             waiting,
             worker: Mutex::new(worker),
         })
@@ -113,7 +113,7 @@ impl<W: Worker> Mailbox<W> {
     /// [wake](Self::wake) the mailbox afterwards.
     pub(crate) fn try_push(self: &Arc<Self>, work: W::Work, waiting_max: usize) -> Result<(), W::Work> {
         let mut waiting = lock(&self.waiting);
-        if waiting.count >= waiting_max {
+        if waiting.weight >= waiting_max {
             return Err(work);
         }
         waiting.push(work);
@@ -125,7 +125,7 @@ impl<W: Worker> Mailbox<W> {
         self.wake_locked(lock(&self.waiting));
     }
 
-    fn wake_locked(self: &Arc<Self>, mut waiting: MutexGuard<'_, WaitingWork<W>>) {
+    fn wake_locked(self: &Arc<Self>, mut waiting: MutexGuard<'_, PendingWork<W>>) {
         if !waiting.scheduled && !waiting.queue.is_empty() {
             waiting.scheduled = true;
             drop(waiting);
@@ -134,25 +134,25 @@ impl<W: Worker> Mailbox<W> {
     }
 
     /// Returns the run queue that matches the tenant's current throttling state.
-    fn queue(&self) -> &Queue {
-        if self.load.gives_way() { &self.giving_way } else { &self.usual }
+    fn queue(&self) -> &TenantQueue {
+        if self.load.gives_way() { &self.throttled } else { &self.normal }
     }
 
     fn schedule(self: &Arc<Self>) {
         // The throttled pool stops first, so fall back to the normal pool. Once that has stopped too, no more
         // work runs.
-        let _ = self.queue().schedule(self.clone()).or_else(|mailbox| self.usual.schedule(mailbox));
+        let _ = self.queue().schedule(self.clone()).or_else(|mailbox| self.normal.schedule(mailbox));
     }
 
     /// Moves the mailbox to the other pool, if it no longer belongs on a thread of `priority` and that pool
     /// is running. Returns whether it moved.
-    fn leaves(self: &Arc<Self>, priority: Priority) -> bool {
+    fn try_switch_pool(self: &Arc<Self>, priority: Priority) -> bool {
         let queue = self.queue();
         queue.shared.priority != priority && queue.schedule(self.clone()).is_ok()
     }
 
     /// Pops the next work item. If there is none, marks the mailbox as unscheduled and returns `None`.
-    fn next(&self, worker: &mut W) -> Option<W::Work> {
+    fn next_work(&self, worker: &mut W) -> Option<W::Work> {
         let work = lock(&self.waiting).pop();
         if work.is_some() {
             return work;
@@ -171,15 +171,15 @@ impl<W: Worker> Mailbox<W> {
     }
 
     /// Processes queued work for one time slice. Returns `true` if more work may remain.
-    pub(super) fn work_off(&self, begun: Instant) -> bool {
+    pub(super) fn run_time_slice(&self, started: Instant) -> bool {
         let mut worker = lock(&self.worker);
         loop {
-            let has_worked = attempt(&mut *worker, |worker| {
-                if worker.go_on() {
+            let has_worked = run_catching_panic(&mut *worker, |worker| {
+                if worker.resume() {
                     return true;
                 }
-                match self.next(worker) {
-                    Some(work) => worker.work(work),
+                match self.next_work(worker) {
+                    Some(work) => worker.process(work),
                     None => return false,
                 }
                 true
@@ -187,15 +187,15 @@ impl<W: Worker> Mailbox<W> {
             if has_worked == Some(false) {
                 return false;
             }
-            if begun.elapsed() >= TURN_MAX {
-                attempt(&mut *worker, W::end_turn);
+            if started.elapsed() >= TIME_SLICE {
+                run_catching_panic(&mut *worker, W::end_turn);
                 return true;
             }
         }
     }
 }
 
-impl<W: Worker> Turn for Mailbox<W> {
+impl<W: Worker> Runnable for Mailbox<W> {
     fn load(&self) -> Arc<Load> {
         self.load.clone()
     }
@@ -204,22 +204,22 @@ impl<W: Worker> Turn for Mailbox<W> {
         self.account.clone()
     }
 
-    fn turn(self: Arc<Self>, begun: Instant, priority: Priority) -> Option<Arc<dyn Turn>> {
+    fn run_turn(self: Arc<Self>, started: Instant, priority: Priority) -> Option<Arc<dyn Runnable>> {
         // The tenant's throttling state may have changed since the mailbox was queued, and one turn can take
         // minutes.
-        if self.leaves(priority) {
+        if self.try_switch_pool(priority) {
             return None;
         }
-        (self.work_off(begun) && !self.leaves(priority)).then_some(self)
+        (self.run_time_slice(started) && !self.try_switch_pool(priority)).then_some(self)
     }
 }
 
 /// Runs `step` on the worker. If it panics, notifies the worker and returns `None`.
-fn attempt<W: Worker, T>(worker: &mut W, part: impl FnOnce(&mut W) -> T) -> Option<T> {
-    match catch_unwind(AssertUnwindSafe(|| part(worker))) {
-        Ok(done) => Some(done),
+fn run_catching_panic<W: Worker, T>(worker: &mut W, step: impl FnOnce(&mut W) -> T) -> Option<T> {
+    match catch_unwind(AssertUnwindSafe(|| step(worker))) {
+        Ok(result) => Some(result),
         Err(panic) => {
-            worker.panicked(panic_message(panic.as_ref()));
+            worker.on_panic(panic_message(panic.as_ref()));
             None
         }
     }

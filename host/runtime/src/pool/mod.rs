@@ -31,14 +31,14 @@ use std::{
 };
 
 /// A spare thread exits after being idle for this long.
-const IDLE_MAX: Duration = Duration::from_secs(10);
+const SPARE_THREAD_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     // Poisoning is harmless, because the pool's state is changed only in single steps that cannot panic.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-trait Turn: Send + Sync {
+trait Runnable: Send + Sync {
     /// Returns the tenant's load, which is charged with the CPU time.
     fn load(&self) -> Arc<Load>;
 
@@ -49,12 +49,12 @@ trait Turn: Send + Sync {
 
     /// Runs one time slice on a thread of `priority`. Returns the mailbox if it must be queued again in the
     /// same pool.
-    fn turn(self: Arc<Self>, begun: Instant, priority: Priority) -> Option<Arc<dyn Turn>>;
+    fn run_turn(self: Arc<Self>, started: Instant, priority: Priority) -> Option<Arc<dyn Runnable>>;
 }
 
 #[derive(Default)]
-struct Ready {
-    mailboxes: FairQueue<Arc<dyn Turn>>,
+struct PoolState {
+    mailboxes: FairQueue<Arc<dyn Runnable>>,
     /// Each tenant's index in the fair queue, shared with the tenant's mailboxes.
     tenants: BTreeMap<String, Arc<usize>>,
     /// Includes tenants without mailboxes, because a job's mailbox exists only until the job is done.
@@ -67,24 +67,24 @@ struct Ready {
     stopped: bool,
 }
 
-impl Ready {
+impl PoolState {
     /// Returns a tenant's index in the fair queue, and adds the tenant if it is new.
-    fn tenant(&mut self, name: &str) -> Arc<usize> {
-        if let Some(number) = self.tenants.get(name) {
-            return number.clone();
+    fn tenant_index(&mut self, name: &str) -> Arc<usize> {
+        if let Some(index) = self.tenants.get(name) {
+            return index.clone();
         }
-        let number = Arc::new(self.mailboxes.add_tenant());
-        self.mailboxes.set_weight(*number, self.weights.get(name).copied().unwrap_or(WEIGHT_DEFAULT));
-        self.tenants.insert(name.to_owned(), number.clone());
-        number
+        let index = Arc::new(self.mailboxes.add_tenant());
+        self.mailboxes.set_weight(*index, self.weights.get(name).copied().unwrap_or(WEIGHT_DEFAULT));
+        self.tenants.insert(name.to_owned(), index.clone());
+        index
     }
 
     /// Returns a sleeping thread to wake, if a queued mailbox belongs to a tenant below its turn limit. Picks
     /// the most recently active thread, whose stack and free memory are still in the CPU caches.
-    fn take_sleeper(&mut self, turns_max: usize) -> Option<Arc<Condvar>> {
+    fn take_sleeper(&mut self, tenant_turns_max: usize) -> Option<Arc<Condvar>> {
         let slots = &self.slots;
         let is_wanted = !self.sleeping.is_empty()
-            && self.mailboxes.peek(|tenant| slots.active_turns(tenant) < turns_max).is_some();
+            && self.mailboxes.peek(|tenant| slots.active_turns(tenant) < tenant_turns_max).is_some();
         self.sleeping.pop_if(|_| is_wanted)
     }
 
@@ -99,203 +99,203 @@ impl Ready {
     }
 }
 
-struct Shared {
+struct PoolShared {
     name: String,
     /// The maximum number of concurrent turns per tenant.
-    turns_max: usize,
+    tenant_turns_max: usize,
     /// The priority of the pool's threads, except during a long turn.
     priority: Priority,
-    ready: Mutex<Ready>,
+    state: Mutex<PoolState>,
     /// Notified when a thread exits.
-    ended: Condvar,
-    long_turns: MonitorSignal,
+    thread_exited: Condvar,
+    monitor_signal: MonitorSignal,
 }
 
 /// A tenant's handle to the run queue of a pool.
-struct Queue {
-    shared: Arc<Shared>,
+struct TenantQueue {
+    shared: Arc<PoolShared>,
     tenant: Arc<usize>,
 }
 
-impl Queue {
+impl TenantQueue {
     /// Queues a mailbox for a turn, or returns it if the pool has stopped.
-    fn schedule(&self, mailbox: Arc<dyn Turn>) -> Result<(), Arc<dyn Turn>> {
+    fn schedule(&self, mailbox: Arc<dyn Runnable>) -> Result<(), Arc<dyn Runnable>> {
         let shared = &self.shared;
-        let mut ready = lock(&shared.ready);
-        if ready.stopped && ready.threads == 0 {
+        let mut state = lock(&shared.state);
+        if state.stopped && state.threads == 0 {
             return Err(mailbox);
         }
-        ready.mailboxes.push(*self.tenant, mailbox);
+        state.mailboxes.push(*self.tenant, mailbox);
         // A running thread checks the queue before it sleeps. Notify only an actual sleeper, because a
         // notification without one still costs a system call.
-        let sleeper = ready.take_sleeper(shared.turns_max);
-        drop(ready);
+        let sleeper = state.take_sleeper(shared.tenant_turns_max);
+        drop(state);
         if let Some(sleeper) = sleeper {
             sleeper.notify_one();
-        } else if shared.long_turns.is_asleep() {
-            shared.long_turns.wake();
+        } else if shared.monitor_signal.is_asleep() {
+            shared.monitor_signal.wake();
         }
         Ok(())
     }
 }
 
-impl Shared {
+impl PoolShared {
     /// Returns the number of threads while no turn is long.
-    fn threads(&self) -> usize {
-        self.turns_max + 1
+    fn base_thread_count(&self) -> usize {
+        self.tenant_turns_max + 1
     }
 
     /// Runs mailboxes until the pool stops, or this thread is no longer needed.
-    fn work(&self) {
+    fn run_thread(&self) {
         let thread = current_thread_id();
         if self.priority == Priority::Usual {
             take_short_turns_at_first();
         } else if thread.is_some() {
             lower_priority(thread, self.priority);
         }
-        let filled = Arc::new(Condvar::new());
-        let mut accounted = clock::thread_cpu_time();
-        let mut ready = lock(&self.ready);
-        let slot = ready.slots.register(thread, self.priority);
+        let wakeup = Arc::new(Condvar::new());
+        let mut charged_cpu_time = clock::thread_cpu_time();
+        let mut state = lock(&self.state);
+        let slot = state.slots.register(thread, self.priority);
         loop {
-            let Ready { mailboxes, slots, .. } = &mut *ready;
-            let next = mailboxes.pop(|tenant| slots.active_turns(tenant) < self.turns_max);
+            let PoolState { mailboxes, slots, .. } = &mut *state;
+            let next = mailboxes.pop(|tenant| slots.active_turns(tenant) < self.tenant_turns_max);
             let Some((tenant, mailbox)) = next else {
-                if ready.stopped && ready.mailboxes.is_empty() {
+                if state.stopped && state.mailboxes.is_empty() {
                     break;
                 }
-                ready.sleeping.push(filled.clone());
-                let waited = filled.wait_timeout(ready, IDLE_MAX);
+                state.sleeping.push(wakeup.clone());
+                let waited = wakeup.wait_timeout(state, SPARE_THREAD_IDLE_TIMEOUT);
                 let (woken, timeout) = waited.unwrap_or_else(PoisonError::into_inner);
-                ready = woken;
-                ready.sleeping.retain(|sleeper| !Arc::ptr_eq(sleeper, &filled));
-                if timeout.timed_out() && ready.threads > self.threads() + ready.slots.long_turn_count() {
+                state = woken;
+                state.sleeping.retain(|sleeper| !Arc::ptr_eq(sleeper, &wakeup));
+                if timeout.timed_out() && state.threads > self.base_thread_count() + state.slots.long_turn_count() {
                     break;
                 }
                 continue;
             };
-            let begun = Instant::now();
-            slots.begin_turn(slot, tenant, mailbox.load(), begun);
-            let wakes_watch = !ready.has_free_thread() && self.long_turns.is_asleep();
+            let started = Instant::now();
+            slots.begin_turn(slot, tenant, mailbox.load(), started);
+            let wakes_monitor = !state.has_free_thread() && self.monitor_signal.is_asleep();
             // No thread was woken for mailboxes that arrived while their tenant was at its turn limit.
-            let sleeper = ready.take_sleeper(self.turns_max);
-            drop(ready);
+            let sleeper = state.take_sleeper(self.tenant_turns_max);
+            drop(state);
             if let Some(sleeper) = sleeper {
                 sleeper.notify_one();
             }
-            if wakes_watch {
-                self.long_turns.wake();
+            if wakes_monitor {
+                self.monitor_signal.wake();
             }
             let account = mailbox.account();
             // Runs without the lock, because dropping the last reference to a mailbox drops a whole replica.
-            let mailbox = mailbox.turn(begun, self.priority);
-            let computed = clock::thread_cpu_time();
+            let mailbox = mailbox.run_turn(started, self.priority);
+            let cpu_time = clock::thread_cpu_time();
             if let Some(account) = account {
-                account.charge(computed.saturating_sub(accounted));
+                account.charge(cpu_time.saturating_sub(charged_cpu_time));
             }
-            accounted = computed;
-            ready = lock(&self.ready);
-            let (cost, priority) = ready.slots.end_turn(slot, computed);
-            ready.mailboxes.charge(tenant, cost);
+            charged_cpu_time = cpu_time;
+            state = lock(&self.state);
+            let (cost, priority) = state.slots.end_turn(slot, cpu_time);
+            state.mailboxes.charge(tenant, cost);
             if let Some(mailbox) = mailbox {
-                ready.mailboxes.push(tenant, mailbox);
+                state.mailboxes.push(tenant, mailbox);
             }
-            if priority != self.priority && ready.threads > self.threads() {
+            if priority != self.priority && state.threads > self.base_thread_count() {
                 break;
             }
         }
-        ready.slots.unregister(slot);
-        ready.threads -= 1;
+        state.slots.unregister(slot);
+        state.threads -= 1;
         // Another thread must take over the work that this thread was woken for or leaves behind.
-        if ready.stopped {
-            ready.wake_all();
-        } else if let Some(sleeper) = ready.take_sleeper(self.turns_max) {
+        if state.stopped {
+            state.wake_all();
+        } else if let Some(sleeper) = state.take_sleeper(self.tenant_turns_max) {
             sleeper.notify_one();
         }
-        drop(ready);
-        self.ended.notify_all();
+        drop(state);
+        self.thread_exited.notify_all();
     }
 }
 
 /// A set of threads with the same priority, and the monitor of their long turns.
 struct Pool {
-    shared: Arc<Shared>,
-    watch: Mutex<Option<JoinHandle<()>>>,
+    shared: Arc<PoolShared>,
+    monitor: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl Pool {
     /// Starts a pool whose threads are called `name`, and that allows each tenant `tenant_turns_max`
     /// concurrent turns.
-    fn start(name: &str, turns_max: usize, priority: Priority) -> io::Result<Self> {
-        let shared = Arc::new(Shared {
+    fn start(name: &str, tenant_turns_max: usize, priority: Priority) -> io::Result<Self> {
+        let shared = Arc::new(PoolShared {
             name: name.to_owned(),
-            turns_max: turns_max.max(1),
+            tenant_turns_max: tenant_turns_max.max(1),
             priority,
-            ready: Mutex::new(Ready { mailboxes: FairQueue::with_credit(), ..Ready::default() }),
-            ended: Condvar::new(),
-            long_turns: MonitorSignal::default(),
+            state: Mutex::new(PoolState { mailboxes: FairQueue::with_credit(), ..PoolState::default() }),
+            thread_exited: Condvar::new(),
+            monitor_signal: MonitorSignal::default(),
         });
-        for _ in 0..shared.threads() {
+        for _ in 0..shared.base_thread_count() {
             start_thread(&shared)?;
         }
-        let watched = shared.clone();
-        let watch = thread::Builder::new().name(format!("{name}-watch"));
-        let watch = watch.spawn(move || long_turns::run_monitor(&watched))?;
-        Ok(Self { shared, watch: Mutex::new(Some(watch)) })
+        let monitored = shared.clone();
+        let monitor = thread::Builder::new().name(format!("{name}-watch"));
+        let monitor = monitor.spawn(move || long_turns::run_monitor(&monitored))?;
+        Ok(Self { shared, monitor: Mutex::new(Some(monitor)) })
     }
 
-    fn queue(&self, tenant: &str) -> Queue {
-        Queue { shared: self.shared.clone(), tenant: lock(&self.shared.ready).tenant(tenant) }
+    fn queue(&self, tenant: &str) -> TenantQueue {
+        TenantQueue { shared: self.shared.clone(), tenant: lock(&self.shared.state).tenant_index(tenant) }
     }
 
     /// Sets the tenants' weights; unlisted tenants get the default. Also removes the tenants that have no
     /// mailbox left.
     fn set_weights(&self, weights: &BTreeMap<String, u32>) {
-        let mut ready = lock(&self.shared.ready);
-        ready.weights.clone_from(weights);
-        let Ready { mailboxes, tenants, .. } = &mut *ready;
-        tenants.retain(|tenant, number| {
-            let has_mailboxes = Arc::strong_count(number) > 1;
+        let mut state = lock(&self.shared.state);
+        state.weights.clone_from(weights);
+        let PoolState { mailboxes, tenants, .. } = &mut *state;
+        tenants.retain(|tenant, index| {
+            let has_mailboxes = Arc::strong_count(index) > 1;
             if has_mailboxes {
-                mailboxes.set_weight(**number, weights.get(tenant).copied().unwrap_or(WEIGHT_DEFAULT));
+                mailboxes.set_weight(**index, weights.get(tenant).copied().unwrap_or(WEIGHT_DEFAULT));
             } else {
-                mailboxes.remove_tenant(**number);
+                mailboxes.remove_tenant(**index);
             }
             has_mailboxes
         });
     }
 
     /// Returns the number of mailboxes that wait for a thread.
-    fn waiting(&self) -> usize {
-        lock(&self.shared.ready).mailboxes.len()
+    fn queued_mailboxes(&self) -> usize {
+        lock(&self.shared.state).mailboxes.len()
     }
 
     /// Finishes the queued work, and stops the threads.
     fn stop(&self) {
-        let mut ready = lock(&self.shared.ready);
-        ready.stopped = true;
-        ready.wake_all();
-        while ready.threads > 0 {
-            ready = self.shared.ended.wait(ready).unwrap_or_else(PoisonError::into_inner);
+        let mut state = lock(&self.shared.state);
+        state.stopped = true;
+        state.wake_all();
+        while state.threads > 0 {
+            state = self.shared.thread_exited.wait(state).unwrap_or_else(PoisonError::into_inner);
         }
-        drop(ready);
-        self.shared.long_turns.wake();
-        if let Some(watch) = lock(&self.watch).take() {
+        drop(state);
+        self.shared.monitor_signal.wake();
+        if let Some(monitor) = lock(&self.monitor).take() {
             // The monitor thread cannot panic.
-            let _ = watch.join();
+            let _ = monitor.join();
         }
     }
 }
 
-fn start_thread(shared: &Arc<Shared>) -> io::Result<()> {
-    lock(&shared.ready).threads += 1;
-    let working = shared.clone();
+fn start_thread(shared: &Arc<PoolShared>) -> io::Result<()> {
+    lock(&shared.state).threads += 1;
+    let pool = shared.clone();
     let started = thread::Builder::new()
         .name(shared.name.clone())
         .stack_size(quorate_machine::THREAD_STACK_BYTES)
-        .spawn(move || working.work());
+        .spawn(move || pool.run_thread());
     if started.is_err() {
-        lock(&shared.ready).threads -= 1;
+        lock(&shared.state).threads -= 1;
     }
     started.map(drop)
 }

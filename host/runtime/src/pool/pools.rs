@@ -1,26 +1,26 @@
 //! Pairs a normal pool with a low-priority pool for throttled tenants. Two pools are needed because a thread
 //! cannot raise its priority again.
 
-use super::{Mailbox, Pool, Worker, mailbox::Jobs};
+use super::{Mailbox, Pool, Worker, mailbox::JobRunner};
 use crate::thread_priority::{Priority, cores_of_lowest_priority};
 use quorate_node::quotas::Load;
 use std::{collections::BTreeMap, io, sync::Arc};
 
 /// The normal pool and the throttled pool for one kind of work.
 pub(crate) struct Pools {
-    usual: Pool,
-    giving_way: Pool,
+    normal: Pool,
+    throttled: Pool,
 }
 
 impl Pools {
     /// Starts both pools, with `name` as the prefix of their thread names. Each tenant may have
     /// `tenant_turns_max` concurrent turns, at `priority` unless it is throttled.
-    pub(crate) fn start(name: &str, turns_max: usize, priority: Priority) -> io::Result<Self> {
+    pub(crate) fn start(name: &str, tenant_turns_max: usize, priority: Priority) -> io::Result<Self> {
         Ok(Self {
-            usual: Pool::start(name, turns_max, priority)?,
-            giving_way: Pool::start(
+            normal: Pool::start(name, tenant_turns_max, priority)?,
+            throttled: Pool::start(
                 &format!("{name}-low"),
-                turns_max.min(cores_of_lowest_priority()),
+                tenant_turns_max.min(cores_of_lowest_priority()),
                 Priority::Lowest,
             )?,
         })
@@ -28,28 +28,28 @@ impl Pools {
 
     /// Creates a mailbox for a tenant. Its CPU time is added to `load`.
     pub(crate) fn mailbox<W: Worker>(&self, tenant: &str, load: &Arc<Load>, worker: W) -> Arc<Mailbox<W>> {
-        Mailbox::new(load.clone(), self.usual.queue(tenant), self.giving_way.queue(tenant), worker)
+        Mailbox::new(load.clone(), self.normal.queue(tenant), self.throttled.queue(tenant), worker)
     }
 
     /// Runs a one-off job in one of the tenant's turns.
     pub(crate) fn spawn(&self, tenant: &str, load: &Arc<Load>, job: impl FnOnce() + Send + 'static) {
-        self.mailbox(tenant, load, Jobs).push(Box::new(job));
+        self.mailbox(tenant, load, JobRunner).push(Box::new(job));
     }
 
     /// Sets the tenants' weights; unlisted tenants get the default.
     pub(crate) fn set_weights(&self, weights: &BTreeMap<String, u32>) {
-        self.usual.set_weights(weights);
-        self.giving_way.set_weights(weights);
+        self.normal.set_weights(weights);
+        self.throttled.set_weights(weights);
     }
 
     /// Returns the number of mailboxes that wait for a thread.
-    pub(crate) fn waiting(&self) -> usize {
-        self.usual.waiting() + self.giving_way.waiting()
+    pub(crate) fn queued_mailboxes(&self) -> usize {
+        self.normal.queued_mailboxes() + self.throttled.queued_mailboxes()
     }
 
     /// Finishes the queued work, and stops the threads.
     pub(crate) fn stop(&self) {
-        self.giving_way.stop();
-        self.usual.stop();
+        self.throttled.stop();
+        self.normal.stop();
     }
 }

@@ -1,7 +1,7 @@
 //! Tests of the thread pools: ordering, fairness, panics, long turns and throttling.
 
 use super::{
-    mailbox::{Jobs, TURN_MAX},
+    mailbox::{JobRunner, TIME_SLICE},
     *,
 };
 use crate::thread_priority::takes_short_turns;
@@ -14,7 +14,7 @@ impl Pool {
     }
 
     fn spawn(&self, tenant: &str, job: impl FnOnce() + Send + 'static) {
-        self.mailbox(tenant, Jobs).push(Box::new(job));
+        self.mailbox(tenant, JobRunner).push(Box::new(job));
     }
 }
 
@@ -25,18 +25,18 @@ struct Collector {
 impl Worker for Collector {
     type Work = u32;
 
-    fn work(&mut self, work: u32) {
+    fn process(&mut self, work: u32) {
         assert!(work != 13, "thirteen");
         self.seen.send(Ok(work)).expect("the receiver is alive");
     }
 
-    fn panicked(&mut self, message: String) {
+    fn on_panic(&mut self, message: String) {
         self.seen.send(Err(message)).expect("the receiver is alive");
     }
 }
 
 #[test]
-fn work_of_one_mailbox_is_done_in_order_whatever_the_number_of_threads() {
+fn mailbox_runs_in_order_with_many_threads() {
     let pool = Pool::start("test", 4, Priority::Usual).expect("threads");
     let (seen, order) = mpsc::channel();
     let mailbox = pool.mailbox("acme", Collector { seen });
@@ -50,16 +50,16 @@ fn work_of_one_mailbox_is_done_in_order_whatever_the_number_of_threads() {
 }
 
 #[test]
-fn the_thread_that_worked_last_is_woken_first() {
+fn most_recently_active_thread_is_woken_first() {
     let pool = Pool::start("test", 4, Priority::Usual).expect("threads");
-    let (tell, told) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     let worker = |()| {
-        while lock(&pool.shared.ready).sleeping.len() < pool.shared.threads() {
+        while lock(&pool.shared.state).sleeping.len() < pool.shared.base_thread_count() {
             thread::yield_now();
         }
-        let tell = tell.clone();
-        pool.spawn("acme", move || tell.send(thread::current().id()).expect("the receiver is alive"));
-        told.recv().expect("the job ran")
+        let sender = sender.clone();
+        pool.spawn("acme", move || sender.send(thread::current().id()).expect("the receiver is alive"));
+        receiver.recv().expect("the job ran")
     };
     // The long-turn monitor occasionally wakes a second thread.
     let is_one_thread = (0..100).map(|_| [(); 5].map(worker)).any(|threads| threads == [threads[0]; 5]);
@@ -68,104 +68,104 @@ fn the_thread_that_worked_last_is_woken_first() {
 }
 
 #[test]
-fn work_takes_as_much_room_as_it_counts_for_until_it_is_done() {
-    struct Counted;
-    impl Worker for Counted {
+fn queued_work_uses_capacity_by_weight() {
+    struct WeightedWorker;
+    impl Worker for WeightedWorker {
         type Work = usize;
-        fn count(work: &usize) -> usize {
+        fn weight(work: &usize) -> usize {
             *work
         }
-        fn work(&mut self, _: usize) {}
-        fn panicked(&mut self, _: String) {}
+        fn process(&mut self, _: usize) {}
+        fn on_panic(&mut self, _: String) {}
     }
     let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
     pool.stop();
-    let mailbox = pool.mailbox("acme", Counted);
+    let mailbox = pool.mailbox("acme", WeightedWorker);
     assert_eq!([9, 2, 1].map(|work| mailbox.try_push(work, 10)), [Ok(()), Ok(()), Err(1)]);
-    while mailbox.work_off(Instant::now()) {}
+    while mailbox.run_time_slice(Instant::now()) {}
     assert_eq!(mailbox.try_push(1, 1), Ok(()));
 }
 
 #[test]
-fn tenants_without_mailboxes_are_forgotten() {
+fn tenants_without_mailboxes_are_removed() {
     let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
     let (seen, _order) = mpsc::channel();
     let kept = pool.mailbox("kept", Collector { seen: seen.clone() });
     drop(pool.mailbox("gone", Collector { seen }));
     pool.set_weights(&BTreeMap::new());
-    assert_eq!(lock(&pool.shared.ready).tenants.keys().collect::<Vec<_>>(), ["kept"]);
+    assert_eq!(lock(&pool.shared.state).tenants.keys().collect::<Vec<_>>(), ["kept"]);
     drop(kept);
     pool.stop();
 }
 
 #[test]
-fn a_tenant_has_its_weight_from_its_first_mailbox_on() {
+fn tenant_weight_applies_from_its_first_mailbox() {
     struct Idle;
-    impl Turn for Idle {
+    impl Runnable for Idle {
         fn load(&self) -> Arc<Load> {
             Arc::default()
         }
-        fn turn(self: Arc<Self>, _: Instant, _: Priority) -> Option<Arc<dyn Turn>> {
+        fn run_turn(self: Arc<Self>, _: Instant, _: Priority) -> Option<Arc<dyn Runnable>> {
             None
         }
     }
-    let mut ready = Ready { weights: [("heavy".to_owned(), 2 * WEIGHT_DEFAULT)].into(), ..Ready::default() };
-    let (light, heavy) = (ready.tenant("light"), ready.tenant("heavy"));
+    let mut state = PoolState { weights: [("heavy".to_owned(), 2 * WEIGHT_DEFAULT)].into(), ..PoolState::default() };
+    let (light, heavy) = (state.tenant_index("light"), state.tenant_index("heavy"));
     for tenant in [&light, &heavy] {
-        ready.mailboxes.charge(**tenant, 1_000_000);
-        ready.mailboxes.push(**tenant, Arc::new(Idle));
+        state.mailboxes.charge(**tenant, 1_000_000);
+        state.mailboxes.push(**tenant, Arc::new(Idle));
     }
-    assert_eq!(ready.mailboxes.pop(|_| true).map(|(tenant, _)| tenant), Some(*heavy));
+    assert_eq!(state.mailboxes.pop(|_| true).map(|(tenant, _)| tenant), Some(*heavy));
 }
 
 #[test]
-fn a_thread_that_is_about_to_sleep_is_woken() {
+fn thread_about_to_sleep_misses_no_wakeup() {
     /// A lost wakeup would leave the work queued forever.
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
     let pool = Pool::start("test", 2, Priority::Usual).expect("threads");
     let (seen, done) = mpsc::channel();
     let mailboxes = [(); 3].map(|()| pool.mailbox("acme", Collector { seen: seen.clone() }));
     for number in 100..3_100 {
         mailboxes.iter().for_each(|mailbox| mailbox.push(number));
         for _ in &mailboxes {
-            assert_eq!(done.recv_timeout(PATIENCE), Ok(Ok(number)));
+            assert_eq!(done.recv_timeout(TIMEOUT), Ok(Ok(number)));
         }
     }
     pool.stop();
 }
 
 #[test]
-fn no_thread_that_may_have_to_give_way_does_what_others_wait_for() {
+fn pool_threads_never_run_raft_steps_inline() {
     let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
-    let (told, is_trusted) = mpsc::channel();
-    pool.spawn("acme", move || told.send(takes_short_turns()).expect("the receiver is alive"));
-    assert_eq!(is_trusted.recv(), Ok(false));
+    let (sender, may_step_inline) = mpsc::channel();
+    pool.spawn("acme", move || sender.send(takes_short_turns()).expect("the receiver is alive"));
+    assert_eq!(may_step_inline.recv(), Ok(false));
     pool.stop();
 }
 
 #[test]
-fn what_goes_with_a_mailbox_holds_up_nobody() {
-    struct Last(Arc<Pool>);
-    impl Worker for Last {
+fn mailbox_is_dropped_outside_the_pool_lock() {
+    struct LocksOnDrop(Arc<Pool>);
+    impl Worker for LocksOnDrop {
         type Work = ();
-        fn work(&mut self, (): ()) {}
-        fn panicked(&mut self, _: String) {}
+        fn process(&mut self, (): ()) {}
+        fn on_panic(&mut self, _: String) {}
     }
-    impl Drop for Last {
+    impl Drop for LocksOnDrop {
         fn drop(&mut self) {
             // Takes the pool's lock, so this deadlocks if the dropping thread holds it.
-            self.0.waiting();
+            self.0.queued_mailboxes();
         }
     }
     let pool = Arc::new(Pool::start("test", 1, Priority::Usual).expect("threads"));
     for _ in 0..100 {
-        pool.mailbox("acme", Last(pool.clone())).push(());
+        pool.mailbox("acme", LocksOnDrop(pool.clone())).push(());
     }
     pool.stop();
 }
 
 #[test]
-fn a_panic_is_told_to_the_worker_and_the_mailbox_goes_on() {
+fn worker_is_notified_of_panic_and_mailbox_continues() {
     let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
     let (seen, order) = mpsc::channel();
     let mailbox = pool.mailbox("acme", Collector { seen });
@@ -179,22 +179,22 @@ fn a_panic_is_told_to_the_worker_and_the_mailbox_goes_on() {
 }
 
 #[test]
-fn a_turn_ends_before_others_have_theirs_and_when_nothing_waits() {
-    struct Turns(mpsc::Sender<Option<u32>>);
-    impl Worker for Turns {
+fn turn_ends_after_time_slice_and_when_mailbox_is_empty() {
+    struct TurnRecorder(mpsc::Sender<Option<u32>>);
+    impl Worker for TurnRecorder {
         type Work = u32;
-        fn work(&mut self, work: u32) {
-            thread::sleep(TURN_MAX);
+        fn process(&mut self, work: u32) {
+            thread::sleep(TIME_SLICE);
             self.0.send(Some(work)).expect("the receiver is alive");
         }
         fn end_turn(&mut self) {
             self.0.send(None).expect("the receiver is alive");
         }
-        fn panicked(&mut self, _: String) {}
+        fn on_panic(&mut self, _: String) {}
     }
     let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
-    let (told, seen) = mpsc::channel();
-    let mailbox = pool.mailbox("acme", Turns(told));
+    let (sender, seen) = mpsc::channel();
+    let mailbox = pool.mailbox("acme", TurnRecorder(sender));
     mailbox.push(1);
     mailbox.push(2);
     pool.stop();
@@ -206,15 +206,15 @@ fn a_turn_ends_before_others_have_theirs_and_when_nothing_waits() {
 }
 
 #[test]
-fn a_full_mailbox_gives_the_work_back() {
+fn full_mailbox_returns_the_work() {
     struct Blocked(mpsc::Receiver<()>);
     impl Worker for Blocked {
         type Work = u32;
-        fn work(&mut self, _: u32) {
+        fn process(&mut self, _: u32) {
             // Blocks until the test drops the sender.
             let _ = self.0.recv();
         }
-        fn panicked(&mut self, _: String) {}
+        fn on_panic(&mut self, _: String) {}
     }
     let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
     let (release, blocked) = mpsc::channel();
@@ -228,122 +228,122 @@ fn a_full_mailbox_gives_the_work_back() {
 }
 
 /// A worker whose turns block until the test drops the sender, and finish immediately after that.
-struct Lasting {
-    begun: mpsc::Sender<()>,
-    goes_on: Arc<Mutex<mpsc::Receiver<()>>>,
+struct BlockingWorker {
+    started: mpsc::Sender<()>,
+    released: Arc<Mutex<mpsc::Receiver<()>>>,
 }
 
-impl Worker for Lasting {
+impl Worker for BlockingWorker {
     type Work = ();
 
-    fn work(&mut self, (): ()) {
-        self.begun.send(()).expect("the receiver is alive");
+    fn process(&mut self, (): ()) {
+        self.started.send(()).expect("the receiver is alive");
         // Blocks until the test drops the sender.
-        let _ = lock(&self.goes_on).recv();
+        let _ = lock(&self.released).recv();
     }
 
-    fn panicked(&mut self, _: String) {}
+    fn on_panic(&mut self, _: String) {}
 }
 
 #[test]
-fn who_comes_beside_turns_that_last_finds_a_thread() {
-    const PATIENCE: Duration = Duration::from_secs(60);
+fn other_tenant_finds_a_thread_during_long_turns() {
+    const TIMEOUT: Duration = Duration::from_secs(60);
     let pool = Pool::start("test", 2, Priority::Usual).expect("threads");
-    let ((begun, lasts), (release, goes_on)) = (mpsc::channel(), mpsc::channel());
-    let goes_on = Arc::new(Mutex::new(goes_on));
-    let lasting = || Lasting { begun: begun.clone(), goes_on: goes_on.clone() };
-    let greedy = [(); 5].map(|()| pool.mailbox("greedy", lasting()));
+    let ((started, starts), (release, released)) = (mpsc::channel(), mpsc::channel());
+    let released = Arc::new(Mutex::new(released));
+    let blocking_worker = || BlockingWorker { started: started.clone(), released: released.clone() };
+    let greedy = [(); 5].map(|()| pool.mailbox("greedy", blocking_worker()));
     greedy.iter().for_each(|mailbox| mailbox.push(()));
-    (0..2).for_each(|_| lasts.recv_timeout(PATIENCE).expect("two turns start"));
+    (0..2).for_each(|_| starts.recv_timeout(TIMEOUT).expect("two turns start"));
     let (seen, done) = mpsc::channel();
-    let modest = pool.mailbox("modest", Collector { seen });
+    let quiet = pool.mailbox("modest", Collector { seen });
     for number in 0..10 {
-        modest.push(number);
-        assert_eq!(done.recv_timeout(PATIENCE), Ok(Ok(number)));
+        quiet.push(number);
+        assert_eq!(done.recv_timeout(TIMEOUT), Ok(Ok(number)));
     }
-    assert!(lasts.try_recv().is_err(), "the greedy tenant must stay at its limit of two turns");
+    assert!(starts.try_recv().is_err(), "the greedy tenant must stay at its limit of two turns");
     drop(release);
     pool.stop();
-    assert_eq!(lasts.try_iter().count(), 3);
+    assert_eq!(starts.try_iter().count(), 3);
 }
 
 #[test]
-fn a_turn_that_lasts_keeps_nobody_back_when_the_pool_ends() {
-    const PATIENCE: Duration = Duration::from_secs(60);
-    const TAKES: Duration = Duration::from_millis(20);
+fn long_turn_blocks_no_other_tenant_during_shutdown() {
+    const TIMEOUT: Duration = Duration::from_secs(60);
+    const JOB_DURATION: Duration = Duration::from_millis(20);
     const JOBS: usize = 9;
     let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
-    let ((begun, lasts), (release, goes_on)) = (mpsc::channel(), mpsc::channel());
-    let goes_on = Arc::new(Mutex::new(goes_on));
-    let lasting = || Lasting { begun: begun.clone(), goes_on: goes_on.clone() };
-    let greedy = [(); 2].map(|()| pool.mailbox("greedy", lasting()));
+    let ((started, starts), (release, released)) = (mpsc::channel(), mpsc::channel());
+    let released = Arc::new(Mutex::new(released));
+    let blocking_worker = || BlockingWorker { started: started.clone(), released: released.clone() };
+    let greedy = [(); 2].map(|()| pool.mailbox("greedy", blocking_worker()));
     greedy.iter().for_each(|mailbox| mailbox.push(()));
-    lasts.recv_timeout(PATIENCE).expect("a turn starts");
+    starts.recv_timeout(TIMEOUT).expect("a turn starts");
     let (seen, done) = mpsc::channel();
     for _ in 0..JOBS {
         let seen = seen.clone();
         let job = move || {
-            thread::sleep(TAKES);
+            thread::sleep(JOB_DURATION);
             seen.send(()).expect("the receiver is alive");
         };
         pool.spawn("modest", job);
     }
     thread::scope(|scope| {
         scope.spawn(|| pool.stop());
-        let ended = (0..JOBS).take_while(|_| done.recv_timeout(PATIENCE).is_ok()).count();
+        let ended = (0..JOBS).take_while(|_| done.recv_timeout(TIMEOUT).is_ok()).count();
         drop(release);
         assert_eq!(ended, JOBS);
     });
 }
 
 #[test]
-fn the_work_of_a_tenant_is_done_by_other_threads_while_it_gives_way() {
+fn throttled_tenant_runs_on_low_priority_threads() {
     use quorate_node::quotas::decide_who_gives_way;
     /// Reports the name of its thread, and blocks until the test releases it.
-    struct Named(mpsc::Sender<Option<String>>, mpsc::Receiver<()>);
-    impl Worker for Named {
+    struct ThreadNameReporter(mpsc::Sender<Option<String>>, mpsc::Receiver<()>);
+    impl Worker for ThreadNameReporter {
         type Work = ();
-        fn work(&mut self, (): ()) {
+        fn process(&mut self, (): ()) {
             self.0.send(thread::current().name().map(str::to_owned)).expect("the receiver is alive");
-            thread::sleep(TURN_MAX);
+            thread::sleep(TIME_SLICE);
             self.1.recv().expect("the test releases the worker");
         }
-        fn panicked(&mut self, _: String) {}
+        fn on_panic(&mut self, _: String) {}
     }
-    let (pools, busy, modest) =
+    let (pools, busy, quiet) =
         (Pools::start("test", 1, Priority::Usual).expect("threads"), Arc::<Load>::default(), Load::default());
-    let ((told, names), (release, goes_on)) = (mpsc::channel(), mpsc::channel());
-    let mailbox = pools.mailbox("busy", &busy, Named(told, goes_on));
+    let ((sender, names), (release, released)) = (mpsc::channel(), mpsc::channel());
+    let mailbox = pools.mailbox("busy", &busy, ThreadNameReporter(sender, released));
     (0..3).for_each(|_| mailbox.push(()));
-    for (name, is_other_asked) in [("test", true), ("test-low", false), ("test", false)] {
+    for (name, is_other_active) in [("test", true), ("test-low", false), ("test", false)] {
         assert_eq!(names.recv(), Ok(Some(name.to_owned())));
         busy.note_work(Duration::from_secs(10));
-        if is_other_asked {
-            modest.note_request();
+        if is_other_active {
+            quiet.note_request();
         }
-        decide_who_gives_way(&[(&busy, 1), (&modest, 1)], Duration::from_secs(10));
+        decide_who_gives_way(&[(&busy, 1), (&quiet, 1)], Duration::from_secs(10));
         release.send(()).expect("the worker is waiting");
     }
     pools.stop();
 }
 
 #[test]
-fn work_that_waits_when_its_tenant_begins_to_give_way_is_done_by_the_other_threads() {
+fn queued_work_moves_to_low_priority_pool_when_throttled() {
     use quorate_node::quotas::decide_who_gives_way;
-    let (pools, busy, modest) =
+    let (pools, busy, quiet) =
         (Pools::start("test", 1, Priority::Usual).expect("threads"), Arc::<Load>::default(), Load::default());
-    let ((told, names), (release, goes_on)) = (mpsc::channel(), mpsc::channel::<()>());
-    let tell = move || told.send(thread::current().name().map(str::to_owned)).expect("the receiver is alive");
-    let first = tell.clone();
+    let ((sender, names), (release, released)) = (mpsc::channel(), mpsc::channel::<()>());
+    let report_thread = move || sender.send(thread::current().name().map(str::to_owned)).expect("the receiver is alive");
+    let first = report_thread.clone();
     pools.spawn("busy", &busy, move || {
         first();
-        goes_on.recv().expect("the test releases the job");
+        released.recv().expect("the test releases the job");
     });
     assert_eq!(names.recv(), Ok(Some("test".to_owned())));
-    (0..3).for_each(|_| pools.spawn("busy", &busy, tell.clone()));
+    (0..3).for_each(|_| pools.spawn("busy", &busy, report_thread.clone()));
     busy.note_work(Duration::from_secs(10));
-    modest.note_request();
-    decide_who_gives_way(&[(&busy, 1), (&modest, 1)], Duration::from_secs(10));
+    quiet.note_request();
+    decide_who_gives_way(&[(&busy, 1), (&quiet, 1)], Duration::from_secs(10));
     release.send(()).expect("the job is waiting");
     assert_eq!(names.iter().take(3).flatten().collect::<Vec<_>>(), ["test-low"; 3]);
     pools.stop();
@@ -351,23 +351,23 @@ fn work_that_waits_when_its_tenant_begins_to_give_way_is_done_by_the_other_threa
 
 #[cfg(target_os = "linux")]
 #[test]
-fn a_turn_that_lasts_counts_before_its_end_and_gives_way_with_its_tenant() {
+fn long_turn_is_charged_and_throttled_while_running() {
     use quorate_node::quotas::decide_who_gives_way;
     use std::sync::atomic::{AtomicBool, Ordering};
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
     let pools = Pools::start("test", 1, Priority::Usual).expect("threads");
-    let (busy, modest, is_lowest) = (Arc::<Load>::default(), Load::default(), Arc::<AtomicBool>::default());
-    let (seen, begun) = (is_lowest.clone(), Instant::now());
+    let (busy, quiet, is_lowest) = (Arc::<Load>::default(), Load::default(), Arc::<AtomicBool>::default());
+    let (seen, started) = (is_lowest.clone(), Instant::now());
     pools.spawn("busy", &busy, move || {
-        while !seen.load(Ordering::Relaxed) && begun.elapsed() < PATIENCE {
+        while !seen.load(Ordering::Relaxed) && started.elapsed() < TIMEOUT {
             seen.store(rustix::process::getpriority_process(None) == Ok(19), Ordering::Relaxed);
         }
     });
-    while !is_lowest.load(Ordering::Relaxed) && begun.elapsed() < PATIENCE {
-        thread::sleep(TURN_MAX);
-        modest.note_request();
+    while !is_lowest.load(Ordering::Relaxed) && started.elapsed() < TIMEOUT {
+        thread::sleep(TIME_SLICE);
+        quiet.note_request();
         // With zero elapsed time the load does not decay, however slowly the turn runs.
-        decide_who_gives_way(&[(&busy, 1), (&modest, 1)], Duration::ZERO);
+        decide_who_gives_way(&[(&busy, 1), (&quiet, 1)], Duration::ZERO);
     }
     pools.stop();
     assert!(is_lowest.load(Ordering::Relaxed));

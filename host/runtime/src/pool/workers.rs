@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, io};
 
 /// The maximum number of concurrent snapshot writes per tenant. They mostly wait for the disk, and so delay
 /// the log writes of other tenants.
-const SNAPSHOTS_WRITTEN_MAX: usize = 1;
+const SNAPSHOT_WRITES_MAX: usize = 1;
 
 /// The thread pools that all replicas of a node share.
 pub(crate) struct Workers {
@@ -25,7 +25,7 @@ impl Workers {
         Ok(Self {
             apply: Pools::start("apply", config.apply_threads, Priority::Usual)?,
             observe: Pools::start("observe", config.observer_threads, Priority::Usual)?,
-            write: Pools::start("write", SNAPSHOTS_WRITTEN_MAX, Priority::Lower)?,
+            write: Pools::start("write", SNAPSHOT_WRITES_MAX, Priority::Lower)?,
         })
     }
 

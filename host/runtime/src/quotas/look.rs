@@ -77,7 +77,7 @@ impl TenantQuotas {
         for tenant in state.access().tenants() {
             let name = tenant.name.as_str();
             let (watches, connections) =
-                (self.watches.of(name), self.connections.of(&connections_key(state, name)));
+                (self.watches.held_by(name), self.connections.held_by(&connections_key(state, name)));
             if watches > 0 || connections > 0 {
                 let held = &mut uses.entry(tenant.name.clone()).or_default().held;
                 *held = PerNode { watches, connections, ..*held };

@@ -1,6 +1,6 @@
 //! Holds management calls until the [`ManagementQueue`] admits them.
 
-use super::{Held, TELL_TIMEOUT, TenantQuotas, held::Holdings, look::weight};
+use super::{SlotGuard, TELL_TIMEOUT, TenantQuotas, slots::SlotPool, look::weight};
 use crate::{Deadline, LiveConfig, RequestError, clock};
 use quorate_catalog::ManagementKind;
 use quorate_node::quotas::{Admitted, ManagementQueue};
@@ -25,20 +25,20 @@ const QUEUE_NAME: &str = "the queue of management calls";
 struct Waiting {
     /// Receives [`Admitted::is_charged`].
     admit: oneshot::Sender<bool>,
-    _slot: Held,
+    _slot: SlotGuard,
 }
 
 pub(super) struct Management {
     config: LiveConfig,
     queue: Mutex<ManagementQueue<Waiting>>,
-    slots: Arc<Holdings>,
+    slots: Arc<SlotPool>,
     /// Whether a call has arrived since the activity on other nodes was last fetched.
     has_calls: AtomicBool,
 }
 
 impl Management {
     pub(super) fn new(config: LiveConfig) -> Self {
-        let slots = Holdings::new("management calls", QUEUE_NAME, WAITING_CALLS_MAX);
+        let slots = SlotPool::new("management calls", QUEUE_NAME, WAITING_CALLS_MAX);
         Self { config, queue: Mutex::default(), slots, has_calls: AtomicBool::new(false) }
     }
 
@@ -88,7 +88,7 @@ impl TenantQuotas {
         let management = &self.management;
         management.has_calls.store(true, Relaxed);
         let (admit, admitted) = oneshot::channel();
-        let call = Waiting { admit, _slot: management.slots.take(tenant, None)? };
+        let call = Waiting { admit, _slot: management.slots.acquire(tenant, None)? };
         let weight = weight(&self.cluster.catalog_state(), tenant);
         management.update(|queue| queue.push(tenant, weight, call));
         let Ok(Ok(is_charged)) = timeout(deadline.remaining() * WAIT_PERCENT_MAX / 100, admitted).await
@@ -101,7 +101,7 @@ impl TenantQuotas {
 
     /// Records the tenants that are active on other nodes, since a call to this node causes work there too.
     pub(super) async fn note_remote_activity(&self) {
-        let has_calls = self.management.has_calls.swap(false, Relaxed) || self.management.slots.count() > 0;
+        let has_calls = self.management.has_calls.swap(false, Relaxed) || self.management.slots.total_held() > 0;
         let has_tenants = self.cluster.catalog_state().access().tenants().next().is_some();
         if has_calls && has_tenants && self.cluster.config.neighbour_delay_max.is_some() {
             let shares = self.used(Deadline::after(TELL_TIMEOUT)).await.unwrap_or_default();

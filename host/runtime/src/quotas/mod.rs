@@ -2,12 +2,12 @@
 //! catalog's leader sums the usage and divides the quotas among the nodes.
 
 mod throttling;
-mod held;
+mod slots;
 mod look;
 mod management;
 mod tasks;
 
-pub use held::Held;
+pub use slots::SlotGuard;
 pub use management::ManagementPermit;
 pub use tasks::ConnectionTasks;
 
@@ -15,7 +15,7 @@ use crate::{
     Deadline, LiveConfig, RequestError, catalog::Catalog, clock, cluster::Cluster, inbox::RaftInbox,
     meters::Meters, pool::Workers, replicas::Registry,
 };
-use held::Holdings;
+use slots::SlotPool;
 use management::Management;
 use quorate_catalog::CatalogState;
 use quorate_node::quotas::Division;
@@ -51,9 +51,9 @@ pub struct TenantQuotas {
     background: Arc<Background>,
     /// The usage that all nodes have reported. Used only while this node leads the catalog.
     division: Mutex<Division>,
-    watches: Arc<Holdings>,
-    uploads: Arc<Holdings>,
-    connections: Arc<Holdings>,
+    watches: Arc<SlotPool>,
+    uploads: Arc<SlotPool>,
+    connections: Arc<SlotPool>,
     management: Management,
     /// The lowest-priority runtime. It serves the connections of buffered watches while their tenant is
     /// throttled.
@@ -71,10 +71,10 @@ impl TenantQuotas {
     ) -> Self {
         let (cluster, registry) = (catalog.cluster.clone(), catalog.registry.clone());
         let config = &cluster.config;
-        let watches = Holdings::new("watches", "the pool of watch slots (watchers_max)", config.watchers_max);
-        let uploads = Holdings::new("uploads", "the pool of upload slots (uploads_max)", config.uploads_max);
+        let watches = SlotPool::new("watches", "the pool of watch slots (watchers_max)", config.watchers_max);
+        let uploads = SlotPool::new("uploads", "the pool of upload slots (uploads_max)", config.uploads_max);
         // The node-wide connection limit is enforced where connections are accepted.
-        let connections = Holdings::new("connections", "the pool of connection slots", usize::MAX);
+        let connections = SlotPool::new("connections", "the pool of connection slots", usize::MAX);
         let (division, lowest) = (Mutex::default(), Arc::new(tasks::lowest()));
         let management = Management::new(live_config);
         Self {
@@ -119,12 +119,12 @@ impl TenantQuotas {
         &self,
         tenant: &str,
         connection: Option<&ConnectionInfo>,
-    ) -> Result<(Held, ConnectionTasks, Duration), RequestError> {
-        let held = self.watches.take(tenant, self.per_node_max(tenant).watches)?;
+    ) -> Result<(SlotGuard, ConnectionTasks, Duration), RequestError> {
+        let held = self.watches.acquire(tenant, self.per_node_max(tenant).watches)?;
         let connection = connection.filter(|connection| !connection.is_of_node());
         let (mut runtime, mut pause) = (Handle::current(), Duration::ZERO);
-        if held.place > WATCHES_SERVED_AT_ONCE {
-            let steps = u32::try_from(held.place % GATHERING_STEPS).unwrap_or_default();
+        if held.ordinal > WATCHES_SERVED_AT_ONCE {
+            let steps = u32::try_from(held.ordinal % GATHERING_STEPS).unwrap_or_default();
             (runtime, pause) = (self.background.handle(), GATHERING + GATHERING_STEP * steps);
             let meter = self.meters.for_tenant(tenant);
             connection.inspect(|connection| connection.give_way_while(move || meter.load().gives_way()));
@@ -147,8 +147,8 @@ impl TenantQuotas {
     ///
     /// # Errors
     /// The same as [`admit_watch`](Self::admit_watch).
-    pub fn upload(&self, tenant: &str) -> Result<Held, RequestError> {
-        self.uploads.take(tenant, None)
+    pub fn upload(&self, tenant: &str) -> Result<SlotGuard, RequestError> {
+        self.uploads.acquire(tenant, None)
     }
 
     /// Counts a connection, until it closes, for the tenant of the first token that is sent over it. Peer
@@ -167,7 +167,7 @@ impl TenantQuotas {
         let tenant = tenant.as_str();
         connection.hold(|| {
             let key = connections_key(&self.cluster.catalog_state(), tenant);
-            self.connections.take_under(&key, tenant, self.per_node_max(tenant).connections)
+            self.connections.acquire_under(&key, tenant, self.per_node_max(tenant).connections)
         })
     }
 
@@ -196,7 +196,7 @@ impl TenantQuotas {
     /// Returns the number of uploads and the number of watches in progress.
     #[must_use]
     pub fn in_use(&self) -> (usize, usize) {
-        (self.uploads.count(), self.watches.count())
+        (self.uploads.total_held(), self.watches.total_held())
     }
 
     /// Requests the quota shares from the catalog's leader, and reports the local `usage`, if given. Returns

@@ -19,7 +19,7 @@ use crate::{
     inbox::RaftInbox,
     meters::Meters,
     nodes::HealthReporter,
-    peers::Inbound,
+    peers::InboundHandle,
     plugins::PluginLoader,
     pool::Workers,
     replicas::run_schedule,
@@ -151,13 +151,13 @@ impl RunningNode {
         };
         tasks.spawn(reporter.run());
         tasks.spawn(node.parts.control.clone().run());
-        tasks.spawn(node.parts.node.rights.clone().keep_fresh(stopping.clone()));
+        tasks.spawn(node.parts.node.authorizer.clone().keep_fresh(stopping.clone()));
         if let Some(certificates) = node.parts.node.certificates.clone() {
             tasks.spawn(certificates::reload_periodically(certificates, stopping.clone()));
         }
         tasks.spawn(node.parts.node.quotas.clone().keep(stopping.clone()));
         tasks.spawn(node.parts.node.quotas.clone().run_throttling(stopping.clone()));
-        tasks.spawn(node.parts.node.rights.refusals.clone().keep(stopping.clone()));
+        tasks.spawn(node.parts.node.authorizer.refusals.clone().keep(stopping.clone()));
         tasks.spawn(run_schedule(shared.live_config.clone(), registry.clone(), stopping.clone()));
         let holds = node.parts.node.backups.holds.clone().enforce_limits(shared.live_config.clone());
         tasks.spawn(stopping.clone().run_until_cancelled_owned(holds));
@@ -207,7 +207,7 @@ impl RunningNode {
         let control = ControllerHandle::new(new_controller(&config, &directory, &engine)?);
         let workers = Workers::start(&config).map_err(StartError::Thread)?;
 
-        let inbound = Inbound::default();
+        let inbound = InboundHandle::default();
         let identity = peer_identity(&config, &directory);
         let peers_config = peers_config(&config, certificates.clone());
         // Start without peers, because a node connects to none before it is a cluster member.

@@ -17,8 +17,8 @@ use crate::{
     node::Node,
     nodes::{CatchUp, ClusterJoiner, Nodes},
     peers::PeerReceiver,
-    placement::{Placement, Reports},
-    plugins::{Examiner, PluginBytes, PluginCache, PluginLoader, PublishedPlugins, StoredPlugins},
+    placement::{Placement, SurveyResponder},
+    plugins::{UploadValidator, PluginExchange, PluginCache, PluginLoader, PublishedPlugins, StoredPlugins},
     quotas::TenantQuotas,
     ranges::Ranges,
     reload::{ReloadTargets, Reloader},
@@ -69,7 +69,7 @@ impl SharedHandles {
         });
         let loader = loader.unwrap_or_else(|| Arc::new(engine.clone()));
         let plugins = Arc::new(PluginCache::new(loader, store.clone()));
-        let plugin_exchange = Arc::new(PluginBytes {
+        let plugin_exchange = Arc::new(PluginExchange {
             cluster: cluster.clone(),
             stored: Arc::new(StoredPlugins::new(store.clone(), config.develops_plugin)),
             stopping: stopping.clone(),
@@ -160,7 +160,7 @@ impl SharedHandles {
         requests: &Arc<Requests>,
         catalog: &Arc<Catalog>,
         plugins: &Arc<PluginCache>,
-        plugin_exchange: &Arc<PluginBytes>,
+        plugin_exchange: &Arc<PluginExchange>,
         quotas: &Arc<TenantQuotas>,
     ) -> Node {
         let Self { config, directory, engine, cluster, registry, stopping, tasks, .. } = self;
@@ -205,7 +205,7 @@ impl SharedHandles {
             is_yielding: Arc::default(),
         };
         let resharders = Arc::new(Resharders::new(catalog.clone(), self.live_config.clone()));
-        let reports = Arc::new(Reports::new(leadership.clone(), self.background.clone(), tasks.clone()));
+        let reports = Arc::new(SurveyResponder::new(leadership.clone(), self.background.clone(), tasks.clone()));
         let placement = Arc::new(Placement::new(catalog.clone(), reports, self.background.clone()));
         let watches = Watches { requests: requests.clone(), background: self.background.clone() };
         Node {
@@ -219,7 +219,7 @@ impl SharedHandles {
                 peers: cluster.peers.clone(),
                 peer_server: self.peer_server.clone(),
             }),
-            rights: Arc::new(authorizer),
+            authorizer: Arc::new(authorizer),
             tenants: Tenants { catalog: catalog.clone() },
             certificates: self.certificates.clone(),
             traces: self.traces.clone(),
@@ -283,8 +283,8 @@ impl SharedHandles {
             plugins: PublishedPlugins {
                 cluster: cluster.clone(),
                 catalog: catalog.clone(),
-                bytes: plugin_exchange.clone(),
-                examiner: Examiner::new(engine, self.meters.clone()),
+                exchange: plugin_exchange.clone(),
+                validator: UploadValidator::new(engine, self.meters.clone()),
                 health: health.clone(),
                 tasks: tasks.clone(),
             },

@@ -18,7 +18,7 @@ use tokio::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_command_is_answered_with_its_reply_its_rejection_or_its_trap() {
+async fn command_returns_reply_rejection_or_trap() {
     let mut cluster = Cluster::start(1).await;
     let group = cluster.group("acme/counter", counter()).await;
     assert_eq!((group.kind, group.members.len()), (MachineKind::Memory, 1));
@@ -40,7 +40,7 @@ async fn a_command_is_answered_with_its_reply_its_rejection_or_its_trap() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_store_machine_keeps_its_state_over_a_restart_and_drops_what_was_rejected() {
+async fn store_survives_restart_without_rejected_writes() {
     let mut cluster = Cluster::start(1).await;
     let group = cluster.group("acme/shelf", shelf()).await;
     let node = cluster.node(1);
@@ -54,10 +54,10 @@ async fn a_store_machine_keeps_its_state_over_a_restart_and_drops_what_was_rejec
     cluster.run(1).await;
     let node = cluster.node(1);
     assert_eq!(reply(cluster.submit(group.id, "a3").await.outcome), command("a2"));
-    let at = |key| node.requests.query(group.id, command(key), None, Consistency::Linearizable, soon());
-    assert_eq!(reply(at("a").await.expect("an answer").outcome), command("a3"));
+    let get = |key| node.requests.query(group.id, command(key), None, Consistency::Linearizable, soon());
+    assert_eq!(reply(get("a").await.expect("an answer").outcome), command("a3"));
     assert_eq!(
-        reply(at("x").await.expect("an answer").outcome),
+        reply(get("x").await.expect("an answer").outcome),
         Bytes::new(),
         "the write of a rejected command is discarded"
     );
@@ -66,7 +66,7 @@ async fn a_store_machine_keeps_its_state_over_a_restart_and_drops_what_was_rejec
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_busy_store_machine_has_gathered_is_written_although_nothing_more_comes() {
+async fn buffered_store_writes_are_flushed_when_idle() {
     let mut cluster = Cluster::start(1).await;
     let group = cluster.group("acme/shelf", shelf()).await.id;
     let state = cluster.registry(1).get(group).expect("the replica exists").shared.state.clone();
@@ -83,7 +83,7 @@ async fn what_a_busy_store_machine_has_gathered_is_written_although_nothing_more
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_memory_machine_counts_on_after_a_restart_from_its_log_and_from_its_snapshot() {
+async fn memory_machine_recovers_from_log_and_snapshot() {
     let mut cluster = Cluster::start(1).await;
     let group = cluster.group("acme/counter", counter()).await.id;
     for expected in 1..=5 {
@@ -104,7 +104,7 @@ async fn a_memory_machine_counts_on_after_a_restart_from_its_log_and_from_its_sn
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn how_checkpoints_are_taken_changes_while_the_group_works() {
+async fn checkpoint_mode_changes_while_group_runs() {
     let mut cluster = Cluster::start(1).await;
     let group = cluster.group("acme/counter", counter()).await.id;
     let node = cluster.node(1);
@@ -132,7 +132,7 @@ async fn how_checkpoints_are_taken_changes_while_the_group_works() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn watchers_see_the_events_of_commands() {
+async fn watcher_receives_command_events() {
     let mut cluster = Cluster::start(1).await;
     let group = cluster.group("acme/counter", counter()).await.id;
     let mut events = cluster.node(1).requests.watch(group).expect("the replica is here");
@@ -145,34 +145,34 @@ async fn watchers_see_the_events_of_commands() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn watches_end_with_the_replica_and_when_the_node_takes_no_part_any_more() {
+async fn watches_end_when_replica_or_node_fails() {
     let mut cluster = Cluster::start(1).await;
-    let stops = cluster.group("acme/counter", counter()).await.id;
-    let goes_on = cluster.group("acme/shelf", shelf()).await.id;
+    let stopped_group = cluster.group("acme/counter", counter()).await.id;
+    let other_group = cluster.group("acme/shelf", shelf()).await.id;
     let node = cluster.node(1);
-    let [mut of_stopped, mut of_other] =
-        [stops, goes_on].map(|group| node.requests.watch(group).expect("the replica is here"));
+    let [mut stopped_watch, mut other_watch] =
+        [stopped_group, other_group].map(|group| node.requests.watch(group).expect("the replica is here"));
     drop(node);
-    cluster.stop_replica(1, stops);
-    let end = timeout(PATIENCE, of_stopped.recv()).await.expect("the watch ends");
+    cluster.stop_replica(1, stopped_group);
+    let end = timeout(PATIENCE, stopped_watch.recv()).await.expect("the watch ends");
     assert!(matches!(end, Err(RecvError::Closed)), "{end:?}");
-    assert!(matches!(of_other.try_recv(), Err(TryRecvError::Empty)));
-    cluster.receiver(1).disowned(NodeId(2), Admission::OtherFolder);
-    let end = timeout(PATIENCE, of_other.recv()).await.expect("the watch ends");
+    assert!(matches!(other_watch.try_recv(), Err(TryRecvError::Empty)));
+    cluster.receiver(1).handle_rejection(NodeId(2), Admission::OtherFolder);
+    let end = timeout(PATIENCE, other_watch.recv()).await.expect("the watch ends");
     assert!(matches!(end, Err(RecvError::Closed)), "{end:?}");
     cluster.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_plugin_is_told_that_it_leads_and_what_it_proposes_then_is_applied() {
+async fn proposal_from_leader_start_callback_is_applied() {
     let mut cluster = Cluster::start(1).await;
     let group = cluster.group("acme/counter", counter()).await.id;
     let node = cluster.node(1);
-    let led = |times: u64| {
+    let has_led = |times: u64| {
         let node = node.clone();
         async move { (counted(&node, group, Consistency::Local).await.1 == times).then_some(()) }
     };
-    until("the plugin's proposal is applied", || led(1)).await;
+    until("the plugin's proposal is applied", || has_led(1)).await;
     let replica = cluster.replica(1, group).await.expect("the replica");
     assert_eq!(replica.leaders_seen.len(), 1, "{:?}", replica.leaders_seen);
     drop(node);
@@ -180,7 +180,7 @@ async fn a_plugin_is_told_that_it_leads_and_what_it_proposes_then_is_applied() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_plugin_beyond_the_quota_of_its_tenant_is_on_no_disk() {
+async fn plugin_over_tenant_quota_is_not_stored() {
     let mut cluster = Cluster::start(1).await;
     cluster.group("acme/counter", counter()).await;
     let (node, acme) = (cluster.node(1), "acme".parse::<TenantName>().expect("a name"));
@@ -191,23 +191,23 @@ async fn a_plugin_beyond_the_quota_of_its_tenant_is_on_no_disk() {
     }
     let refused = node.plugins.upload(reference("acme/shelf@1"), shelf(), soon()).await;
     assert!(matches!(refused, Err(RequestError::QuotaExceeded { .. })), "{refused:?}");
-    let held = node.plugins.bytes.get(PluginDigest::of(&shelf())).await;
-    assert!(matches!(held, Ok(None)), "the bytes would stay on disk for hours");
+    let stored = node.plugins.exchange.get(PluginDigest::of(&shelf())).await;
+    assert!(matches!(stored, Ok(None)), "the bytes would stay on disk for hours");
     drop(node);
     cluster.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_there_or_does_not_fit_is_told_by_its_code() {
+async fn invalid_requests_return_their_error_reasons() {
     let mut cluster = Cluster::start(1).await;
     let group = cluster.group("acme/shelf", shelf()).await.id;
     let node = cluster.node(1);
-    let none = GroupId(99);
+    let missing = GroupId(99);
     let reason = |error: RequestError| error.reason();
-    let submit = node.requests.submit(none, command("a"), soon()).await.map_err(reason);
+    let submit = node.requests.submit(missing, command("a"), soon()).await.map_err(reason);
     assert_eq!(submit, Err("GROUP_NOT_FOUND"));
     let query =
-        node.requests.query(none, command("a"), None, Consistency::Local, soon()).await.map_err(reason);
+        node.requests.query(missing, command("a"), None, Consistency::Local, soon()).await.map_err(reason);
     assert_eq!(query, Err("GROUP_NOT_FOUND"));
     assert_eq!(
         node.routing.resolve(&allowed("acme/none"), soon()).await.map(drop).map_err(reason),
@@ -245,15 +245,15 @@ async fn what_is_not_there_or_does_not_fit_is_told_by_its_code() {
         Err("COMMAND_TOO_LARGE")
     );
     node.requests.submit(limited, command("1234"), soon()).await.expect("a command at the size limit is accepted");
-    let late =
+    let expired =
         node.requests.submit(group, command("a"), Deadline::after(Duration::ZERO)).await.map_err(reason);
-    assert_eq!(late, Err("DEADLINE_EXCEEDED"));
+    assert_eq!(expired, Err("DEADLINE_EXCEEDED"));
     drop(node);
     cluster.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_upload_is_refused_for_what_it_is_and_never_replaces_a_version() {
+async fn upload_refuses_invalid_plugins_and_taken_versions() {
     let mut cluster = Cluster::start(1).await;
     let node = cluster.node(1);
     let upload = |bytes| node.plugins.upload(reference("acme/a@1"), bytes, soon());
@@ -270,7 +270,7 @@ async fn an_upload_is_refused_for_what_it_is_and_never_replaces_a_version() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_deleted_group_is_gone_from_the_disk_and_its_name_is_free() {
+async fn deleted_group_leaves_disk_and_frees_its_name() {
     let mut cluster = Cluster::start(1).await;
     let first = cluster.group("acme/counter", counter()).await.id;
     cluster.submit(first, "a").await;
@@ -296,7 +296,7 @@ async fn a_deleted_group_is_gone_from_the_disk_and_its_name_is_free() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restarted_node_shows_its_replicas_as_running() {
+async fn restarted_node_reports_replicas_as_running() {
     let mut cluster = Cluster::start(1).await;
     let group = cluster.group("acme/counter", counter()).await.id;
     cluster.stop(1).await;
@@ -311,13 +311,13 @@ async fn a_restarted_node_shows_its_replicas_as_running() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_plugin_is_compiled_once_and_damaged_code_is_compiled_again() {
+async fn compiled_code_is_reused_unless_damaged() {
     let mut cluster = Cluster::start(1).await;
     let group = cluster.group("acme/counter", counter()).await.id;
     cluster.submit(group, "a").await;
-    let folder = cluster.data(1).join("compiled");
+    let directory = cluster.data(1).join("compiled");
     let code = || {
-        let mut files = fs::read_dir(&folder).expect("a directory").map(|entry| entry.expect("an entry").path());
+        let mut files = fs::read_dir(&directory).expect("a directory").map(|entry| entry.expect("an entry").path());
         let file = files.next().expect("the upload was compiled");
         assert_eq!(files.next(), None, "once");
         file
@@ -333,22 +333,22 @@ async fn a_plugin_is_compiled_once_and_damaged_code_is_compiled_again() {
         "not written again"
     );
     cluster.stop(1).await;
-    let whole = fs::read(&file).expect("readable");
-    let mut damaged = whole.clone();
+    let intact = fs::read(&file).expect("readable");
+    let mut damaged = intact.clone();
     let middle = damaged.len() / 2;
     damaged[middle] ^= 1;
     fs::write(&file, damaged).expect("writable");
     cluster.run(1).await;
     assert_eq!(count(cluster.submit(group, "a").await.outcome), 3);
-    let anew = fs::metadata(code()).expect("a file").len();
-    assert_eq!(anew, u64::try_from(whole.len()).expect("a size"));
+    let recompiled_bytes = fs::metadata(code()).expect("a file").len();
+    assert_eq!(recompiled_bytes, u64::try_from(intact.len()).expect("a size"));
     cluster.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_that_sleeps_holds_no_instance_and_wakes_to_the_same_state() {
-    let tune = |config: &mut NodeConfig| config.hibernate_after = Some(Duration::from_millis(400));
-    let mut cluster = Cluster::start_with(1, tune).await;
+async fn hibernating_group_releases_instances_and_keeps_state() {
+    let configure = |config: &mut NodeConfig| config.hibernate_after = Some(Duration::from_millis(400));
+    let mut cluster = Cluster::start_with(1, configure).await;
     let group = cluster.group("acme/counter", counter()).await.id;
     for round in 0..3 {
         for step in 1..=5 {
@@ -383,7 +383,7 @@ async fn a_group_that_sleeps_holds_no_instance_and_wakes_to_the_same_state() {
 
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
-async fn metrics_are_written_by_a_thread_that_gives_way() {
+async fn metrics_are_written_on_low_priority_thread() {
     /// The lowest possible priority, below which no thread can go.
     const NICENESS_MAX: i32 = 19;
     let niceness = || rustix::process::getpriority_process(None).expect("the priority is readable");

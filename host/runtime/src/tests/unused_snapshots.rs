@@ -4,14 +4,14 @@ use super::{
     cluster::{Cluster, soon, until},
     machines::shelf,
 };
-use crate::peers::Inbound;
+use crate::peers::InboundHandle;
 use quorate_consensus::{RaftMessage, RaftMessageType};
 use quorate_proto::peer::v1::SnapshotPoint;
 use quorate_transport::{Lane, PeerInbound};
 use quorate_types::NodeId;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_that_the_log_has_passed_leaves_the_disk_again() {
+async fn obsolete_received_snapshot_is_deleted() {
     let mut cluster = Cluster::start(3).await;
     let group = cluster.group("acme/shelf", shelf()).await.id;
     for _ in 0..5 {
@@ -25,7 +25,7 @@ async fn a_snapshot_that_the_log_has_passed_leaves_the_disk_again() {
     })
     .await;
     let sender = cluster.registry(leader).get(group).expect("the leader's replica");
-    let follower = cluster.running().into_iter().find(|number| *number != leader).expect("a follower");
+    let follower = cluster.running().into_iter().find(|node_number| *node_number != leader).expect("a follower");
     let replica = cluster.registry(follower).get(group).expect("the follower's replica");
 
     // Simulate a snapshot that arrived while the follower caught up from the log.
@@ -40,8 +40,8 @@ async fn a_snapshot_that_the_log_has_passed_leaves_the_disk_again() {
         group: group.0,
         from_replica: sender.shared.replica.0,
         to_replica: replica.shared.replica.0,
-        from_node: founder(leader).0,
-        to_node: founder(follower).0,
+        from_node: node_id(leader).0,
+        to_node: node_id(follower).0,
         term: info.term,
         snapshot: Some(SnapshotPoint {
             index: info.index,
@@ -51,9 +51,9 @@ async fn a_snapshot_that_the_log_has_passed_leaves_the_disk_again() {
         ..RaftMessage::default()
     };
     message.set_type(RaftMessageType::Snapshot);
-    let inbound = Inbound::default();
+    let inbound = InboundHandle::default();
     inbound.connect(cluster.receiver(follower));
-    inbound.receive(founder(leader), Lane::Append, vec![message]);
+    inbound.receive(node_id(leader), Lane::Append, vec![message]);
 
     until("the snapshot is gone", || async { snapshots.list().is_empty().then_some(()) }).await;
     cluster.submit(group, "a2").await;
@@ -62,6 +62,6 @@ async fn a_snapshot_that_the_log_has_passed_leaves_the_disk_again() {
     cluster.stop_all().await;
 }
 
-fn founder(number: usize) -> NodeId {
-    NodeId(u64::try_from(number).expect("small"))
+fn node_id(node_number: usize) -> NodeId {
+    NodeId(u64::try_from(node_number).expect("small"))
 }

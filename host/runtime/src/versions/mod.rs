@@ -11,7 +11,7 @@ use crate::{
     Deadline, RequestError,
     catalog::Catalog,
     cluster::Cluster,
-    plugins::{PluginBytes, PluginCache},
+    plugins::{PluginExchange, PluginCache},
     requests::Router,
     view::GroupView,
 };
@@ -27,7 +27,7 @@ pub struct Versions {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) router: Arc<Router>,
-    pub(crate) bytes: Arc<PluginBytes>,
+    pub(crate) bytes: Arc<PluginExchange>,
     pub(crate) plugins: Arc<PluginCache>,
     pub(crate) checkpoints: CheckpointPolicy,
     /// Schedules verifications, which replay a group's log with a candidate version.

@@ -13,7 +13,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use quorate_api::ApiError;
 use quorate_machine::{CodeCacheConfig, Engine, EngineConfig};
 use quorate_proto::reason;
-use quorate_runtime::{Examined, examine_and_log};
+use quorate_runtime::{ValidatedPlugin, validate_and_log};
 use quorate_toolchain::{BuildError, Progress, build_plugin};
 use quorate_types::ExecutionVersion;
 use std::{
@@ -144,13 +144,13 @@ pub(super) fn check(arguments: PluginCheckArguments, output: Output) -> Result<(
     let engine = trial_engine()?;
     let mut logs = PluginLines::default();
     let examined =
-        examine_and_log(&engine, &bytes, ExecutionVersion::LATEST, &commands, &mut |lines| logs.add(lines));
+        validate_and_log(&engine, &bytes, ExecutionVersion::LATEST, &commands, &mut |lines| logs.add(lines));
     spinner.finish_and_clear();
     // Show the plugin's log even if the check fails, because authors debug failures by printing.
     if let Some(text) = logs.below("the plugin logged").filter(|_| !output.is_json()) {
         note(&text);
     }
-    let Examined { checked, determinism } =
+    let ValidatedPlugin { checked, determinism } =
         examined.map_err(|refused| Failure::from(ApiError::from(refused)))?;
     let execution = checked.newest_execution;
     if execution < ExecutionVersion::LATEST && !output.is_json() {

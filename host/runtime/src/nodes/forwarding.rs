@@ -9,18 +9,18 @@ use std::net::SocketAddr;
 impl Nodes {
     /// Returns the forwarding header to send to node `to` with a call from the client at `from`.
     #[must_use]
-    pub fn pass_on(&self, to: NodeId, from: SocketAddr) -> Vec<u8> {
+    pub fn forwarding_header(&self, to: NodeId, from: SocketAddr) -> Vec<u8> {
         self.cluster.peers.pass_on(to, from)
     }
 
     /// Returns the client's address from the forwarding header of a call that arrived over `connection`. Only
     /// headers from cluster nodes are trusted, so that no client can impersonate another.
     #[must_use]
-    pub fn passed_on(&self, shown: &[u8], connection: &ConnectionInfo) -> Option<SocketAddr> {
-        let (greeting, from) = self.cluster.peers.passed_on(shown, connection)?;
-        let (state, own) = (self.cluster.catalog_state(), self.cluster.identity.get());
+    pub fn forwarded_client_address(&self, header: &[u8], connection: &ConnectionInfo) -> Option<SocketAddr> {
+        let (handshake, from) = self.cluster.peers.passed_on(header, connection)?;
+        let (state, own_cluster) = (self.cluster.catalog_state(), self.cluster.identity.get());
         // Anyone could forge the header of a node that the cluster does not know.
-        let is_known = acquaintance(&state, own, greeting.node, greeting.folder) == Acquaintance::Known;
+        let is_known = acquaintance(&state, own_cluster, handshake.node, handshake.folder) == Acquaintance::Known;
         is_known.then(|| {
             connection.note_node();
             from

@@ -1,7 +1,7 @@
 //! [Validates](super::validate()) uploads and charges the CPU time to their tenant, so that a tenant that
 //! uploads continuously is throttled like a tenant with busy groups.
 
-use super::examine_and_log;
+use super::validate_and_log;
 use crate::{
     Deadline, RequestError,
     blocking::run_blocking,
@@ -20,64 +20,64 @@ use tokio::{
 
 /// How long the tenant's meter is kept alive after an upload, so that the CPU time counts even if the tenant
 /// has no local replica.
-const REMEMBERED_FOR: Duration = Duration::from_secs(2);
+const METER_RETENTION: Duration = Duration::from_secs(2);
 
 /// Checks, compiles and test-runs uploaded plugins.
-pub(crate) struct Examiner {
-    usual: Engine,
+pub(crate) struct UploadValidator {
+    normal: Engine,
     /// The engine for throttled tenants, which compiles one upload at a time. It is separate so that other
     /// tenants never wait for a compiler that gets almost no CPU time.
-    giving_way: Arc<Mutex<Engine>>,
+    throttled: Arc<Mutex<Engine>>,
     meters: Arc<Meters>,
 }
 
-impl Examiner {
+impl UploadValidator {
     pub(crate) fn new(engine: &Engine, meters: Arc<Meters>) -> Self {
-        Self { usual: engine.clone(), giving_way: Arc::new(Mutex::new(engine.compiling_apart())), meters }
+        Self { normal: engine.clone(), throttled: Arc::new(Mutex::new(engine.compiling_apart())), meters }
     }
 
     /// Validates a plugin, and returns the result of its static checks.
-    pub(super) async fn examine(
+    pub(super) async fn validate(
         &self,
         tenant: &str,
         bytes: Bytes,
         newest: ExecutionVersion,
         deadline: Deadline,
     ) -> Result<CheckedPlugin, RequestError> {
-        let examining = self
-            .on_own_threads(tenant, move |engine| examine_and_log(engine, &bytes, newest, &[], &mut |_| {}));
-        let examined = timeout(deadline.remaining(), examining).await.map_err(|_| {
-            let what = "the plugin to be checked".to_owned();
-            RequestError::DeadlineExceeded { waiting_for: what, waited: deadline.elapsed() }
+        let validation = self
+            .run_on_dedicated_threads(tenant, move |engine| validate_and_log(engine, &bytes, newest, &[], &mut |_| {}));
+        let validated = timeout(deadline.remaining(), validation).await.map_err(|_| {
+            let waiting_for = "the plugin to be checked".to_owned();
+            RequestError::DeadlineExceeded { waiting_for, waited: deadline.elapsed() }
         })?;
-        Ok(examined.map_err(|why| RequestError::Internal { why })??.checked)
+        Ok(validated.map_err(|why| RequestError::Internal { why })??.checked)
     }
 
     /// Runs `work` on dedicated threads, which can have any priority and whose CPU clocks measure exactly the
     /// tenant's usage.
-    async fn on_own_threads<T: Send + 'static>(
+    async fn run_on_dedicated_threads<T: Send + 'static>(
         &self,
         tenant: &str,
         work: impl FnOnce(&Engine) -> T + Send + 'static,
     ) -> Result<T, String> {
-        let (meter, usual) = (self.meters.for_tenant(tenant), self.usual.clone());
-        let giving_way =
-            if meter.load().gives_way() { Some(self.giving_way.clone().lock_owned().await) } else { None };
+        let (meter, normal) = (self.meters.for_tenant(tenant), self.normal.clone());
+        let throttled =
+            if meter.load().gives_way() { Some(self.throttled.clone().lock_owned().await) } else { None };
         run_blocking(move || {
-            let (engine, threads) = match giving_way.as_deref() {
+            let (engine, threads) = match throttled.as_deref() {
                 Some(engine) => (engine, compilers(Priority::Lowest).num_threads(cores_of_lowest_priority())),
-                None => (&usual, compilers(Priority::Lower)),
+                None => (&normal, compilers(Priority::Lower)),
             };
             let threads = threads
                 .build()
                 .map_err(|error| format!("failed to start a thread to compile the plugin: {error}"))?;
-            let done = threads.install(|| work(engine));
+            let result = threads.install(|| work(engine));
             meter.load().note_work(threads.broadcast(|_| clock::thread_cpu_time()).into_iter().sum());
             tokio::spawn(async move {
-                sleep(REMEMBERED_FOR).await;
+                sleep(METER_RETENTION).await;
                 drop(meter);
             });
-            Ok::<_, String>(done)
+            Ok::<_, String>(result)
         })
         .await
     }
@@ -91,23 +91,23 @@ mod tests {
     use rustix::process::getpriority_process;
 
     #[tokio::test]
-    async fn a_tenant_whose_uploads_keep_the_compiler_busy_has_the_next_ones_compiled_at_the_lowest_priority()
+    async fn uploads_of_throttled_tenant_compile_at_lowest_priority()
     {
         let engine = Engine::new(&EngineConfig { instances_max: 16, ..EngineConfig::default() });
-        let examiner = Examiner::new(&engine.expect("the engine starts"), Arc::default());
-        let (busy, modest) = (examiner.meters.for_tenant("busy"), Load::default());
+        let validator = UploadValidator::new(&engine.expect("the engine starts"), Arc::default());
+        let (busy, quiet) = (validator.meters.for_tenant("busy"), Load::default());
         let niceness = || getpriority_process(None).expect("the priority is readable");
         let mut seen = Vec::new();
-        for computes in [0, 200, 0].map(Duration::from_millis) {
+        for cpu_time in [0, 200, 0].map(Duration::from_millis) {
             let compile = move |_: &Engine| {
                 rayon::broadcast(|_| {
-                    while clock::thread_cpu_time() < computes {}
+                    while clock::thread_cpu_time() < cpu_time {}
                     niceness()
                 })
             };
-            seen.push(examiner.on_own_threads("busy", compile).await.expect("threads"));
-            modest.note_request();
-            decide_who_gives_way(&[(busy.load(), 1), (&modest, 1)], Duration::ZERO);
+            seen.push(validator.run_on_dedicated_threads("busy", compile).await.expect("threads"));
+            quiet.note_request();
+            decide_who_gives_way(&[(busy.load(), 1), (&quiet, 1)], Duration::ZERO);
         }
         let lower = vec![(niceness() + 5).min(19); rayon::current_num_threads()];
         assert_eq!(seen, [lower.clone(), lower, vec![19; cores_of_lowest_priority()]]);

@@ -11,7 +11,7 @@ use quorate_replica::{
 use quorate_types::ExecutionVersion;
 
 /// The results for a plugin that passed validation.
-pub struct Examined {
+pub struct ValidatedPlugin {
     /// The result of the static checks of its bytes.
     pub checked: CheckedPlugin,
     /// The result of its determinism check.
@@ -23,8 +23,8 @@ pub struct Examined {
 ///
 /// # Errors
 /// The reason why the plugin must not be published.
-pub fn examine(engine: &Engine, bytes: &[u8], commands: &[Bytes]) -> Result<Examined, RequestError> {
-    examine_and_log(engine, bytes, ExecutionVersion::LATEST, commands, &mut |_| {})
+pub fn validate(engine: &Engine, bytes: &[u8], commands: &[Bytes]) -> Result<ValidatedPlugin, RequestError> {
+    validate_and_log(engine, bytes, ExecutionVersion::LATEST, commands, &mut |_| {})
 }
 
 /// Like [`validate`], but passes the plugin's output and log lines to `on_log` even if it fails, as
@@ -32,20 +32,20 @@ pub fn examine(engine: &Engine, bytes: &[u8], commands: &[Bytes]) -> Result<Exam
 ///
 /// # Errors
 /// The same as [`validate`].
-pub fn examine_and_log(
+pub fn validate_and_log(
     engine: &Engine,
     bytes: &[u8],
     newest: ExecutionVersion,
     commands: &[Bytes],
-    tell: &mut dyn FnMut(&[LogLine]),
-) -> Result<Examined, RequestError> {
+    on_log: &mut dyn FnMut(&[LogLine]),
+) -> Result<ValidatedPlugin, RequestError> {
     let plugin = engine.for_trials().compile_up_to(bytes, newest)?;
     let checked = plugin.checked().clone();
     let derived = if commands.is_empty() { derived_commands() } else { Vec::new() };
     let commands = if commands.is_empty() { &derived } else { commands };
-    let determinism = check_determinism_and_log(plugin, checked.digest, commands, tell)?;
-    match broken(&determinism) {
-        None => Ok(Examined { checked, determinism }),
+    let determinism = check_determinism_and_log(plugin, checked.digest, commands, on_log)?;
+    match unusable_reason(&determinism) {
+        None => Ok(ValidatedPlugin { checked, determinism }),
         Some(why) => Err(RequestError::PluginRefused {
             kind: errors::PLUGIN_DOES_NOT_RUN,
             why,
@@ -55,7 +55,7 @@ pub fn examine_and_log(
 }
 
 /// Returns the reason why a deterministic plugin is still unusable in any group, if it is.
-fn broken(determinism: &DeterminismReport) -> Option<String> {
+fn unusable_reason(determinism: &DeterminismReport) -> Option<String> {
     if let Some(Err(why)) = &determinism.snapshot {
         return Some(format!("the plugin failed to resume from its own saved state: {why}"));
     }
@@ -94,7 +94,7 @@ mod tests {
         (call $ok (i32.const 256) (i32.const 8))";
 
     #[test]
-    fn plugins_that_do_the_same_everywhere_pass() {
+    fn deterministic_plugins_pass() {
         let engine = engine();
         let counter = Guest::memory()
             .apply(COUNT)
@@ -113,30 +113,30 @@ mod tests {
         let trapping = Guest::memory()
             .apply("(if (local.get $len) (then unreachable)) (call $ok (i32.const 0) (i32.const 0))");
         for guest in [counter, lossy, random, trapping, Guest::store()] {
-            let examined = examine(&engine, &guest.bytes(), &[]).unwrap_or_else(|why| panic!("{why}"));
-            assert!(examined.determinism.commands > 10, "{:?}", examined.determinism);
+            let validated = validate(&engine, &guest.bytes(), &[]).unwrap_or_else(|why| panic!("{why}"));
+            assert!(validated.determinism.commands > 10, "{:?}", validated.determinism);
         }
     }
 
     #[test]
-    fn a_plugin_that_never_answers_or_never_loads_is_refused() {
+    fn plugin_that_always_traps_or_cannot_load_is_refused() {
         let engine = engine();
-        for (guest, said) in [
+        for (guest, expected) in [
             (Guest::store().apply("unreachable"), "trapped on all"),
             (Guest::memory().load("unreachable"), "failed to resume from its own saved state"),
         ] {
-            let Err(error) = examine(&engine, &guest.bytes(), &[]) else { panic!("the plugin passed validation") };
+            let Err(error) = validate(&engine, &guest.bytes(), &[]) else { panic!("the plugin passed validation") };
             assert_eq!(error.kind(), errors::PLUGIN_DOES_NOT_RUN);
-            assert!(error.to_string().contains(said), "{error}");
+            assert!(error.to_string().contains(expected), "{error}");
         }
     }
 
     #[test]
-    fn memory_kept_between_the_commands_of_a_store_machine_is_found() {
+    fn store_machine_keeping_memory_between_commands_is_refused() {
         let size = "(drop (memory.grow (i32.const 1))) (call $ok_u64 (i64.extend_i32_u (memory.size)))";
         for apply in [COUNT, size] {
             let commands = [Bytes::from("one"), Bytes::from("two"), Bytes::from("three\u{1b}")];
-            let refused = examine(&engine(), &Guest::store().apply(apply).bytes(), &commands);
+            let refused = validate(&engine(), &Guest::store().apply(apply).bytes(), &commands);
             let Err(error) = refused else { panic!("{apply} passed") };
             assert_eq!(error.kind(), errors::PLUGIN_NOT_DETERMINISTIC);
             assert!(error.to_string().contains("at command 3 (\"three\\x1b\")"), "{error}");
