@@ -50,12 +50,12 @@ struct Held {
 
 impl Held {
     async fn now(node: &NodeHandle, deadline: Deadline) -> Result<Self, ApiError> {
-        Ok(Self { state: node.tenants.state(deadline).await?, used: node.quotas.used(deadline).await })
+        Ok(Self { state: node.tenants.state(deadline).await?, used: node.quotas.cluster_usage(deadline).await })
     }
 
     /// Cannot fail, because an error such as `NO_QUORUM` would claim that the committed change had no effect.
     async fn after_change(node: &NodeHandle, deadline: Deadline) -> Self {
-        Self { state: node.tenants.known(), used: node.quotas.used(deadline).await }
+        Self { state: node.tenants.local_state(), used: node.quotas.cluster_usage(deadline).await }
     }
 
     fn by(&self, tenant: &Tenant) -> v1::Tenant {
@@ -144,7 +144,7 @@ impl v1::access_server::Access for Api {
                 let state = self.node.tenants.state(deadline).await?;
                 asker.may_token(&state, lost)?;
             }
-            let (token, text) = self.node.tenants.make_token(make, deadline).await?;
+            let (token, text) = self.node.tenants.create_token(make, deadline).await?;
             Ok(v1::CreateTokenResponse { token: Some(tenancy::token(&token)), text })
         })
         .await
@@ -253,8 +253,8 @@ impl v1::access_server::Access for Api {
         request: Request<v1::ListRefusalsRequest>,
     ) -> Result<Response<v1::ListRefusalsResponse>, Status> {
         self.answer_to(request, |request, _, asker| async move {
-            let mut refusals = self.node.authorizer.refusals.list().await?;
-            let state = self.node.tenants.known();
+            let mut refusals = self.node.authorizer.audit_log.list().await?;
+            let state = self.node.tenants.local_state();
             let view = state.audit_view(asker.caller().who);
             refusals.retain(|refusal| view.shows_refusal(refusal) && is_of(&refusal.tenant, &request.tenant));
             let count = usize::try_from(request.count).ok().filter(|count| *count > 0);
@@ -272,7 +272,7 @@ impl v1::access_server::Access for Api {
         request: Request<v1::WatchAuditRequest>,
     ) -> Result<Response<Self::WatchAuditStream>, Status> {
         self.answer_to(request, |request, _, asker| async move {
-            let (held, ..) = self.node.quotas.watch(&request.tenant, None)?;
+            let (held, ..) = self.node.quotas.admit_watch(&request.tenant, None)?;
             let gate = self.gate.until(asker.lapse());
             Ok(ReceiverStream::new(audit::start(self.node.clone(), asker.caller().who, request, gate, held)?))
         })

@@ -110,7 +110,7 @@ impl Api {
             self.node.authorizer.allow(&caller, Asked::ACT, Anything).map_err(ApiError::from)?;
         }
         if let Some(note) = note {
-            note.end(answered.as_ref().err().map(ApiError::reason));
+            note.finish(answered.as_ref().err().map(ApiError::reason));
         }
         let answered = answered.map_err(|error| match may_redact {
             Some(asker) => asker.redact_error(error),
@@ -141,6 +141,6 @@ impl Api {
 
     /// Returns the numbers of active uploads and watches.
     pub(super) fn in_use(&self) -> (usize, usize) {
-        self.node.quotas.in_use()
+        self.node.quotas.uploads_and_watches()
     }
 }

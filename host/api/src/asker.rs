@@ -2,7 +2,7 @@
 
 use super::{ApiError, proxies, tenancy, validate};
 use quorate_catalog::{Act, Allowed, Anything, Caller, CatalogState, Named, Who};
-use quorate_runtime::{ActNote, Deadline, Destination, NodeHandle, RequestError};
+use quorate_runtime::{PendingAuditRecord, Deadline, Destination, NodeHandle, RequestError};
 use quorate_tls::ConnectionInfo;
 use quorate_types::{GroupId, GroupName, PluginReference, TenantName, TokenId, TokenText};
 use std::net::SocketAddr;
@@ -55,7 +55,7 @@ impl Asker {
         let from = address(node, metadata, extensions);
         let caller = node.authorizer.identify(shown(metadata), from, act, deadline).await?;
         node.authorizer.allow(&caller, act, Anything)?;
-        let only = node.authorizer.only_of(&caller)?;
+        let only = node.authorizer.visible_tenant(&caller)?;
         // The connections of forwarding nodes and trusted proxies are shared between tenants.
         if let (Some(tenant), Some(connection)) = (&only, extensions.get::<ConnectionInfo>())
             && connection.from == caller.from
@@ -91,7 +91,7 @@ impl Asker {
 
     /// Whether the caller has the permissions of a cluster admin.
     pub(super) fn is_admin(&self) -> bool {
-        self.node.authorizer.might(&self.caller, Act::SetSecurity)
+        self.node.authorizer.is_allowed(&self.caller, Act::SetSecurity)
     }
 
     /// Checks that the caller may currently perform the call's action on `target`.
@@ -168,18 +168,18 @@ impl Asker {
     }
 
     /// Starts an audit record of the call's action on `target`.
-    pub(super) fn note_act(&self, on: &impl Named) -> ActNote {
-        self.node.authorizer.note_act(&self.caller, self.act, on)
+    pub(super) fn note_act(&self, on: &impl Named) -> PendingAuditRecord {
+        self.node.authorizer.audit_action(&self.caller, self.act, on)
     }
 
     /// Starts an audit record for the named group. Returns `None` if the name is invalid.
-    pub(super) fn note_group(&self, name: &str) -> Option<ActNote> {
+    pub(super) fn note_group(&self, name: &str) -> Option<PendingAuditRecord> {
         Some(self.note_act(&name.parse::<GroupName>().ok()?))
     }
 
     /// Starts an audit record for the named tenant, or for the cluster if the name is empty. Returns `None`
     /// if the name is invalid.
-    pub(super) fn note_tenant(&self, name: &str) -> Option<ActNote> {
+    pub(super) fn note_tenant(&self, name: &str) -> Option<PendingAuditRecord> {
         Some(self.note_act(&tenancy::tenant_name(name).ok()?))
     }
 
@@ -212,7 +212,7 @@ impl Asker {
     /// Resolves with the error once the caller loses the permission for this call, so that a stream can end.
     pub(super) fn lapse(&self) -> impl Future<Output = ApiError> + Send + use<> {
         let Self { node, caller, act, .. } = self.clone();
-        async move { ApiError::from(node.authorizer.lapsed(caller, act).await) }
+        async move { ApiError::from(node.authorizer.wait_until_unauthorized(caller, act).await) }
     }
 }
 

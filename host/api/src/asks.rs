@@ -4,7 +4,7 @@
 //! messages, so a handler cannot run without authorization.
 
 use super::{ApiError, asker::Asker};
-use quorate_runtime::ActNote;
+use quorate_runtime::PendingAuditRecord;
 
 pub(super) use quorate_catalog::Act;
 
@@ -25,7 +25,7 @@ pub(super) trait Asks {
 
     /// Starts the call's audit record. Returns `None` if the call is not audited, typically because it
     /// changes nothing.
-    fn note(&self, _asker: &Asker) -> Option<ActNote> {
+    fn note(&self, _asker: &Asker) -> Option<PendingAuditRecord> {
         None
     }
 }
@@ -56,26 +56,26 @@ macro_rules! asks {
             $(fn subject(&self) -> &str { &self.$tenant })?
             $(fn subject(&self) -> &str { &self.$plugin })?
 
-            $(fn note(&self, asker: &$crate::asker::Asker) -> Option<quorate_runtime::ActNote> {
+            $(fn note(&self, asker: &$crate::asker::Asker) -> Option<quorate_runtime::PendingAuditRecord> {
                 asker.note_group(&self.$untold)
             })?
 
-            $(fn note(&self, asker: &$crate::asker::Asker) -> Option<quorate_runtime::ActNote> {
-                asker.note_group(&self.$group).map(quorate_runtime::ActNote::unless_in_catalog)
+            $(fn note(&self, asker: &$crate::asker::Asker) -> Option<quorate_runtime::PendingAuditRecord> {
+                asker.note_group(&self.$group).map(quorate_runtime::PendingAuditRecord::only_on_failure)
             })?
 
-            $(fn note(&self, asker: &$crate::asker::Asker) -> Option<quorate_runtime::ActNote> {
-                asker.note_tenant(&self.$tenant).map(quorate_runtime::ActNote::unless_in_catalog)
+            $(fn note(&self, asker: &$crate::asker::Asker) -> Option<quorate_runtime::PendingAuditRecord> {
+                asker.note_tenant(&self.$tenant).map(quorate_runtime::PendingAuditRecord::only_on_failure)
             })?
 
-            $(fn note(&self, asker: &$crate::asker::Asker) -> Option<quorate_runtime::ActNote> {
+            $(fn note(&self, asker: &$crate::asker::Asker) -> Option<quorate_runtime::PendingAuditRecord> {
                 let plugin: quorate_types::PluginReference = self.$plugin.parse().ok()?;
-                Some(asker.note_act(&plugin).unless_in_catalog())
+                Some(asker.note_act(&plugin).only_on_failure())
             })?
 
-            $(fn note(&self, asker: &$crate::asker::Asker) -> Option<quorate_runtime::ActNote> {
+            $(fn note(&self, asker: &$crate::asker::Asker) -> Option<quorate_runtime::PendingAuditRecord> {
                 let $all = asker.note_tenant("");
-                $all.map(quorate_runtime::ActNote::unless_in_catalog)
+                $all.map(quorate_runtime::PendingAuditRecord::only_on_failure)
             })?
         })+
     };

@@ -36,9 +36,9 @@ pub(super) fn start(
     let inside = gate.enter()?;
     // The catalog emits no events, but its stream ends when this node stops receiving changes.
     let mut catalog = node.requests.watch(GroupId::CATALOG)?;
-    let mut refusals = node.authorizer.refusals.subscribe();
+    let mut refusals = node.authorizer.audit_log.subscribe();
     let mut seen = match after_index {
-        0 => last(&node.tenants.known()).unwrap_or_default(),
+        0 => last(&node.tenants.local_state()).unwrap_or_default(),
         _ => (after_index, after_ordinal),
     };
     let (sender, receiver) = mpsc::channel(WAITING_MESSAGES_MAX);
@@ -54,10 +54,10 @@ pub(super) fn start(
                 }
             }
             messages = tokio::select! {
-                _ = looks.tick() => changes(&node.tenants.known(), reader, &tenant, &mut seen),
+                _ = looks.tick() => changes(&node.tenants.local_state(), reader, &tenant, &mut seen),
                 refusal = refusals.recv() => match refusal {
                     Ok(refusal) if is_of(&refusal.tenant, &tenant)
-                        && node.tenants.known().audit_view(reader).shows_refusal(&refusal) => {
+                        && node.tenants.local_state().audit_view(reader).shows_refusal(&refusal) => {
                         vec![Some(Message::Refusal(tenancy::refusal(refusal)))]
                     }
                     Ok(_) => Vec::new(),

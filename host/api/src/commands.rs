@@ -131,7 +131,7 @@ impl v1::commands_server::Commands for Api {
         self.answer_to(request, |request, deadline, asker| async move {
             let name = asker.may_group("group", &request.group)?;
             let spec = watch::spec(request, seen)?;
-            let (held, tasks, pause) = self.node.quotas.watch(name.get().tenant(), connection.as_ref())?;
+            let (held, tasks, pause) = self.node.quotas.admit_watch(name.get().tenant(), connection.as_ref())?;
             let gate = self.gate.until(asker.lapse());
             let opened = tokio::select! {
                 opened = self.node.routing.watch(&name, &spec, pause, deadline) => opened?,

@@ -94,7 +94,7 @@ async fn fork(call: Call, mut request: v1::ForkGroupRequest) -> Result<v1::ForkG
 fn start(call: &Call, request: &mut v1::ForkGroupRequest) -> Result<(), ApiError> {
     let (source, name): (GroupName, GroupName) =
         (validate::name("source", &request.source)?, validate::name("name", &request.name)?);
-    if call.api.node.tenants.known().record_named(&name).is_some() {
+    if call.api.node.tenants.local_state().record_named(&name).is_some() {
         return Err(RequestError::NameTaken { name }.into());
     }
     let mut operations = call.api.forks.lock();
@@ -119,7 +119,7 @@ fn start(call: &Call, request: &mut v1::ForkGroupRequest) -> Result<(), ApiError
         );
         let runtime = Builder::new_current_thread().enable_all().build().map_err(failed);
         let result = runtime.and_then(|runtime| runtime.block_on(copy));
-        note.end(result.as_ref().err().map(|error| ApiError::from(error.clone()).reason()));
+        note.finish(result.as_ref().err().map(|error| ApiError::from(error.clone()).reason()));
         sender.send_replace(Some(result));
     })?;
     request.operation = format!("{}-{}", call.here(), call.api.node.authorizer.time_ms());

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use quorate_catalog::{AccessChange, Act, NewToken, RangePolicy, Source, Token, limits::RANGES_MAX};
 use quorate_proto::v1::{self, upload_state_request::Part};
 use quorate_replica::ports::StateDigest;
-use quorate_runtime::{ActNote, GroupView, ImportGroup, ImportRange, RequestError, on_behalf_of};
+use quorate_runtime::{PendingAuditRecord, GroupView, ImportGroup, ImportRange, RequestError, on_behalf_of};
 use quorate_types::{Bounds, ExecutionVersion, GroupId, GroupName, SecretDigest, TokenId};
 use std::{mem, time::Duration};
 use tonic::{Request, Response, Status, Streaming};
@@ -39,7 +39,7 @@ impl Asks for v1::BeginImportRequest {
         self.group.as_ref().map_or("", Asks::subject)
     }
 
-    fn note(&self, asker: &Asker) -> Option<ActNote> {
+    fn note(&self, asker: &Asker) -> Option<PendingAuditRecord> {
         self.group.as_ref()?.note(asker)
     }
 }
@@ -58,7 +58,7 @@ impl Asks for v1::BeginShardedImportRequest {
         self.ranges.first().and_then(|range| range.group.as_ref()).map_or("", Asks::subject)
     }
 
-    fn note(&self, asker: &Asker) -> Option<ActNote> {
+    fn note(&self, asker: &Asker) -> Option<PendingAuditRecord> {
         self.ranges.first()?.group.as_ref()?.note(asker)
     }
 }

@@ -90,9 +90,9 @@ async fn answer(node: &NodeHandle, mut stream: UnixStream, owner: u32) -> io::Re
 
 async fn reload_audited(node: &NodeHandle) -> Result<v1::ReloadNodeResponse, ApiError> {
     let note =
-        node.authorizer.note_act(&Caller { who: Who::Local, from: None }, Act::ReloadNode, &None::<TenantName>);
+        node.authorizer.audit_action(&Caller { who: Who::Local, from: None }, Act::ReloadNode, &None::<TenantName>);
     let reloaded = reload(node).await;
-    note.end(reloaded.as_ref().err().map(ApiError::reason));
+    note.finish(reloaded.as_ref().err().map(ApiError::reason));
     reloaded
 }
 
@@ -106,9 +106,9 @@ async fn make_token(node: &NodeHandle, request: &[u8]) -> Result<v1::CreateToken
     }
     let caller = Caller { who: Who::Local, from: None };
     let owner = make.grant.tenant().cloned();
-    let note = node.authorizer.note_act(&caller, Act::CreateToken, &owner).unless_in_catalog();
-    let made = on_behalf_of(caller, node.tenants.make_token(make, deadline)).await;
-    note.end(made.as_ref().err().map(RequestError::reason));
+    let note = node.authorizer.audit_action(&caller, Act::CreateToken, &owner).only_on_failure();
+    let made = on_behalf_of(caller, node.tenants.create_token(make, deadline)).await;
+    note.finish(made.as_ref().err().map(RequestError::reason));
     let (token, text) = made?;
     Ok(v1::CreateTokenResponse { token: Some(tenancy::token(&token)), text })
 }

@@ -28,7 +28,7 @@ impl v1::plugins_server::Plugins for Api {
                 .await?;
         let admit = |reference: &PluginReference| {
             asker.may(reference.clone())?;
-            Ok::<_, ApiError>(self.node.quotas.upload(reference.name.tenant())?)
+            Ok::<_, ApiError>(self.node.quotas.admit_upload(reference.name.tenant())?)
         };
         let receive =
             upload::receive(request.into_inner(), self.node.config.current().plugin_bytes_max, admit);
@@ -47,10 +47,10 @@ impl v1::plugins_server::Plugins for Api {
         };
         // Authorize again, because the caller may have lost its permission during a long upload.
         asker.may(reference.clone())?;
-        let note = asker.note_act(&reference).unless_in_catalog();
+        let note = asker.note_act(&reference).only_on_failure();
         let upload = self.node.plugins.upload(reference, bytes, compiled_by);
         let uploaded = on_behalf_of(asker.caller(), upload).await;
-        note.end(uploaded.as_ref().err().map(RequestError::reason));
+        note.finish(uploaded.as_ref().err().map(RequestError::reason));
         let plugin = uploaded.map_err(ApiError::from)?;
         Ok(Response::new(v1::UploadPluginResponse { plugin: Some(convert::plugin(&plugin)) }))
     }
@@ -79,7 +79,7 @@ impl v1::plugins_server::Plugins for Api {
             let tenant = validate::tenant(&request.tenant)?;
             self.node.groups.catch_up_with_catalog(deadline).await?;
             let mut plugins = self.node.plugins.list();
-            plugins.retain(|plugin| self.node.authorizer.shows_plugin(&asker.caller(), &plugin.reference));
+            plugins.retain(|plugin| self.node.authorizer.is_plugin_visible(&asker.caller(), &plugin.reference));
             plugins.retain(|plugin| tenant.is_none_or(|tenant| plugin.reference.name.tenant() == tenant));
             let (plugins, next_page_token) = validate::page(
                 plugins,

@@ -6,7 +6,7 @@ use super::{
     asks::{Act, Asks},
 };
 use quorate_proto::v1;
-use quorate_runtime::{ActNote, KeyChange, NodeHandle, RequestError};
+use quorate_runtime::{PendingAuditRecord, KeyChange, NodeHandle, RequestError};
 
 impl Asks for v1::ReloadNodeRequest {
     const ACT: Act = Act::ReloadNode;
@@ -16,7 +16,7 @@ impl Asks for v1::ReloadNodeRequest {
     }
 
     /// No catalog entry records a reload, so the node audits it itself.
-    fn note(&self, asker: &Asker) -> Option<ActNote> {
+    fn note(&self, asker: &Asker) -> Option<PendingAuditRecord> {
         asker.note_tenant("")
     }
 }

@@ -63,7 +63,7 @@ pub(super) type Find =
 
 /// Returns a resolver that finds groups on this node, with the permissions of the stream's caller.
 pub(super) fn at_node(node: NodeHandle, asker: Asker) -> Find {
-    let batches = Batches::new(node.requests.clone()).in_trace(current_trace());
+    let batches = Batches::new(node.requests.clone()).with_trace(current_trace());
     Box::new(|name| {
         async move {
             let timeout = node.config.current().request_timeout_default;
@@ -85,7 +85,7 @@ struct AtNode {
 impl AtNode {
     /// Checks the caller's permission, and that the group still has its name. A deleted group may still be running.
     fn check_group(&self) -> Result<Destination, ApiError> {
-        let known = self.node.routing.known(&self.asker.may(self.name.clone())?);
+        let known = self.node.routing.resolve_locally(&self.asker.may(self.name.clone())?);
         let not_found = || RequestError::GroupNotFound { name: self.name.to_string() }.into();
         known.filter(|known| known.id() == self.group).ok_or_else(not_found)
     }

@@ -4,7 +4,7 @@ use super::{ApiError, validate};
 use quorate_catalog::{AuditRecord, Grant, Quotas, Tenant, TenantRole, Token};
 use quorate_proto::v1;
 use quorate_replica::ports::GroupLimits;
-use quorate_runtime::{NodeHandle, RequestError, Stranger, TokenToMake};
+use quorate_runtime::{NodeHandle, RequestError, AnonymousClient, TokenSpec};
 use quorate_tls::TlsSettings;
 use quorate_types::{PerNode, Rates, Refusal, SecurityStep, TenantName, TenantShare, TokenId};
 use std::{collections::BTreeMap, ops::RangeInclusive, time::Duration};
@@ -37,10 +37,10 @@ pub(super) fn grant(tenant: Option<TenantName>, role: v1::TokenRole) -> Result<G
 }
 
 /// Validates a request to create a token.
-pub(super) fn token_to_make(request: v1::CreateTokenRequest) -> Result<TokenToMake, ApiError> {
+pub(super) fn token_to_make(request: v1::CreateTokenRequest) -> Result<TokenSpec, ApiError> {
     let role = request.role();
     let v1::CreateTokenRequest { name, tenant, valid_ms, replaces, .. } = request;
-    Ok(TokenToMake {
+    Ok(TokenSpec {
         name,
         grant: grant(tenant_name(&tenant)?, role)?,
         valid_for: (valid_ms > 0).then(|| Duration::from_millis(valid_ms)),
@@ -169,21 +169,21 @@ pub(super) fn token(token: &Token) -> v1::Token {
 /// Returns this node's policy for clients without a token, and the ones that it has seen.
 pub(super) fn security(node: &NodeHandle) -> v1::GetSecurityResponse {
     let rights = &node.authorizer;
-    let (since_ms, clients) = rights.strangers();
+    let (since_ms, clients) = rights.anonymous_clients();
     let step = match rights.security().step {
         SecurityStep::Open => v1::SecurityStep::Open,
         SecurityStep::Listed => v1::SecurityStep::Listed,
         SecurityStep::Required => v1::SecurityStep::Required,
     };
-    let client = |client: Stranger| v1::UnnamedClient {
+    let client = |client: AnonymousClient| v1::UnnamedClient {
         address: client.address.to_string(),
-        method: client.act.method().to_owned(),
-        last_ms: client.last_ms,
+        method: client.action.method().to_owned(),
+        last_ms: client.last_seen_ms,
         calls: client.calls,
     };
     v1::GetSecurityResponse {
         step: step.into(),
-        is_kept: rights.is_security_kept(),
+        is_kept: rights.is_security_persisted(),
         listed_since_ms: since_ms.unwrap_or_default(),
         clients: clients.into_iter().map(client).collect(),
         time_ms: rights.time_ms(),

@@ -15,7 +15,7 @@ use crate::{
     quotas::TenantQuotas,
     ranges::Ranges,
     requests::Requests,
-    rights::{Rights, Tenants},
+    authorization::{Authorizer, Tenants},
     routing::Routing,
     traces::Traces,
     versions::Versions,
@@ -63,7 +63,7 @@ pub struct Node {
     /// The distributed traces that pass through this node.
     pub traces: Arc<Traces>,
     /// Authenticates clients and authorizes their calls.
-    pub authorizer: Arc<Rights>,
+    pub authorizer: Arc<Authorizer>,
     /// Manages tenants and tokens.
     pub tenants: Tenants,
     /// The node's TLS certificates, or `None` if it does not use TLS.

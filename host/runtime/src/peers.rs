@@ -12,7 +12,7 @@ use crate::{
     quotas::TenantQuotas,
     replicas::Registry,
     resharding::Resharders,
-    snapshot_source::{NeedlessReceiver, StateReceiver, StoredReceiver},
+    snapshot_source::{DiscardingReceiver, StateReceiver, StoredReceiver},
     watches::Watches,
 };
 use bytes::Bytes;
@@ -223,7 +223,7 @@ impl PeerInbound for InboundHandle {
         let receiver = self.receiver().ok_or_else(|| unwanted("the node is starting or shutting down"))?;
         match receive_snapshot(offer.group, offer.replica, offer.index, &*receiver) {
             Receipt::Stored => {}
-            Receipt::Needless => return Ok(Box::new(NeedlessReceiver::new(&offer))),
+            Receipt::Needless => return Ok(Box::new(DiscardingReceiver::new(&offer))),
             Receipt::Refused(why) => return Err(unwanted(why)),
         }
         let Some(replica) = receiver.registry.get(offer.group) else {
@@ -273,7 +273,7 @@ impl PeerInbound for InboundHandle {
     }
 
     fn share_quotas(&self, from: NodeId, usage: Option<TenantUses>) -> Option<TenantShares> {
-        self.receiver()?.quotas.shares(from, usage)
+        self.receiver()?.quotas.shares_for_node(from, usage)
     }
 
     fn events(&self, requests: EventsRequests) -> Option<EventsReplies> {

@@ -16,10 +16,10 @@ use quorate_types::{Caller, GroupId, GroupName, NodeId, RangeRefusal, RangeState
 use std::{sync::Arc, time::Duration};
 
 /// The bounds of the backoff before a request for a moving key is retried.
-const RETRY_PAUSE_MIN: Duration = Duration::from_millis(5);
-const RETRY_PAUSE_MAX: Duration = Duration::from_millis(200);
+const RETRY_BACKOFF_MIN: Duration = Duration::from_millis(5);
+const RETRY_BACKOFF_MAX: Duration = Duration::from_millis(200);
 
-type Run = (Result<GroupId, RequestError>, Vec<BatchedCommand>);
+type CommandRun = (Result<GroupId, RequestError>, Vec<BatchedCommand>);
 
 /// The group that a name resolves to.
 #[derive(Clone, Debug)]
@@ -81,7 +81,7 @@ impl Routing {
 
     /// Resolves a name from this node's copy of the catalog, without refreshing it.
     #[must_use]
-    pub fn known(&self, name: &Allowed<GroupName>) -> Option<Destination> {
+    pub fn resolve_locally(&self, name: &Allowed<GroupName>) -> Option<Destination> {
         Destination::find(&self.catalog.cluster.catalog_state(), name.get())
     }
 
@@ -102,11 +102,11 @@ impl Routing {
 
     /// Divides commands into consecutive runs for which [`select`](Self::select) gives the same range.
     #[must_use]
-    pub fn runs(&self, destination: &Destination, commands: Vec<BatchedCommand>) -> Vec<Run> {
+    pub fn runs(&self, destination: &Destination, commands: Vec<BatchedCommand>) -> Vec<CommandRun> {
         if let Destination::Group(group) = destination {
             return vec![(Ok(*group), commands)];
         }
-        let mut runs: Vec<Run> = Vec::new();
+        let mut runs: Vec<CommandRun> = Vec::new();
         for batched in commands {
             match (self.select(destination, &batched.command), runs.last_mut()) {
                 (Ok(range), Some((Ok(last), run))) if range == *last => run.push(batched),
@@ -118,7 +118,7 @@ impl Routing {
 
     /// Like [`runs`](Self::runs), but with one run for each range. Commands keep their order only within it.
     #[must_use]
-    pub fn by_range(&self, destination: &Destination, commands: Vec<BatchedCommand>) -> Vec<Run> {
+    pub fn by_range(&self, destination: &Destination, commands: Vec<BatchedCommand>) -> Vec<CommandRun> {
         let mut runs = self.runs(destination, commands);
         runs.sort_by_key(|(range, _)| range.as_ref().ok().copied());
         runs.dedup_by(|(range, run), (earlier_range, earlier)| {
@@ -218,13 +218,13 @@ impl Routing {
         deadline: Deadline,
     ) -> Result<(), RequestError> {
         let RequestError::RangeRefused { refusal, .. } = &error else { return Err(error) };
-        let pause = (deadline.elapsed() / 4).clamp(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
+        let backoff = (deadline.elapsed() / 4).clamp(RETRY_BACKOFF_MIN, RETRY_BACKOFF_MAX);
         // An attempt that runs out of time would turn a certain refusal into an unknown outcome.
-        let has_time = deadline.remaining() > pause + RETRY_PAUSE_MAX;
+        let has_time = deadline.remaining() > backoff + RETRY_BACKOFF_MAX;
         if *refusal == RangeRefusal::KeyRequired || name.get().range_id().is_some() || !has_time {
             return Err(error);
         }
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep(backoff).await;
         Ok(())
     }
 
@@ -236,19 +236,19 @@ impl Routing {
         &self,
         name: &Allowed<GroupName>,
         spec: &WatchSpec,
-        gathering: Duration,
+        buffer_delay: Duration,
         deadline: Deadline,
     ) -> Result<Watch, RequestError> {
         let named = |watch: Watch| watch.named(name.get(), &self.catalog.cluster);
         let destination = self.resolve(name, deadline).await?;
         if let Destination::Group(group) = destination {
-            let watch = self.watches.open(group, spec, gathering, deadline).await;
+            let watch = self.watches.open(group, spec, buffer_delay, deadline).await;
             // The replica may learn before this node's catalog that the group has been sharded.
             if name.get().range_id().is_some() || self.local_state(group).is_none() {
                 return watch.map(named);
             }
         }
-        Box::pin(self.watches.open_sharded(destination.id(), name.get(), spec, gathering, deadline))
+        Box::pin(self.watches.open_sharded(destination.id(), name.get(), spec, buffer_delay, deadline))
             .await
             .map(named)
     }

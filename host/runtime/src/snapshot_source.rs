@@ -72,13 +72,13 @@ impl StoredReceiver {
         offer: &SnapshotOffer,
         total_bytes: u64,
     ) -> Result<Self, SnapshotRefusal> {
-        let incoming = snapshots.receive(&offer.manifest, total_bytes).map_err(refusal)?;
-        check_place(&incoming.info().header, offer)?;
+        let incoming = snapshots.receive(&offer.manifest, total_bytes).map_err(to_refusal)?;
+        check_log_point(&incoming.info().header, offer)?;
         Ok(Self { incoming })
     }
 }
 
-fn check_place(header: &SnapshotHeader, offer: &SnapshotOffer) -> Result<(), SnapshotRefusal> {
+fn check_log_point(header: &SnapshotHeader, offer: &SnapshotOffer) -> Result<(), SnapshotRefusal> {
     let point = &header.point;
     if (point.index, point.term) != (offer.index, offer.term) {
         let why = format!(
@@ -102,8 +102,8 @@ impl StateReceiver {
         state: &Arc<GroupState>,
         offer: &SnapshotOffer,
     ) -> Result<Self, SnapshotRefusal> {
-        let incoming = snapshots.receive_stream(state, &offer.manifest).map_err(refusal)?;
-        check_place(incoming.header(), offer)?;
+        let incoming = snapshots.receive_stream(state, &offer.manifest).map_err(to_refusal)?;
+        check_log_point(incoming.header(), offer)?;
         Ok(Self { incoming })
     }
 }
@@ -114,11 +114,11 @@ impl SnapshotReceiver for StateReceiver {
     }
 
     fn write(&mut self, offset: u64, chunk: &Bytes) -> Result<(), SnapshotRefusal> {
-        self.incoming.write(offset, chunk).map_err(refusal)
+        self.incoming.write(offset, chunk).map_err(to_refusal)
     }
 
     fn finish(self: Box<Self>) -> Result<(), SnapshotRefusal> {
-        self.incoming.finish().map(|_| ()).map_err(refusal)
+        self.incoming.finish().map(|_| ()).map_err(to_refusal)
     }
 }
 
@@ -130,27 +130,27 @@ impl SnapshotReceiver for StoredReceiver {
     fn write(&mut self, offset: u64, chunk: &Bytes) -> Result<(), SnapshotRefusal> {
         self.incoming.write(offset, chunk).map_err(|error| match error {
             StorageError::SnapshotDamaged { .. } => SnapshotRefusal::DamagedChunk(error.to_string()),
-            error => refusal(error),
+            error => to_refusal(error),
         })
     }
 
     fn finish(self: Box<Self>) -> Result<(), SnapshotRefusal> {
-        self.incoming.finish().map(|_| ()).map_err(refusal)
+        self.incoming.finish().map(|_| ()).map_err(to_refusal)
     }
 }
 
 /// Discards a snapshot that the replica is already ahead of, and reports it as fully received.
-pub(crate) struct NeedlessReceiver {
+pub(crate) struct DiscardingReceiver {
     total_bytes: u64,
 }
 
-impl NeedlessReceiver {
+impl DiscardingReceiver {
     pub(crate) fn new(offer: &SnapshotOffer) -> Self {
         Self { total_bytes: offer.total_bytes.unwrap_or(ALL_BYTES) }
     }
 }
 
-impl SnapshotReceiver for NeedlessReceiver {
+impl SnapshotReceiver for DiscardingReceiver {
     fn received_bytes(&self) -> u64 {
         self.total_bytes
     }
@@ -165,7 +165,7 @@ impl SnapshotReceiver for NeedlessReceiver {
 }
 
 #[allow(clippy::needless_pass_by_value)] // Takes the error by value, so that it can be passed to `map_err`.
-fn refusal(error: StorageError) -> SnapshotRefusal {
+fn to_refusal(error: StorageError) -> SnapshotRefusal {
     let why = error.to_string();
     match error {
         StorageError::SnapshotDamaged { .. } => SnapshotRefusal::Damaged(why),

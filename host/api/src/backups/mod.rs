@@ -8,7 +8,7 @@ mod stream;
 use super::{ApiError, api::Api, asker::Asker, asks::Asks, tenancy, validate};
 use quorate_catalog::Act;
 use quorate_proto::v1;
-use quorate_runtime::{ActNote, backups::TransferKind};
+use quorate_runtime::{PendingAuditRecord, backups::TransferKind};
 use quorate_types::{GroupName, PluginDigest, TenantName};
 use stream::Responses;
 use tonic::{Request, Response, Status};
@@ -49,7 +49,7 @@ impl Asks for v1::ExportCatalogRequest {
 
     /// Audits only exports that set `access`. The others reveal no more than the list calls do, and clients
     /// poll them.
-    fn note(&self, asker: &Asker) -> Option<ActNote> {
+    fn note(&self, asker: &Asker) -> Option<PendingAuditRecord> {
         if self.access { asker.note_tenant(&self.tenant) } else { None }
     }
 }
@@ -62,7 +62,7 @@ impl Asks for v1::DownloadPluginRequest {
         asker.confine(&mut self.tenant)
     }
 
-    fn note(&self, asker: &Asker) -> Option<ActNote> {
+    fn note(&self, asker: &Asker) -> Option<PendingAuditRecord> {
         asker.note_tenant(&self.tenant)
     }
 }
@@ -71,9 +71,9 @@ impl Api {
     /// Records the start of an export, because a client that cancels it may still have read most of the data.
     fn audit_export(&self, asker: &Asker, name: &GroupName) {
         if self.node.backups.audit_names_export(asker.caller().who) {
-            asker.note_act(name).end(None);
+            asker.note_act(name).finish(None);
         } else {
-            asker.note_act(&name.tenant().parse::<TenantName>().ok()).end(None);
+            asker.note_act(&name.tenant().parse::<TenantName>().ok()).finish(None);
         }
     }
 }
@@ -114,7 +114,7 @@ impl v1::backups_server::Backups for Api {
             let permit = backups.transfers.admit(kind, asker.only())?;
             let tenant = asker.only().cloned();
             if wants_entries && backups.audit_records_follow(asker.caller().who) {
-                asker.note_act(&tenant).end(None);
+                asker.note_act(&tenant).finish(None);
             }
             self.stream(&asker, permit, backups.follow(tenant, follower, cursors), messages::follow_response)
         })

@@ -213,7 +213,7 @@ impl BatchStream {
             batched.command.set_caller(caller.clone());
         }
         // Resolve the name every time, because the group may have been deleted and re-created.
-        let known = self.node.routing.known(&name);
+        let known = self.node.routing.resolve_locally(&name);
         let alone = commands
             .extract_if(.., |batched| known.is_none() || !self.node.requests.is_available(&batched.command));
         let alone: Vec<_> = alone.map(|command| self.submit_alone(name.clone(), command)).collect();

@@ -50,7 +50,7 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Streams {
 pub(crate) async fn serve(mut acceptor: Acceptor, door: Door, node: &NodeHandle, hang_up: CancellationToken) {
     let open = GracefulShutdown::new();
     while let Some(connection) = hang_up.run_until_cancelled(acceptor.accept()).await {
-        let tasks = node.quotas.tasks(connection.info());
+        let tasks = node.quotas.connection_tasks(connection.info());
         speak(connection, door.clone(), &tasks, &open, node.config.current().http_idle_timeout);
     }
     drop(acceptor);

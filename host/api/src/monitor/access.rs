@@ -102,10 +102,10 @@ pub(super) async fn permissions(
     _: v1::GetPermissionsRequest,
 ) -> Result<v1::GetPermissionsResponse, ApiError> {
     let (node, caller) = (&call.api.node, call.asker.caller());
-    let state = node.tenants.known();
+    let state = node.tenants.local_state();
     let methods = Act::ALL.iter().map(|act| v1::MethodPermission {
         method: act.method().to_owned(),
-        allowed: node.authorizer.might(&caller, *act),
+        allowed: node.authorizer.is_allowed(&caller, *act),
         roles: act.roles().map(str::to_owned).collect(),
     });
     Ok(v1::GetPermissionsResponse {

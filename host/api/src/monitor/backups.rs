@@ -69,7 +69,7 @@ pub(super) async fn record(
     let note = (record.archived_until_ms == 0).then(|| call.asker.note_act(&record.scope));
     let result = call.api.node.monitor.record_backup(record, call.deadline).await.map_err(ApiError::from);
     if let Some(note) = note {
-        note.end(result.as_ref().err().map(ApiError::reason));
+        note.finish(result.as_ref().err().map(ApiError::reason));
     }
     result.map(|()| v1::RecordBackupResponse {})
 }

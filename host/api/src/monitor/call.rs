@@ -80,7 +80,7 @@ impl Call {
 
     /// This node's copy of the catalog.
     pub(super) fn local_catalog(&self) -> Result<Arc<CatalogState>, ApiError> {
-        let state = self.api.node.tenants.known();
+        let state = self.api.node.tenants.local_state();
         // In a newer state than the one that authorized the call, the caller's tenant may have been deleted
         // and its name reused.
         self.asker.may(Anything)?;
@@ -103,7 +103,7 @@ impl Call {
 
     /// The tenants' usage, which the catalog's leader tracks.
     pub(super) async fn usage(&self) -> Option<TenantShares> {
-        if self.is_stale { None } else { self.api.node.quotas.used(self.patience(CATALOG_WAIT_MAX)).await }
+        if self.is_stale { None } else { self.api.node.quotas.cluster_usage(self.patience(CATALOG_WAIT_MAX)).await }
     }
 
     /// Charges the local work to the caller's tenant. The permit must not be held while other nodes are called, because

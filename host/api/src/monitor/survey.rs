@@ -61,7 +61,7 @@ pub(super) async fn report(
         to_wire(*group, report, node.monitor.applied_time_ms(*group), consumers)
     });
     let mut response = v1::NodeReportResponse { replicas: replicas.collect(), ..Default::default() };
-    if node.authorizer.might(&call.asker.caller(), Act::NodeStatus) {
+    if node.authorizer.is_allowed(&call.asker.caller(), Act::NodeStatus) {
         let status = response.status.insert(call.api.node_status(node.nodes.summary()));
         match call.asker.only() {
             Some(_) => status.alarms.clear(),

@@ -9,7 +9,7 @@ use crate::{
     counters::{CallKind, CallTally},
     health::StorageFailure,
     pool::panic_message,
-    replicas::{ApplyWork, Caller, EVENT_DELIVERY, ReplicaShared},
+    replicas::{ApplyWork, Caller, EVENT_DELIVERY_COST, ReplicaShared},
     traces::Span,
     view::ReplicaState,
     waiters::ReadFailure,
@@ -39,7 +39,7 @@ impl ApplyWorker {
             ApplyEffect::Changed => self.publish_progress(),
             ApplyEffect::LeadersSeen(leaders) => shared.progress().leaders_seen = leaders,
             ApplyEffect::Applied(applied) => self.on_applied(applied),
-            ApplyEffect::EventsSkipped => shared.events.skip(),
+            ApplyEffect::EventsSkipped => shared.events.report_gap(),
             ApplyEffect::Answered(answers) => handles.waiters.answer(answers),
             ApplyEffect::Query { point, who: Caller::Read(tickets) } => {
                 for ticket in self.observers.query(&point, tickets) {
@@ -49,7 +49,7 @@ impl ApplyWorker {
             }
             // Only reads ask for a state to query.
             ApplyEffect::Query { .. } => {}
-            ApplyEffect::Reached(who) => who.reached(),
+            ApplyEffect::Reached(who) => who.notify_index_reached(),
             ApplyEffect::Refused { who: waiter, why: reason } => waiter.refuse(shared.group, reason),
             ApplyEffect::Callback { point, event } => {
                 self.observers.callback(ObserveWork::Callback { point, event });
@@ -71,8 +71,8 @@ impl ApplyWorker {
                 progress.note_durable(index);
                 progress.snapshot = Some(info);
             }
-            ApplyEffect::SnapshotTaken { who: waiter, taken: snapshot } => waiter.snapshot_taken(snapshot),
-            ApplyEffect::State { who: waiter, state } => waiter.state(state),
+            ApplyEffect::SnapshotTaken { who: waiter, taken: snapshot } => waiter.send_snapshot_result(snapshot),
+            ApplyEffect::State { who: waiter, state } => waiter.send_state(state),
             ApplyEffect::RemoveSnapshot { index } => remove_snapshot(shared, index),
             ApplyEffect::PrepareCheckpoint(work) => prepare_checkpoint(&handles.runtime, shared, work),
             ApplyEffect::Compile(plugin) => {
@@ -160,8 +160,8 @@ impl ApplyWorker {
             self.handles.control.leader_advanced(self.shared.group);
         }
         self.shared.frozen.store(is_frozen, Ordering::Relaxed);
-        self.shared.applied.note(index);
-        self.shared.events.note_stream(replica.applied().tables.events.as_ref());
+        self.shared.applied.publish(index);
+        self.shared.events.notify_stream_changed(replica.applied().tables.events.as_ref());
     }
 
     fn on_applied(&mut self, applied: AppliedEntry) {
@@ -202,7 +202,7 @@ impl ApplyWorker {
             self.shared.log.lines(position.index, &logs, span.map(Span::context));
             deliveries += self.shared.events.publish(position, key.as_ref(), &events);
         });
-        self.shared.meter.load().note_work(EVENT_DELIVERY * u32::try_from(deliveries).unwrap_or(u32::MAX));
+        self.shared.meter.load().note_work(EVENT_DELIVERY_COST * u32::try_from(deliveries).unwrap_or(u32::MAX));
         drop(spans);
         self.handles.waiters.answer(answers);
     }

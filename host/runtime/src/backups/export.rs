@@ -98,7 +98,7 @@ impl Backups {
         }
         let replica = self.router.replica(group)?;
         let shared = replica.shared.clone();
-        if shared.applied.newest() == 0 {
+        if shared.applied.latest() == 0 {
             return Err(not_ready(group, "its replica has not received a snapshot yet"));
         }
         let log = LogReader {

@@ -86,7 +86,7 @@ impl Imports {
         tables_bytes: u64,
         tables: impl Future<Output = Result<Bytes, E>>,
     ) -> Result<StateUpload<'_>, E> {
-        let (permit, deadline) = (self.quotas.upload(name.tenant())?, Deadline::after(STEP_TIMEOUT));
+        let (permit, deadline) = (self.quotas.admit_upload(name.tenant())?, Deadline::after(STEP_TIMEOUT));
         let group = self.find(&name, deadline).await?;
         if group.is_sharded() {
             return Err(RequestError::RangeRequired { name }.into());
@@ -200,7 +200,7 @@ impl Imports {
         let max = state.access().tenant(tenant).and_then(|tenant| tenant.quotas.stored_bytes_max);
         let Some(max) = max else { return Ok(None) };
         let shares = loop {
-            if let Some(shares) = self.quotas.used(deadline).await {
+            if let Some(shares) = self.quotas.cluster_usage(deadline).await {
                 break shares;
             }
             if !deadline.wait_for_next_poll().await {

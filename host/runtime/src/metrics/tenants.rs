@@ -41,7 +41,7 @@ impl NodeMetrics {
     pub(super) fn tenants(&self, tenant_quotas: &TenantQuotas) -> [Family; 2] {
         let (mut used, mut allowed) = (Vec::new(), Vec::new());
         let state = self.cluster.catalog_state();
-        let shares = tenant_quotas.shares(self.cluster.node(), None);
+        let shares = tenant_quotas.shares_for_node(self.cluster.node(), None);
         let shown = if shares.is_some() { self.config.current().metrics_groups_max } else { 0 };
         for tenant in state.access().tenants().take(shown) {
             let share = shares.as_ref().and_then(|shares| shares.get(&tenant.name)).copied();

@@ -28,7 +28,7 @@ pub(super) async fn logs_applied(requests: &Requests) {
         }
         for (group, status) in requests.statuses().await.unwrap_or_default() {
             while registry.get(group).is_some_and(|replica| {
-                replica.shared.applied.newest() < status.commit && replica.shared.failure().is_none()
+                replica.shared.applied.latest() < status.commit && replica.shared.failure().is_none()
             }) {
                 sleep(POLL_INTERVAL).await;
             }

@@ -1,6 +1,6 @@
 //! Holds management calls until the [`ManagementQueue`] admits them.
 
-use super::{SlotGuard, TELL_TIMEOUT, TenantQuotas, slots::SlotPool, look::weight};
+use super::{SlotGuard, LEADER_CALL_TIMEOUT, TenantQuotas, slots::SlotPool, enforcement::weight};
 use crate::{Deadline, LiveConfig, RequestError, clock};
 use quorate_catalog::ManagementKind;
 use quorate_node::quotas::{Admitted, ManagementQueue};
@@ -22,32 +22,32 @@ const WAITING_CALLS_MAX: usize = 1_024;
 const WAIT_PERCENT_MAX: u32 = 75;
 const QUEUE_NAME: &str = "the queue of management calls";
 
-struct Waiting {
+struct WaitingCall {
     /// Receives [`Admitted::is_charged`].
     admit: oneshot::Sender<bool>,
     _slot: SlotGuard,
 }
 
-pub(super) struct Management {
+pub(super) struct ManagementLimiter {
     config: LiveConfig,
-    queue: Mutex<ManagementQueue<Waiting>>,
+    queue: Mutex<ManagementQueue<WaitingCall>>,
     slots: Arc<SlotPool>,
     /// Whether a call has arrived since the activity on other nodes was last fetched.
     has_calls: AtomicBool,
 }
 
-impl Management {
+impl ManagementLimiter {
     pub(super) fn new(config: LiveConfig) -> Self {
         let slots = SlotPool::new("management calls", QUEUE_NAME, WAITING_CALLS_MAX);
         Self { config, queue: Mutex::default(), slots, has_calls: AtomicBool::new(false) }
     }
 
     /// Records the active tenants. Must be called periodically, since it also starts the calls that are due.
-    pub(super) fn note_active<'a>(&self, tenants: impl Iterator<Item = &'a str>) {
+    pub(super) fn record_active<'a>(&self, tenants: impl Iterator<Item = &'a str>) {
         self.update(|queue| tenants.for_each(|tenant| queue.note_active(tenant)));
     }
 
-    fn update(&self, change: impl FnOnce(&mut ManagementQueue<Waiting>)) {
+    fn update(&self, change: impl FnOnce(&mut ManagementQueue<WaitingCall>)) {
         let percent = self.config.current().management_time_percent;
         let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
         queue.advance(clock::monotonic(), percent);
@@ -61,7 +61,7 @@ impl Management {
 
 /// Permission to run one management call. Drop it when the call ends.
 pub struct ManagementPermit<'a> {
-    management: &'a Management,
+    management: &'a ManagementLimiter,
     /// Set for a read that is charged by its duration.
     read_started: Option<Instant>,
 }
@@ -88,7 +88,7 @@ impl TenantQuotas {
         let management = &self.management;
         management.has_calls.store(true, Relaxed);
         let (admit, admitted) = oneshot::channel();
-        let call = Waiting { admit, _slot: management.slots.acquire(tenant, None)? };
+        let call = WaitingCall { admit, _slot: management.slots.acquire(tenant, None)? };
         let weight = weight(&self.cluster.catalog_state(), tenant);
         management.update(|queue| queue.push(tenant, weight, call));
         let Ok(Ok(is_charged)) = timeout(deadline.remaining() * WAIT_PERCENT_MAX / 100, admitted).await
@@ -100,13 +100,13 @@ impl TenantQuotas {
     }
 
     /// Records the tenants that are active on other nodes, since a call to this node causes work there too.
-    pub(super) async fn note_remote_activity(&self) {
+    pub(super) async fn record_remote_activity(&self) {
         let has_calls = self.management.has_calls.swap(false, Relaxed) || self.management.slots.total_held() > 0;
         let has_tenants = self.cluster.catalog_state().access().tenants().next().is_some();
         if has_calls && has_tenants && self.cluster.config.neighbour_delay_max.is_some() {
-            let shares = self.used(Deadline::after(TELL_TIMEOUT)).await.unwrap_or_default();
+            let shares = self.cluster_usage(Deadline::after(LEADER_CALL_TIMEOUT)).await.unwrap_or_default();
             let active = shares.iter().filter(|(_, share)| share.used != Rates::default());
-            self.management.note_active(active.map(|(tenant, _)| tenant.as_str()));
+            self.management.record_active(active.map(|(tenant, _)| tenant.as_str()));
         }
     }
 }

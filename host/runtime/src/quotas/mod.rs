@@ -3,7 +3,7 @@
 
 mod throttling;
 mod slots;
-mod look;
+mod enforcement;
 mod management;
 mod tasks;
 
@@ -16,7 +16,7 @@ use crate::{
     meters::Meters, pool::Workers, replicas::Registry,
 };
 use slots::SlotPool;
-use management::Management;
+use management::ManagementLimiter;
 use quorate_catalog::CatalogState;
 use quorate_node::quotas::Division;
 use quorate_tls::ConnectionInfo;
@@ -29,16 +29,16 @@ use std::{
 use tokio::runtime::Handle;
 
 /// The timeout for a call to the catalog's leader about quota usage.
-const TELL_TIMEOUT: Duration = Duration::from_secs(1);
+const LEADER_CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The number of watches per tenant that get their events immediately, regardless of the node's load.
-const WATCHES_SERVED_AT_ONCE: usize = 64;
+const UNBUFFERED_WATCHES_MAX: usize = 64;
 /// Further watches buffer their events for this long, so that their cost under load depends on time instead
 /// of the event rate.
-const GATHERING: Duration = Duration::from_millis(40);
+const EVENT_BUFFER_DELAY: Duration = Duration::from_millis(40);
 /// Buffering is extended by up to this many steps, so that the watches of one group do not all wake together.
-const GATHERING_STEPS: usize = 21;
-const GATHERING_STEP: Duration = Duration::from_millis(1);
+const EVENT_BUFFER_JITTER_STEPS: usize = 21;
+const EVENT_BUFFER_JITTER_STEP: Duration = Duration::from_millis(1);
 
 /// Enforces the tenants' quotas.
 pub struct TenantQuotas {
@@ -54,10 +54,10 @@ pub struct TenantQuotas {
     watches: Arc<SlotPool>,
     uploads: Arc<SlotPool>,
     connections: Arc<SlotPool>,
-    management: Management,
+    management: ManagementLimiter,
     /// The lowest-priority runtime. It serves the connections of buffered watches while their tenant is
     /// throttled.
-    lowest: Arc<Background>,
+    throttled_runtime: Arc<Background>,
 }
 
 impl TenantQuotas {
@@ -75,8 +75,8 @@ impl TenantQuotas {
         let uploads = SlotPool::new("uploads", "the pool of upload slots (uploads_max)", config.uploads_max);
         // The node-wide connection limit is enforced where connections are accepted.
         let connections = SlotPool::new("connections", "the pool of connection slots", usize::MAX);
-        let (division, lowest) = (Mutex::default(), Arc::new(tasks::lowest()));
-        let management = Management::new(live_config);
+        let (division, throttled_runtime) = (Mutex::default(), Arc::new(tasks::throttled_runtime()));
+        let management = ManagementLimiter::new(live_config);
         Self {
             cluster,
             catalog,
@@ -90,7 +90,7 @@ impl TenantQuotas {
             uploads,
             connections,
             management,
-            lowest,
+            throttled_runtime,
         }
     }
 
@@ -115,39 +115,39 @@ impl TenantQuotas {
     /// # Errors
     /// If the tenant has reached its quota, or the node's pool is exhausted and the tenant holds its fair
     /// share.
-    pub fn watch(
+    pub fn admit_watch(
         &self,
         tenant: &str,
         connection: Option<&ConnectionInfo>,
     ) -> Result<(SlotGuard, ConnectionTasks, Duration), RequestError> {
-        let held = self.watches.acquire(tenant, self.per_node_max(tenant).watches)?;
+        let slot = self.watches.acquire(tenant, self.per_node_max(tenant).watches)?;
         let connection = connection.filter(|connection| !connection.is_of_node());
-        let (mut runtime, mut pause) = (Handle::current(), Duration::ZERO);
-        if held.ordinal > WATCHES_SERVED_AT_ONCE {
-            let steps = u32::try_from(held.ordinal % GATHERING_STEPS).unwrap_or_default();
-            (runtime, pause) = (self.background.handle(), GATHERING + GATHERING_STEP * steps);
+        let (mut runtime, mut buffer_delay) = (Handle::current(), Duration::ZERO);
+        if slot.ordinal > UNBUFFERED_WATCHES_MAX {
+            let steps = u32::try_from(slot.ordinal % EVENT_BUFFER_JITTER_STEPS).unwrap_or_default();
+            (runtime, buffer_delay) = (self.background.handle(), EVENT_BUFFER_DELAY + EVENT_BUFFER_JITTER_STEP * steps);
             let meter = self.meters.for_tenant(tenant);
             connection.inspect(|connection| connection.give_way_while(move || meter.load().gives_way()));
         }
         let tasks = ConnectionTasks::on(runtime);
         let tasks = match connection {
-            Some(connection) => tasks.giving_way(connection.clone(), self.lowest.clone()),
+            Some(connection) => tasks.throttling(connection.clone(), self.throttled_runtime.clone()),
             None => tasks,
         };
-        Ok((held, tasks, pause))
+        Ok((slot, tasks, buffer_delay))
     }
 
     /// Returns the task spawner for a connection that the current runtime has accepted.
     #[must_use]
-    pub fn tasks(&self, connection: &ConnectionInfo) -> ConnectionTasks {
-        ConnectionTasks::on(Handle::current()).giving_way(connection.clone(), self.lowest.clone())
+    pub fn connection_tasks(&self, connection: &ConnectionInfo) -> ConnectionTasks {
+        ConnectionTasks::on(Handle::current()).throttling(connection.clone(), self.throttled_runtime.clone())
     }
 
     /// Admits one more plugin upload of a tenant, until the returned guard is dropped.
     ///
     /// # Errors
     /// The same as [`admit_watch`](Self::admit_watch).
-    pub fn upload(&self, tenant: &str) -> Result<SlotGuard, RequestError> {
+    pub fn admit_upload(&self, tenant: &str) -> Result<SlotGuard, RequestError> {
         self.uploads.acquire(tenant, None)
     }
 
@@ -181,7 +181,7 @@ impl TenantQuotas {
         deadline: Deadline,
     ) -> Result<(), RequestError> {
         let Some(max) = self.per_node_max(tenant).memory_bytes else { return Ok(()) };
-        let shares = self.used(deadline).await.unwrap_or_default();
+        let shares = self.cluster_usage(deadline).await.unwrap_or_default();
         let bytes = shares.get(tenant).map_or(0, |share| share.held.memory_bytes);
         if bytes < max {
             return Ok(());
@@ -195,33 +195,33 @@ impl TenantQuotas {
 
     /// Returns the number of uploads and the number of watches in progress.
     #[must_use]
-    pub fn in_use(&self) -> (usize, usize) {
+    pub fn uploads_and_watches(&self) -> (usize, usize) {
         (self.uploads.total_held(), self.watches.total_held())
     }
 
     /// Requests the quota shares from the catalog's leader, and reports the local `usage`, if given. Returns
     /// `None` if no leader responds.
-    async fn ask(&self, uses: Option<TenantUses>, deadline: Deadline) -> Option<TenantShares> {
+    async fn request_shares(&self, usage: Option<TenantUses>, deadline: Deadline) -> Option<TenantShares> {
         let leader = self.catalog.leader()?;
         if leader == self.cluster.node() {
-            return self.shares(leader, uses);
+            return self.shares_for_node(leader, usage);
         }
-        let asked = self.cluster.peers.share_quotas(leader, uses.as_ref(), deadline.remaining()).await;
-        asked.inspect_err(|error| tracing::debug!(%leader, %error, "failed to get quota shares")).ok()
+        let response = self.cluster.peers.share_quotas(leader, usage.as_ref(), deadline.remaining()).await;
+        response.inspect_err(|error| tracing::debug!(%leader, %error, "failed to get quota shares")).ok()
     }
 
     /// Records the `usage` that `node` reports, if any, and returns that node's quota shares. Returns `None`
     /// if this node does not lead the catalog.
-    pub(crate) fn shares(&self, node: NodeId, uses: Option<TenantUses>) -> Option<TenantShares> {
+    pub(crate) fn shares_for_node(&self, node: NodeId, usage: Option<TenantUses>) -> Option<TenantShares> {
         if self.catalog.leader() != Some(self.cluster.node()) {
             return None;
         }
         let (now, state) = (clock::monotonic(), self.cluster.catalog_state());
         let mut division = self.division.lock().unwrap_or_else(PoisonError::into_inner);
-        let tenants: Vec<TenantName> = match uses {
-            Some(uses) => {
-                let tenants = uses.keys().cloned().collect();
-                division.tell(now, node, uses);
+        let tenants: Vec<TenantName> = match usage {
+            Some(usage) => {
+                let tenants = usage.keys().cloned().collect();
+                division.tell(now, node, usage);
                 tenants
             }
             None => division.tenants(now),
@@ -235,8 +235,8 @@ impl TenantQuotas {
 
     /// Returns the tenants' cluster-wide usage, or `None` if the catalog's leader is unavailable. Tenants
     /// that use nothing are omitted.
-    pub async fn used(&self, deadline: Deadline) -> Option<TenantShares> {
-        self.ask(None, deadline.at_most(TELL_TIMEOUT)).await
+    pub async fn cluster_usage(&self, deadline: Deadline) -> Option<TenantShares> {
+        self.request_shares(None, deadline.at_most(LEADER_CALL_TIMEOUT)).await
     }
 }
 

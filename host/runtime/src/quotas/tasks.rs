@@ -10,7 +10,7 @@ use tokio::runtime::Handle;
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Creates the lowest-priority runtime for throttled connections.
-pub(super) fn lowest() -> Background {
+pub(super) fn throttled_runtime() -> Background {
     Background::with_priority(|| lower_own_priority(Priority::Lowest))
 }
 
@@ -18,51 +18,51 @@ pub(super) fn lowest() -> Background {
 /// run on a lowest-priority thread, where they delay no other work.
 #[derive(Clone)]
 pub struct ConnectionTasks {
-    usual: Handle,
-    giving_way: Option<(ConnectionInfo, Arc<Background>)>,
+    normal: Handle,
+    throttling: Option<(ConnectionInfo, Arc<Background>)>,
 }
 
 impl ConnectionTasks {
     /// Creates a spawner whose tasks always run on `runtime`.
     #[must_use]
     pub fn on(runtime: Handle) -> Self {
-        Self { usual: runtime, giving_way: None }
+        Self { normal: runtime, throttling: None }
     }
 
-    pub(super) fn giving_way(self, connection: ConnectionInfo, lowest: Arc<Background>) -> Self {
-        Self { giving_way: Some((connection, lowest)), ..self }
+    pub(super) fn throttling(self, connection: ConnectionInfo, throttled_runtime: Arc<Background>) -> Self {
+        Self { throttling: Some((connection, throttled_runtime)), ..self }
     }
 
     /// Spawns a task, which changes runtimes as the connection's throttling state changes.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.clone().place(Box::pin(task));
+        self.clone().spawn_on_current_priority(Box::pin(task));
     }
 
-    fn lowest(&self) -> Option<&Background> {
-        self.giving_way.as_ref().filter(|(connection, _)| connection.gives_way()).map(|(_, lowest)| &**lowest)
+    fn runtime_if_throttled(&self) -> Option<&Background> {
+        self.throttling.as_ref().filter(|(connection, _)| connection.gives_way()).map(|(_, throttled_runtime)| &**throttled_runtime)
     }
 
-    fn place(self, mut task: Task) {
-        let lowest = self.lowest().map(Background::handle);
-        let gives_way = lowest.is_some();
-        let usual = self.usual.clone();
+    fn spawn_on_current_priority(self, mut task: Task) {
+        let throttled = self.runtime_if_throttled().map(Background::handle);
+        let is_throttled = throttled.is_some();
+        let normal = self.normal.clone();
         let task = async move {
             let has_ended = poll_fn(|context| {
-                if self.lowest().is_some() != gives_way {
+                if self.runtime_if_throttled().is_some() != is_throttled {
                     return Poll::Ready(false);
                 }
                 // Anything that the task spawns, such as a connection to a peer, may serve other clients and
                 // outlive it, so it goes to the normal runtime.
-                let _usual = gives_way.then(|| self.usual.enter());
+                let _normal = is_throttled.then(|| self.normal.enter());
                 task.as_mut().poll(context).map(|()| true)
             });
             if !has_ended.await {
-                self.place(task);
+                self.spawn_on_current_priority(task);
             }
         };
-        match lowest {
-            Some(lowest) => lowest.spawn(task),
-            None => usual.spawn(task),
+        match throttled {
+            Some(throttled) => throttled.spawn(task),
+            None => normal.spawn(task),
         };
     }
 }
@@ -75,27 +75,27 @@ mod tests {
     use tokio::sync::{mpsc, oneshot};
 
     #[tokio::test]
-    async fn a_task_gives_way_for_as_long_as_its_connection_does_and_what_it_starts_does_not() {
+    async fn throttling_moves_a_task_but_not_its_children() {
         let niceness = || getpriority_process(None).expect("the priority is readable");
-        let (connection, gives_way) = (ConnectionInfo::new(None), Arc::<AtomicBool>::default());
-        let asked = gives_way.clone();
-        connection.give_way_while(move || asked.load(Ordering::Relaxed));
-        let tasks = ConnectionTasks::on(Handle::current()).giving_way(connection, Arc::new(lowest()));
-        let (ask, mut questions) = mpsc::channel::<oneshot::Sender<_>>(1);
+        let (connection, is_throttled) = (ConnectionInfo::new(None), Arc::<AtomicBool>::default());
+        let flag = is_throttled.clone();
+        connection.give_way_while(move || flag.load(Ordering::Relaxed));
+        let tasks = ConnectionTasks::on(Handle::current()).throttling(connection, Arc::new(throttled_runtime()));
+        let (requests, mut incoming) = mpsc::channel::<oneshot::Sender<_>>(1);
         tasks.spawn(async move {
-            while let Some(reply) = questions.recv().await {
+            while let Some(reply) = incoming.recv().await {
                 // The task may have been running when the test changed the throttling state.
                 tokio::task::yield_now().await;
                 let started = tokio::spawn(async move { niceness() }).await.expect("the child task does not panic");
                 reply.send((niceness(), started)).expect("the receiver is alive");
             }
         });
-        let usual = niceness();
-        for (wanted, own) in [(false, usual), (true, 19), (false, usual)] {
-            gives_way.store(wanted, Ordering::Relaxed);
+        let normal = niceness();
+        for (wanted, expected) in [(false, normal), (true, 19), (false, normal)] {
+            is_throttled.store(wanted, Ordering::Relaxed);
             let (reply, answer) = oneshot::channel();
-            ask.send(reply).await.expect("the task is running");
-            assert_eq!(answer.await, Ok((own, usual)));
+            requests.send(reply).await.expect("the task is running");
+            assert_eq!(answer.await, Ok((expected, normal)));
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Throttles busy tenants to protect the latency of lightly loaded tenants.
 
-use super::{TenantQuotas, look::weight};
+use super::{TenantQuotas, enforcement::weight};
 use crate::clock;
 use quorate_catalog::catalog_group;
 use quorate_consensus::{ThrottledGroups, Input};
@@ -42,7 +42,7 @@ impl TenantQuotas {
         let loads = meters.iter().map(|(tenant, meter)| (&**meter.load(), weight(&state, tenant)));
         let is_any_throttled = decide_who_gives_way(&loads.collect::<Vec<_>>(), elapsed);
         let active = meters.iter().filter(|(_, meter)| meter.load().is_active());
-        self.management.note_active(active.map(|(tenant, _)| tenant.as_str()));
+        self.management.record_active(active.map(|(tenant, _)| tenant.as_str()));
         if !is_any_throttled {
             return ThrottledGroups::new();
         }

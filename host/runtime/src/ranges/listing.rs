@@ -15,7 +15,7 @@ use std::{
 /// The maximum number of leaders that one listing queries concurrently.
 const CALLS_MAX: usize = 32;
 /// Range statistics that take longer than this are omitted.
-const FIGURES_TIMEOUT: Duration = Duration::from_secs(2);
+const STATS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Some ranges of a sharded group, and all its reshardings in flight.
 #[derive(Clone, Debug)]
@@ -63,32 +63,32 @@ impl Ranges {
         &self,
         name: &GroupName,
         select: impl FnOnce(&ShardedGroup) -> Vec<GroupId>,
-        with_figures: bool,
+        with_stats: bool,
         deadline: Deadline,
     ) -> Result<Option<RangesView>, RequestError> {
         self.catalog.require_ranges(deadline).await?;
-        let briefly = || deadline.at_most(FIGURES_TIMEOUT.min(deadline.remaining() / 2));
-        if with_figures {
-            let _ = self.catalog.requests.barrier(GroupId::CATALOG, briefly()).await;
+        let short_deadline = || deadline.at_most(STATS_TIMEOUT.min(deadline.remaining() / 2));
+        if with_stats {
+            let _ = self.catalog.requests.barrier(GroupId::CATALOG, short_deadline()).await;
         }
         let Some(found) = self.find(name, deadline).await? else { return Ok(None) };
         let state = self.catalog.cluster.catalog_state();
         let sharded = state
             .sharded(found.record.id)
             .ok_or_else(|| RequestError::GroupNotFound { name: name.to_string() })?;
-        let (selected, mut figures) = (select(sharded), BTreeMap::new());
-        if with_figures {
-            let mut asked: BTreeSet<_> =
+        let (selected, mut stats) = (select(sharded), BTreeMap::new());
+        if with_stats {
+            let mut queried: BTreeSet<_> =
                 sharded.reshardings.iter().map(|resharding| resharding.source).collect();
-            asked.extend(&selected);
-            figures = self.figures(asked, briefly()).await;
+            queried.extend(&selected);
+            stats = self.fetch_stats(queried, short_deadline()).await;
         }
         let ranges = selected.iter().filter_map(|range| state.group(*range)).map(|group| {
-            let reply = figures.get(&group.id);
+            let reply = stats.get(&group.id);
             RangeView {
                 group: group.clone(),
                 entry: sharded.range(group.id).cloned(),
-                leader: if with_figures {
+                leader: if with_stats {
                     reply.map(|reply| NodeId(reply.leader))
                 } else {
                     self.resharders.likely_leader(group.id)
@@ -102,9 +102,9 @@ impl Ranges {
             }
         });
         let reshardings = sharded.reshardings.iter().map(|resharding| {
-            let reply = figures.get(&resharding.source);
+            let reply = stats.get(&resharding.source);
             let progress = reply.and_then(|reply| reply.state.as_ref()?.progress.as_ref());
-            let leaderless = if with_figures { "the source range to have a leader" } else { "" };
+            let leaderless = if with_stats { "the source range to have a leader" } else { "" };
             ReshardingView {
                 resharding: resharding.clone(),
                 moved_bytes: progress
@@ -120,11 +120,11 @@ impl Ranges {
         }))
     }
 
-    async fn figures(&self, ranges: BTreeSet<GroupId>, deadline: Deadline) -> BTreeMap<GroupId, RangeReply> {
-        let ask = |range| async move {
+    async fn fetch_stats(&self, ranges: BTreeSet<GroupId>, deadline: Deadline) -> BTreeMap<GroupId, RangeReply> {
+        let query = |range| async move {
             Some((range, self.resharders.call(range, Ask::Figures(true), deadline).await.ok()?))
         };
-        let replies: Vec<_> = stream::iter(ranges).map(ask).buffer_unordered(CALLS_MAX).collect().await;
+        let replies: Vec<_> = stream::iter(ranges).map(query).buffer_unordered(CALLS_MAX).collect().await;
         replies.into_iter().flatten().collect()
     }
 }

@@ -11,18 +11,18 @@ use tokio::sync::watch;
 /// The channel is created lazily, because most of the thousands of groups on a node never have a subscriber.
 #[derive(Debug)]
 pub(crate) struct AppliedIndex {
-    newest: AtomicU64,
+    latest: AtomicU64,
     channel: OnceLock<watch::Sender<u64>>,
 }
 
 impl AppliedIndex {
     pub(crate) fn new(index: u64) -> Self {
-        Self { newest: AtomicU64::new(index), channel: OnceLock::new() }
+        Self { latest: AtomicU64::new(index), channel: OnceLock::new() }
     }
 
     /// Publishes a new applied index. Must be called by one thread at a time.
-    pub(crate) fn note(&self, index: u64) {
-        self.newest.store(index, Ordering::Relaxed);
+    pub(crate) fn publish(&self, index: u64) {
+        self.latest.store(index, Ordering::Relaxed);
         // Pairs with the fence in `subscribe`: either this thread sees the channel, or the thread that just
         // created it sees the index.
         fence(Ordering::SeqCst);
@@ -32,18 +32,18 @@ impl AppliedIndex {
     }
 
     /// Returns the latest applied index.
-    pub(crate) fn newest(&self) -> u64 {
-        self.newest.load(Ordering::Relaxed)
+    pub(crate) fn latest(&self) -> u64 {
+        self.latest.load(Ordering::Relaxed)
     }
 
     /// Subscribes to the applied index, starting at its current value.
     pub(crate) fn subscribe(&self) -> watch::Receiver<u64> {
         let channel = self.channel.get_or_init(|| watch::Sender::new(0));
         fence(Ordering::SeqCst);
-        let newest = self.newest.load(Ordering::Relaxed);
+        let latest = self.latest.load(Ordering::Relaxed);
         channel.send_if_modified(|index| {
-            let is_newer = *index < newest;
-            *index = newest.max(*index);
+            let is_newer = *index < latest;
+            *index = latest.max(*index);
             is_newer
         });
         channel.subscribe()
@@ -55,29 +55,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn there_is_a_channel_once_somebody_asks() {
+    fn channel_is_created_on_first_subscription() {
         let applied = AppliedIndex::new(3);
-        applied.note(5);
+        applied.publish(5);
         assert!(applied.channel.get().is_none());
-        let mut seen = applied.subscribe();
-        assert_eq!(*seen.borrow_and_update(), 5);
-        assert!(!seen.has_changed().expect("the channel is open"), "an earlier index is not a change");
-        applied.note(6);
-        assert!(seen.has_changed().expect("the channel is open"));
-        assert_eq!(*seen.borrow_and_update(), 6);
+        let mut receiver = applied.subscribe();
+        assert_eq!(*receiver.borrow_and_update(), 5);
+        assert!(!receiver.has_changed().expect("the channel is open"), "an earlier index is not a change");
+        applied.publish(6);
+        assert!(receiver.has_changed().expect("the channel is open"));
+        assert_eq!(*receiver.borrow_and_update(), 6);
         assert_eq!(*applied.subscribe().borrow(), 6);
-        assert!(!seen.has_changed().expect("the channel is open"), "a second subscription is not a change");
+        assert!(!receiver.has_changed().expect("the channel is open"), "a second subscription is not a change");
     }
 
     #[test]
-    fn nobody_who_asks_meanwhile_misses_the_last() {
+    fn concurrent_subscriber_sees_the_last_index() {
         for _ in 0..200 {
             let applied = AppliedIndex::new(0);
-            let seen = std::thread::scope(|scope| {
-                scope.spawn(|| (1..=50).for_each(|index| applied.note(index)));
+            let receiver = std::thread::scope(|scope| {
+                scope.spawn(|| (1..=50).for_each(|index| applied.publish(index)));
                 scope.spawn(|| applied.subscribe()).join().expect("the subscriber does not panic")
             });
-            assert_eq!(*seen.borrow(), 50);
+            assert_eq!(*receiver.borrow(), 50);
         }
     }
 }

@@ -27,10 +27,10 @@ impl Caller {
         match self {
             Self::Read(tickets) => tickets.into_iter().for_each(|ticket| match why.clone() {
                 NotServed::Closed => ticket.refuse(Refusal::NoLocalReplica),
-                why => ticket.fail(ReadFailure::Error(error(group, why))),
+                why => ticket.fail(ReadFailure::Error(to_request_error(group, why))),
             }),
             Self::Snapshot(reply) => {
-                let _ = reply.send(Err(error(group, why)));
+                let _ = reply.send(Err(to_request_error(group, why)));
             }
             // Dropping the sender signals the failure.
             Self::State(reply) => drop(reply),
@@ -38,34 +38,34 @@ impl Caller {
     }
 
     /// Notifies the readers that the state has reached the index that they waited for.
-    pub(crate) fn reached(self) {
+    pub(crate) fn notify_index_reached(self) {
         if let Self::Read(tickets) = self {
             tickets.into_iter().for_each(|ticket| drop(ticket.reply.send(Ok(Vec::new()))));
         }
     }
 
-    pub(crate) fn snapshot_taken(self, taken: SnapshotTaken) {
+    pub(crate) fn send_snapshot_result(self, taken: SnapshotTaken) {
         if let Self::Snapshot(reply) = self {
             let _ = reply.send(Ok(taken));
         }
     }
 
     /// Delivers the store's state. The snapshot transfer may have been abandoned in the meantime.
-    pub(crate) fn state(self, state: StoreSnapshot) {
+    pub(crate) fn send_state(self, state: StoreSnapshot) {
         if let Self::State(reply) = self {
             drop(reply.send(state));
         }
     }
 }
 
-fn error(group: GroupId, why: NotServed) -> RequestError {
+fn to_request_error(group: GroupId, why: NotServed) -> RequestError {
     match why {
-        NotServed::Stopped { why } => RequestError::ReplicaFailed { group, why },
+        NotServed::Stopped { why: reason } => RequestError::ReplicaFailed { group, why: reason },
         NotServed::Closed => {
             RequestError::ReplicaFailed { group, why: "the replica is being closed".to_owned() }
         }
         NotServed::NotLeader => RequestError::NotLeader { group, leader: None },
-        NotServed::Unreadable { why } => RequestError::QueryFailed { why },
-        NotServed::NotSaved { why } => RequestError::SnapshotFailed { why },
+        NotServed::Unreadable { why: reason } => RequestError::QueryFailed { why: reason },
+        NotServed::NotSaved { why: reason } => RequestError::SnapshotFailed { why: reason },
     }
 }

@@ -24,14 +24,14 @@ use tokio::{
 };
 
 /// The number of events that a slow watcher may lag behind before it loses the oldest.
-const EVENTS_KEPT: usize = 1024;
+const CHANNEL_CAPACITY: usize = 1024;
 /// A buffering watcher is woken after at most this many events, well before the channel overflows.
-const GATHERED_MAX: usize = EVENTS_KEPT / 4;
+const BUFFERED_EVENTS_MAX: usize = CHANNEL_CAPACITY / 4;
 /// How long recent events are kept after the last watcher has left, in case it reconnects.
 const ABSENCE_MAX: Duration = Duration::from_secs(60);
 
 /// The estimated CPU time to deliver one event to one watcher, on threads that all tenants share.
-pub(crate) const EVENT_DELIVERY: Duration = Duration::from_micros(4);
+pub(crate) const EVENT_DELIVERY_COST: Duration = Duration::from_micros(4);
 
 /// Signals that the newest retained event has changed, and closes when watches must end.
 pub(crate) type StreamChanges = watch::Receiver<Option<Cursor>>;
@@ -40,7 +40,7 @@ pub(crate) type StreamChanges = watch::Receiver<Option<Cursor>>;
 /// it allocates its full capacity and most groups have no watchers.
 #[derive(Default)]
 pub(crate) struct Events {
-    watched: Mutex<Option<Watched>>,
+    channel: Mutex<Option<EventChannel>>,
     /// Wakes the watchers of retained events, which read the replica's state instead of a copy. Locked after
     /// `channel`.
     stream: Mutex<Option<watch::Sender<Option<Cursor>>>>,
@@ -57,15 +57,15 @@ pub enum WatchItem {
     Gap,
 }
 
-struct Watched {
-    channel: broadcast::Sender<WatchItem>,
+struct EventChannel {
+    sender: broadcast::Sender<WatchItem>,
     /// Wakes the buffering watchers after every `BUFFERED_EVENTS_MAX` events.
-    many: Arc<Notify>,
+    flush: Arc<Notify>,
     /// The number of events since `flush` was last notified.
-    gathered: usize,
+    unflushed: usize,
     recent: RecentEvents,
     /// When a publish first found no watcher left.
-    left: Option<Instant>,
+    unwatched_since: Option<Instant>,
 }
 
 /// The events after the last event that a resuming watcher has seen.
@@ -81,22 +81,22 @@ pub(crate) struct EventsSince {
 #[derive(Debug)]
 pub struct EventReceiver {
     events: broadcast::Receiver<WatchItem>,
-    many: Arc<Notify>,
-    pause: Duration,
+    flush: Arc<Notify>,
+    delay: Duration,
 }
 
 impl EventReceiver {
     /// Wraps a channel's receiver. `flush` ends the buffering delay early, before the channel overflows.
     #[must_use]
-    pub fn new(events: broadcast::Receiver<WatchItem>, many: Arc<Notify>) -> Self {
-        Self { events, many, pause: Duration::ZERO }
+    pub fn new(events: broadcast::Receiver<WatchItem>, flush: Arc<Notify>) -> Self {
+        Self { events, flush, delay: Duration::ZERO }
     }
 
     /// Buffers events for up to `delay` whenever the receiver has caught up. Events that arrive during the
     /// delay do not wake the task.
     #[must_use]
-    pub fn gathering(self, pause: Duration) -> Self {
-        Self { pause, ..self }
+    pub fn with_buffering(self, delay: Duration) -> Self {
+        Self { delay, ..self }
     }
 
     /// Waits for the next event. Cancellation safe, like [`broadcast::Receiver::recv`].
@@ -104,11 +104,11 @@ impl EventReceiver {
     /// # Errors
     /// If events were lost, or the channel is closed.
     pub async fn recv(&mut self) -> Result<WatchItem, RecvError> {
-        if !self.pause.is_zero() {
+        if !self.delay.is_zero() {
             // Register before checking the channel, so that no notification is missed.
-            let many = self.many.notified();
+            let flush = self.flush.notified();
             if self.events.is_empty() {
-                let _ = timeout(self.pause, many).await;
+                let _ = timeout(self.delay, flush).await;
             }
         }
         self.events.recv().await
@@ -123,37 +123,37 @@ impl EventReceiver {
     }
 }
 
-impl Watched {
+impl EventChannel {
     fn new() -> Self {
         Self {
-            channel: broadcast::Sender::new(EVENTS_KEPT),
-            many: Arc::default(),
-            gathered: 0,
+            sender: broadcast::Sender::new(CHANNEL_CAPACITY),
+            flush: Arc::default(),
+            unflushed: 0,
             recent: RecentEvents::default(),
-            left: None,
+            unwatched_since: None,
         }
     }
 
     fn subscribe(&mut self) -> EventReceiver {
-        self.left = None;
-        EventReceiver::new(self.channel.subscribe(), self.many.clone())
+        self.unwatched_since = None;
+        EventReceiver::new(self.sender.subscribe(), self.flush.clone())
     }
 
     /// Broadcasts an item, and returns the number of watchers.
     fn send(&mut self, item: WatchItem) -> usize {
-        let watchers = self.channel.send(item).unwrap_or_default();
-        self.gathered += 1;
-        if self.gathered >= GATHERED_MAX {
-            self.gathered = 0;
-            self.many.notify_waiters();
+        let watchers = self.sender.send(item).unwrap_or_default();
+        self.unflushed += 1;
+        if self.unflushed >= BUFFERED_EVENTS_MAX {
+            self.unflushed = 0;
+            self.flush.notify_waiters();
         }
         watchers
     }
 }
 
 impl Events {
-    fn watched(&self) -> MutexGuard<'_, Option<Watched>> {
-        self.watched.lock().unwrap_or_else(PoisonError::into_inner)
+    fn channel(&self) -> MutexGuard<'_, Option<EventChannel>> {
+        self.channel.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn stream(&self) -> MutexGuard<'_, Option<watch::Sender<Option<Cursor>>>> {
@@ -162,14 +162,14 @@ impl Events {
 
     /// Subscribes to changes of the retained events. Returns `None` while replication has stalled.
     pub(crate) fn stream_changes(&self) -> Option<StreamChanges> {
-        let _watched = self.watched();
+        let _channel = self.channel();
         // The initial value matches no state, so the first recorded state counts as a change.
         let new = || watch::Sender::new(Some(Cursor::default()));
         (!self.is_stalled.load(Ordering::Relaxed)).then(|| self.stream().get_or_insert_with(new).subscribe())
     }
 
     /// Wakes the watchers of retained events if `stream`, which they can already read, has grown or ended.
-    pub(crate) fn note_stream(&self, stream: Option<&EventStream>) {
+    pub(crate) fn notify_stream_changed(&self, stream: Option<&EventStream>) {
         let mut changes = self.stream();
         changes.take_if(|changes| changes.is_closed());
         if let Some(changes) = &*changes {
@@ -180,60 +180,60 @@ impl Events {
 
     /// Whether the group currently has a watcher.
     #[cfg(test)]
-    pub(crate) fn are_watched(&self) -> bool {
-        self.watched().as_ref().is_some_and(|watched| watched.channel.receiver_count() > 0)
+    pub(crate) fn has_watchers(&self) -> bool {
+        self.channel().as_ref().is_some_and(|channel| channel.sender.receiver_count() > 0)
             || self.stream().as_ref().is_some_and(|changes| !changes.is_closed())
     }
 
     /// Runs `subscribe` on the channel, unless replication has stalled.
-    fn open<T>(&self, subscribe: impl FnOnce(&mut Watched) -> T) -> Option<T> {
-        let mut watched = self.watched();
+    fn with_channel<T>(&self, subscribe: impl FnOnce(&mut EventChannel) -> T) -> Option<T> {
+        let mut channel = self.channel();
         (!self.is_stalled.load(Ordering::Relaxed))
-            .then(|| subscribe(watched.get_or_insert_with(Watched::new)))
+            .then(|| subscribe(channel.get_or_insert_with(EventChannel::new)))
     }
 
     /// Subscribes to all future events. Returns `None` while replication has stalled.
     pub(crate) fn subscribe(&self) -> Option<EventReceiver> {
-        self.open(Watched::subscribe)
+        self.with_channel(EventChannel::subscribe)
     }
 
     /// Subscribes to all events after `last`. Returns `None` while replication has stalled.
-    pub(crate) fn since(
+    pub(crate) fn subscribe_after(
         &self,
         last: EventId,
         is_wanted: impl Fn(&GroupEvent) -> bool,
     ) -> Option<EventsSince> {
-        self.open(|watched| EventsSince {
-            recent: watched.recent.after(last, is_wanted),
-            next: watched.subscribe(),
+        self.with_channel(|channel| EventsSince {
+            recent: channel.recent.after(last, is_wanted),
+            next: channel.subscribe(),
         })
     }
 
     /// Ends all watches, because the replica has stopped.
     pub(crate) fn end(&self) {
         *self.stream() = None;
-        *self.watched() = None;
+        *self.channel() = None;
     }
 
     /// Whether replication to this replica has stalled.
     pub(crate) fn is_stalled(&self) -> bool {
-        let _watched = self.watched();
+        let _channel = self.channel();
         self.is_stalled.load(Ordering::Relaxed)
     }
 
     /// Ends all watches and refuses new ones while replication has stalled, so that clients move to another node.
     pub(crate) fn set_stalled(&self, is_stalled: bool) {
-        let mut watched = self.watched();
+        let mut channel = self.channel();
         self.is_stalled.store(is_stalled, Ordering::Relaxed);
-        watched.take_if(|_| is_stalled);
+        channel.take_if(|_| is_stalled);
         self.stream().take_if(|_| is_stalled);
     }
 
     /// Reports a gap to the current watchers, and to those that resume from before it.
-    pub(crate) fn skip(&self) {
-        if let Some(watched) = &mut *self.watched() {
-            watched.recent.clear();
-            watched.send(WatchItem::Gap);
+    pub(crate) fn report_gap(&self) {
+        if let Some(channel) = &mut *self.channel() {
+            channel.recent.clear();
+            channel.send(WatchItem::Gap);
         }
     }
 
@@ -250,19 +250,19 @@ impl Events {
         key: Option<&Bytes>,
         events: &[Event],
     ) -> usize {
-        let mut watched = self.watched();
-        let Some(here) = watched.as_mut().filter(|_| !events.is_empty()) else { return 0 };
+        let mut channel = self.channel();
+        let Some(open_channel) = channel.as_mut().filter(|_| !events.is_empty()) else { return 0 };
         let events = GroupEvent::of_command(position, key, events);
-        here.recent.push(&events);
-        let deliveries = events.into_iter().map(|event| here.send(WatchItem::Event(event))).sum();
+        open_channel.recent.push(&events);
+        let deliveries = events.into_iter().map(|event| open_channel.send(WatchItem::Event(event))).sum();
         if deliveries > 0 {
-            here.left = None;
+            open_channel.unwatched_since = None;
             return deliveries;
         }
         // The last watcher has left, but may reconnect within `ABSENCE_MAX`.
         let now = now();
-        if now.saturating_duration_since(*here.left.get_or_insert(now)) >= ABSENCE_MAX {
-            *watched = None;
+        if now.saturating_duration_since(*open_channel.unwatched_since.get_or_insert(now)) >= ABSENCE_MAX {
+            *channel = None;
         }
         0
     }
@@ -274,80 +274,80 @@ mod tests {
     use futures::poll;
     use std::pin::pin;
 
-    fn at(index: u64) -> Position {
+    fn position_at(index: u64) -> Position {
         Position { index, ..Position::default() }
     }
 
-    fn one(topic: &str) -> [Event; 1] {
+    fn single_event(topic: &str) -> [Event; 1] {
         [Event { topic: topic.into(), payload: Bytes::new() }]
     }
 
     fn item(index: u64, topic: &str) -> WatchItem {
-        WatchItem::Event(GroupEvent::of_command(at(index), None, &one(topic)).remove(0))
+        WatchItem::Event(GroupEvent::of_command(position_at(index), None, &single_event(topic)).remove(0))
     }
 
     #[test]
-    fn the_channel_is_there_while_somebody_watches_and_a_little_longer() {
+    fn channel_exists_only_while_watched_and_briefly_after() {
         let events = Events::default();
-        events.publish(at(1), None, &one("unseen"));
-        assert!(events.watched().is_none());
+        events.publish(position_at(1), None, &single_event("unseen"));
+        assert!(events.channel().is_none());
         let (mut first, mut other) =
             (events.subscribe().expect("not stalled"), events.subscribe().expect("not stalled"));
-        events.publish(at(2), None, &one("seen"));
+        events.publish(position_at(2), None, &single_event("seen"));
         for watcher in [&mut first, &mut other] {
             assert_eq!(watcher.try_recv().expect("an event"), item(2, "seen"));
         }
         drop((first, other));
-        let left = Instant::now();
-        events.publish_at(|| left, at(3), None, &one("late"));
-        assert!(events.watched().is_some());
-        events.publish_at(|| left + ABSENCE_MAX, at(4), None, &one("later"));
-        assert!(events.watched().is_none());
+        let unwatched_since = Instant::now();
+        events.publish_at(|| unwatched_since, position_at(3), None, &single_event("late"));
+        assert!(events.channel().is_some());
+        events.publish_at(|| unwatched_since + ABSENCE_MAX, position_at(4), None, &single_event("later"));
+        assert!(events.channel().is_none());
     }
 
     #[tokio::test]
-    async fn who_lets_events_gather_is_woken_for_many_or_after_the_pause() {
+    async fn buffering_watcher_wakes_after_many_events_or_delay() {
         let events = Events::default();
-        let mut watcher = events.subscribe().expect("not stalled").gathering(Duration::from_secs(3_600));
-        events.publish(at(1), None, &one("there already"));
+        let mut watcher = events.subscribe().expect("not stalled").with_buffering(Duration::from_secs(3_600));
+        events.publish(position_at(1), None, &single_event("there already"));
         assert_eq!(watcher.recv().await.expect("an event"), item(1, "there already"));
         let mut next = pin!(watcher.recv());
         assert!(poll!(&mut next).is_pending());
-        events.publish(at(2), None, &one("one"));
+        events.publish(position_at(2), None, &single_event("one"));
         assert!(poll!(&mut next).is_pending(), "the event is buffered");
-        (3..=GATHERED_MAX as u64).for_each(|index| _ = events.publish(at(index), None, &one("many")));
+        (3..=BUFFERED_EVENTS_MAX as u64).for_each(|index| _ = events.publish(position_at(index), None, &single_event("many")));
         assert_eq!(next.await.expect("no event is lost"), item(2, "one"));
 
-        let mut watcher = events.subscribe().expect("not stalled").gathering(Duration::from_millis(1));
+        let mut watcher = events.subscribe().expect("not stalled").with_buffering(Duration::from_millis(1));
         let mut next = pin!(watcher.recv());
         assert!(poll!(&mut next).is_pending());
-        events.publish(at(1_000), None, &one("alone"));
+        events.publish(position_at(1_000), None, &single_event("alone"));
         assert_eq!(next.await.expect("an event"), item(1_000, "alone"));
     }
 
     #[test]
-    fn who_comes_back_and_goes_again_is_waited_for_anew() {
+    fn resubscribing_resets_the_absence_timer() {
         let events = Events::default();
         drop(events.subscribe().expect("not stalled"));
-        let left = Instant::now();
-        events.publish_at(|| left, at(1), None, &one("late"));
-        drop(events.since(EventId::default(), |_| true));
-        events.publish_at(|| left + ABSENCE_MAX, at(2), None, &one("late"));
-        assert!(events.watched().is_some());
+        let unwatched_since = Instant::now();
+        events.publish_at(|| unwatched_since, position_at(1), None, &single_event("late"));
+        drop(events.subscribe_after(EventId::default(), |_| true));
+        events.publish_at(|| unwatched_since + ABSENCE_MAX, position_at(2), None, &single_event("late"));
+        assert!(events.channel().is_some());
         drop(events.subscribe().expect("not stalled"));
-        events.publish_at(|| left + 2 * ABSENCE_MAX, at(3), None, &one("late"));
-        assert!(events.watched().is_some());
+        events.publish_at(|| unwatched_since + 2 * ABSENCE_MAX, position_at(3), None, &single_event("late"));
+        assert!(events.channel().is_some());
     }
 
     #[test]
-    fn a_gap_is_reported_to_current_and_to_resuming_watchers() {
+    fn gap_is_reported_to_current_and_resuming_watchers() {
         let events = Events::default();
         let mut watcher = events.subscribe().expect("not stalled");
-        let missed = || events.since(EventId::next(None, at(1)), |_| true).expect("not stalled").recent;
-        events.publish(at(1), None, &one("before"));
+        let missed = || events.subscribe_after(EventId::next(None, position_at(1)), |_| true).expect("not stalled").recent;
+        events.publish(position_at(1), None, &single_event("before"));
         assert_eq!(missed(), Some(Vec::new()));
-        events.skip();
-        events.publish(at(9), None, &one("after"));
+        events.report_gap();
+        events.publish(position_at(9), None, &single_event("after"));
         let items: Vec<_> = std::iter::from_fn(|| watcher.try_recv().ok()).collect();
         assert_eq!(items, [item(1, "before"), WatchItem::Gap, item(9, "after")]);
         assert_eq!(missed(), None);

@@ -297,7 +297,7 @@ impl ReplicaShared {
 
     /// Whether the state includes every command that was acknowledged more than `max_staleness` ago.
     pub(crate) fn is_within(&self, max_staleness: Duration) -> bool {
-        self.freshness().is_within(max_staleness, clock::monotonic(), self.applied.newest())
+        self.freshness().is_within(max_staleness, clock::monotonic(), self.applied.latest())
     }
 
     /// Whether Raft last reported this replica as the leader.

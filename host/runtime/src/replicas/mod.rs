@@ -16,7 +16,7 @@ mod witness;
 
 pub(crate) use apply_queue::{ApplyQueue, ApplyWork};
 pub(crate) use callers::Caller;
-pub(crate) use events::{EVENT_DELIVERY, StreamChanges};
+pub(crate) use events::{EVENT_DELIVERY_COST, StreamChanges};
 pub use events::{EventReceiver, WatchItem};
 pub(crate) use local_replica::{LocalReplica, Progress, ReplicaShared, ReplicaStores};
 pub(crate) use plugin_log::PluginLog;

@@ -16,7 +16,7 @@ use tokio::{
 };
 
 /// The timer interval while no command is pending.
-const LOOK_AGAIN: Duration = Duration::from_secs(3600);
+const IDLE_TIMER_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// One command of a batch.
 #[derive(Debug)]
@@ -46,7 +46,7 @@ pub struct Batches {
     unanswered: usize,
     unanswered_bytes: usize,
     /// Fires no later than the earliest deadline of an unanswered command.
-    alarm: Pin<Box<Sleep>>,
+    deadline_timer: Pin<Box<Sleep>>,
 }
 
 impl Batches {
@@ -61,13 +61,13 @@ impl Batches {
             batches: BTreeMap::new(),
             unanswered: 0,
             unanswered_bytes: 0,
-            alarm: Box::pin(sleep(LOOK_AGAIN)),
+            deadline_timer: Box::pin(sleep(IDLE_TIMER_INTERVAL)),
         }
     }
 
     /// Sets the trace for commands that have no span of their own.
     #[must_use]
-    pub fn in_trace(self, trace: Option<TraceContext>) -> Self {
+    pub fn with_trace(self, trace: Option<TraceContext>) -> Self {
         Self { trace, ..self }
     }
 
@@ -122,9 +122,9 @@ impl Batches {
         self.unanswered += batch.unanswered;
         self.unanswered_bytes += pending().map(|command| command.bytes).sum::<usize>();
         if let Some(deadline) = pending().map(|command| command.deadline).min()
-            && deadline < self.alarm.deadline()
+            && deadline < self.deadline_timer.deadline()
         {
-            self.alarm.as_mut().reset(deadline);
+            self.deadline_timer.as_mut().reset(deadline);
         }
         self.batches.insert(batch.registration.request(), batch);
     }
@@ -135,12 +135,12 @@ impl Batches {
         loop {
             let mut outcomes = tokio::select! {
                 biased;
-                answers = self.answers.recv() => self.outcomes(answers.unwrap_or_default()),
-                () = self.alarm.as_mut(), if self.unanswered > 0 => self.late(),
+                answers = self.answers.recv() => self.complete_commands(answers.unwrap_or_default()),
+                () = self.deadline_timer.as_mut(), if self.unanswered > 0 => self.expire_commands(),
             };
             // Also collect the answers of further entries that have already arrived.
             while let Ok(answers) = self.answers.try_recv() {
-                outcomes.append(&mut self.outcomes(answers));
+                outcomes.append(&mut self.complete_commands(answers));
             }
             if !outcomes.is_empty() {
                 return outcomes;
@@ -148,18 +148,18 @@ impl Batches {
         }
     }
 
-    fn outcomes(&mut self, answers: BatchAnswers) -> Vec<BatchedOutcome> {
+    fn complete_commands(&mut self, answers: BatchAnswers) -> Vec<BatchedOutcome> {
         let mut outcomes = Vec::with_capacity(answers.len());
         let now = self.requests.metrics.start_timer();
         for (request, answer) in answers {
             let Some((first, batch)) = self.batches.range_mut(..=request).next_back() else { continue };
-            let place = usize::try_from(request.0 - first.0).unwrap_or(usize::MAX);
+            let offset = usize::try_from(request.0 - first.0).unwrap_or(usize::MAX);
             // A timed-out command has already been answered.
-            let Some(command) = batch.commands.get_mut(place).and_then(Option::take) else { continue };
+            let Some(command) = batch.commands.get_mut(offset).and_then(Option::take) else { continue };
             let (first, group) = (*first, batch.group);
-            let took = batch.started.zip(now).map(|(begun, now)| now.saturating_duration_since(begun));
-            if let (Some(took), Ok(_)) = (took, &answer) {
-                batch.counters.command_latency.record(took);
+            let latency = batch.started.zip(now).map(|(started, now)| now.saturating_duration_since(started));
+            if let (Some(latency), Ok(_)) = (latency, &answer) {
+                batch.counters.command_latency.record(latency);
             }
             batch.unanswered -= 1;
             if batch.unanswered == 0 {
@@ -168,8 +168,8 @@ impl Batches {
             self.unanswered -= 1;
             self.unanswered_bytes -= command.bytes;
             let outcome = self.requests.submitted(group, command.bytes, answer);
-            match (&outcome, took, command.span) {
-                (Ok(_), Some(took), _) => self.requests.metrics.command_latency.record(took),
+            match (&outcome, latency, command.span) {
+                (Ok(_), Some(latency), _) => self.requests.metrics.command_latency.record(latency),
                 (Err(error), _, Some(mut span)) => span.fail(error.reason()),
                 (Ok(_), None, _) | (Err(_), _, None) => {}
             }
@@ -179,19 +179,19 @@ impl Batches {
     }
 
     /// Times out the commands whose deadline has passed, and resets the timer to the next deadline.
-    fn late(&mut self) -> Vec<BatchedOutcome> {
+    fn expire_commands(&mut self) -> Vec<BatchedOutcome> {
         let now = Instant::now();
-        let (mut next, mut late) = (now + LOOK_AGAIN, Vec::new());
+        let (mut next_deadline, mut expired) = (now + IDLE_TIMER_INTERVAL, Vec::new());
         for (first, batch) in &self.batches {
             for (request, command) in (first.0..).map(RequestId).zip(&batch.commands) {
                 match command {
-                    Some(command) if command.deadline <= now => late.push((request, Err(Unanswered::LATE))),
-                    Some(command) => next = next.min(command.deadline),
+                    Some(command) if command.deadline <= now => expired.push((request, Err(Unanswered::LATE))),
+                    Some(command) => next_deadline = next_deadline.min(command.deadline),
                     None => {}
                 }
             }
         }
-        self.alarm.as_mut().reset(next);
-        self.outcomes(late)
+        self.deadline_timer.as_mut().reset(next_deadline);
+        self.complete_commands(expired)
     }
 }

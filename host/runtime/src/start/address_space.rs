@@ -78,11 +78,11 @@ mod tests {
     use quorate_types::NodeId;
 
     /// Returns the instance count with which an engine starts if the address space fits `capacity` instances.
-    fn fitted(room: u32, is_fixed: bool) -> Option<u32> {
+    fn fitted(capacity: u32, is_fixed: bool) -> Option<u32> {
         let mut config = NodeConfig::new("test", NodeId(1), "data".into(), Vec::new());
         config.plugin_instances_fixed = is_fixed;
         let start = |config: &NodeConfig| match config.plugin_instances_max {
-            instances if instances <= room => Ok(()),
+            instances if instances <= capacity => Ok(()),
             _ => Err(EngineError::Refused { reason: "out of address space".to_owned() }),
         };
         fit(&mut config, start).ok().map(|()| config.plugin_instances_max)
@@ -91,9 +91,9 @@ mod tests {
     #[test]
     fn only_an_unset_count_is_lowered_and_never_below_the_minimum() {
         assert_eq!(
-            [2_000, 1_999, 16, 15].map(|room| fitted(room, false)),
+            [2_000, 1_999, 16, 15].map(|capacity| fitted(capacity, false)),
             [Some(2_000), Some(1_500), Some(16), None]
         );
-        assert_eq!([2_000, 1_999].map(|room| fitted(room, true)), [Some(2_000), None]);
+        assert_eq!([2_000, 1_999].map(|capacity| fitted(capacity, true)), [Some(2_000), None]);
     }
 }

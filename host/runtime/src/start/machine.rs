@@ -23,10 +23,10 @@ pub(super) struct Machine {
 
 impl Machine {
     /// Measures this machine. `directory` need not exist yet.
-    pub(super) fn detect(folder: &Path) -> Self {
+    pub(super) fn detect(directory: &Path) -> Self {
         // The standard library follows the CPU quotas of nested cgroups, v1 and v2.
         let cores = available_parallelism().map_or(1, |cores| cores.get() as u64);
-        let disk = folder.ancestors().chain([Path::new(".")]).find_map(|path| statvfs(path).ok());
+        let disk = directory.ancestors().chain([Path::new(".")]).find_map(|path| statvfs(path).ok());
         let disk_bytes = disk.map(|disk| disk.f_blocks.saturating_mul(disk.f_frsize));
         Self { cores, memory_bytes: memory_bytes(Path::new("/")), disk_bytes }
     }
@@ -42,8 +42,8 @@ fn memory_bytes(root: &Path) -> Option<u64> {
         kibibytes.trim().parse::<u64>().ok()?.checked_mul(1024)
     });
     let mounts = read("proc/self/mountinfo");
-    let folders = mounts.lines().filter_map(|mount| cgroup_folders(root, mount, &cgroups)).flatten();
-    let files = folders.flat_map(|folder| MEMORY_LIMIT_FILES.map(|file| folder.join(file)));
+    let directories = mounts.lines().filter_map(|mount| cgroup_directories(root, mount, &cgroups)).flatten();
+    let files = directories.flat_map(|directory| MEMORY_LIMIT_FILES.map(|file| directory.join(file)));
     // "max", which means no limit, is not a number.
     let limits = files.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse::<u64>().ok());
     limits.chain(physical).min()
@@ -51,7 +51,7 @@ fn memory_bytes(root: &Path) -> Option<u64> {
 
 /// Returns the directories of this process's cgroup and of its visible ancestors, if this line of `mountinfo`
 /// mounts a hierarchy that can limit memory.
-fn cgroup_folders(root: &Path, mount: &str, cgroups: &str) -> Option<Vec<PathBuf>> {
+fn cgroup_directories(root: &Path, mount: &str, cgroups: &str) -> Option<Vec<PathBuf>> {
     let has_memory = |list: &str| list.split(',').any(|name| name == "memory");
     let (fields, file_system) = mount.split_once(" - ")?;
     let is_v2 = match file_system.split(' ').collect::<Vec<_>>()[..] {
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn the_tightest_of_nested_v2_limits_counts() {
+    fn tightest_nested_v2_limit_applies() {
         let limits = [("a/b/memory.max", "max"), ("a/memory.max", "2147483648"), ("other/memory.max", "1")];
         assert_eq!(memory(V2, "0::/a/b", &limits), Some(2 * GIB));
         let limits = [("a/b/memory.high", "1073741824"), ("a/memory.max", "2147483648")];
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn the_tightest_of_nested_v1_limits_counts() {
+    fn tightest_nested_v1_limit_applies() {
         let limits = [
             ("memory/a/b/memory.limit_in_bytes", "9223372036854771712"),
             ("memory/a/memory.limit_in_bytes", "2147483648"),
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_lower_limit_physical_memory_counts() {
+    fn physical_memory_applies_without_a_lower_limit() {
         for limit in ["max", "", "nonsense", "34359738368"] {
             assert_eq!(memory(V2, "0::/a", &[("a/memory.max", limit)]), Some(16 * GIB), "{limit}");
         }

@@ -151,13 +151,13 @@ impl RunningNode {
         };
         tasks.spawn(reporter.run());
         tasks.spawn(node.parts.control.clone().run());
-        tasks.spawn(node.parts.node.authorizer.clone().keep_fresh(stopping.clone()));
+        tasks.spawn(node.parts.node.authorizer.clone().run_refresh(stopping.clone()));
         if let Some(certificates) = node.parts.node.certificates.clone() {
             tasks.spawn(certificates::reload_periodically(certificates, stopping.clone()));
         }
-        tasks.spawn(node.parts.node.quotas.clone().keep(stopping.clone()));
+        tasks.spawn(node.parts.node.quotas.clone().run_enforcement(stopping.clone()));
         tasks.spawn(node.parts.node.quotas.clone().run_throttling(stopping.clone()));
-        tasks.spawn(node.parts.node.authorizer.refusals.clone().keep(stopping.clone()));
+        tasks.spawn(node.parts.node.authorizer.audit_log.clone().run_flush_loop(stopping.clone()));
         tasks.spawn(run_schedule(shared.live_config.clone(), registry.clone(), stopping.clone()));
         let holds = node.parts.node.backups.holds.clone().enforce_limits(shared.live_config.clone());
         tasks.spawn(stopping.clone().run_until_cancelled_owned(holds));

@@ -25,7 +25,7 @@ use crate::{
     replicas::ReplicaViews,
     requests::{Requests, Router},
     resharding::Resharders,
-    rights::{RefusalTrail, Rights, Tenants},
+    authorization::{AuditLog, Authorizer, Tenants},
     routing::Routing,
     versions::{Trials, Versions},
     watches::Watches,
@@ -172,8 +172,8 @@ impl SharedHandles {
             folder: directory.clone(),
             health: health.clone(),
         });
-        let audit_log = Arc::new(RefusalTrail::new(directory.clone(), self.metrics.clone()));
-        let authorizer = Rights::new(cluster.clone(), catalog.clone(), directory.clone(), audit_log, self.security);
+        let audit_log = Arc::new(AuditLog::new(directory.clone(), self.metrics.clone()));
+        let authorizer = Authorizer::new(cluster.clone(), catalog.clone(), directory.clone(), audit_log, self.security);
         let groups = Arc::new(Groups {
             cluster: cluster.clone(),
             catalog: catalog.clone(),

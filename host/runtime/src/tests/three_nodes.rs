@@ -47,7 +47,7 @@ async fn follower_applies_entries_without_a_query() {
     let index = cluster.submit(group, "a").await.position.index;
     for node_number in cluster.running() {
         let replica = cluster.registry(node_number).get(group).expect("the replica exists");
-        until("the entry is applied", || async { (replica.shared.applied.newest() >= index).then_some(()) }).await;
+        until("the entry is applied", || async { (replica.shared.applied.latest() >= index).then_some(()) }).await;
     }
     cluster.stop_all().await;
 }
@@ -408,7 +408,7 @@ async fn node_with_stale_catalog_recreates_deleted_group() {
     cluster.run(3).await;
     let node = cluster.node(3);
     let known =
-        until("node 3 knows the group", || async { node.routing.known(&allowed("acme/counter")) }).await.id();
+        until("node 3 knows the group", || async { node.routing.resolve_locally(&allowed("acme/counter")) }).await.id();
     assert_eq!(known, deleted);
     let creating = tokio::spawn(async move { node.groups.create(request, soon()).await });
     cluster.run(1).await;

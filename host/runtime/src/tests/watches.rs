@@ -31,7 +31,7 @@ async fn next_event(watch: &mut Watch) -> (u64, String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_watch_resumes_on_a_lagging_replica_and_ends_when_that_is_isolated() {
+async fn watch_resumes_on_lagging_replica_and_ends_on_isolation() {
     let mut cluster = Cluster::start(3).await;
     let plain = cluster.group("acme/counter", counter()).await.id;
     let mut request = create("acme/retaining", &reference("acme/counter@1"));
@@ -46,7 +46,7 @@ async fn a_watch_resumes_on_a_lagging_replica_and_ends_when_that_is_isolated() {
 
         cluster.run(3).await;
         let mut watch = open(&cluster, 3, group, WatchStart::After(cursor.parse().unwrap())).await;
-        assert!(cluster.registry(3).get(group).unwrap().shared.events.are_watched());
+        assert!(cluster.registry(3).get(group).unwrap().shared.events.has_watchers());
         let index = cluster.submit(group, "e").await.position.index;
         assert_eq!(next_event(&mut watch).await.0, index);
     }

@@ -113,12 +113,12 @@ impl Watches {
             Some(last) => {
                 let is_wanted = |event: &GroupEvent| spec.topics.matches(&event.topic);
                 let since =
-                    self.requests.begin_watch(group, |replica| replica.events.since(last, is_wanted))?;
+                    self.requests.begin_watch(group, |replica| replica.events.subscribe_after(last, is_wanted))?;
                 (since.recent, since.next)
             }
             None => (Some(Vec::new()), self.requests.watch(group)?),
         };
-        Ok(Watch::live(group, spec, last, recent, events.gathering(gathering)))
+        Ok(Watch::live(group, spec, last, recent, events.with_buffering(gathering)))
     }
 }
 
@@ -157,7 +157,7 @@ impl Watch {
     async fn applied(&mut self) -> Result<Vec<WatchMessage>, RequestError> {
         match &mut self.source {
             Source::Live(source) if self.first.is_empty() => source.ready(Vec::new()),
-            Source::Retained(source) if self.first.is_empty() => source.applied().await,
+            Source::Retained(source) if self.first.is_empty() => source.next_applied().await,
             _ => Ok(mem::take(&mut self.first)),
         }
     }

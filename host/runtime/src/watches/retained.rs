@@ -3,7 +3,7 @@
 use super::watch_ended;
 use crate::{
     RequestError,
-    replicas::{EVENT_DELIVERY, ReplicaShared, StreamChanges},
+    replicas::{EVENT_DELIVERY_COST, ReplicaShared, StreamChanges},
 };
 use quorate_node::{
     quotas::Meter,
@@ -25,7 +25,7 @@ pub(super) struct RetainedSource {
     meter: Arc<Meter>,
     background: Arc<Background>,
     changes: StreamChanges,
-    gathering: Duration,
+    batch_delay: Duration,
     reader: RetainedReader,
     next: NextPage,
     has_skipped: bool,
@@ -36,7 +36,7 @@ impl RetainedSource {
         replica: &Arc<ReplicaShared>,
         reader: RetainedReader,
         changes: StreamChanges,
-        gathering: Duration,
+        batch_delay: Duration,
         background: Arc<Background>,
     ) -> Self {
         Self {
@@ -45,7 +45,7 @@ impl RetainedSource {
             meter: replica.meter.clone(),
             background,
             changes,
-            gathering,
+            batch_delay,
             reader,
             next: NextPage::Now,
             has_skipped: false,
@@ -67,12 +67,12 @@ impl RetainedSource {
     pub(super) async fn next(&mut self) -> Result<Vec<WatchMessage>, RequestError> {
         match self.next {
             NextPage::OnChange => {
-                pause_for(self.gathering).await;
+                sleep_if_nonzero(self.batch_delay).await;
                 self.changes.changed().await.map_err(|_| watch_ended(self.group.id))?;
             }
             NextPage::Now => yield_now().await,
             NextPage::Backlog { pause } => {
-                pause_for(pause).await;
+                sleep_if_nonzero(pause).await;
                 return self.read_in_background().await;
             }
         }
@@ -81,7 +81,7 @@ impl RetainedSource {
     }
 
     /// The next matching events in the replica's newest state; empty if there are none.
-    pub(super) async fn applied(&mut self) -> Result<Vec<WatchMessage>, RequestError> {
+    pub(super) async fn next_applied(&mut self) -> Result<Vec<WatchMessage>, RequestError> {
         if self.next == NextPage::OnChange {
             self.next = NextPage::Now;
         }
@@ -96,7 +96,7 @@ impl RetainedSource {
     /// Reads one page on the calling thread.
     pub(super) fn read(&mut self, point: &AppliedPoint) -> Result<Vec<WatchMessage>, RequestError> {
         let page = self.reader.read(point);
-        self.accept(page)
+        self.accept_page(page)
     }
 
     async fn read_in_background(&mut self) -> Result<Vec<WatchMessage>, RequestError> {
@@ -105,7 +105,7 @@ impl RetainedSource {
         let reading = self.background.handle().spawn(async move { (reader.read(&point), reader) });
         let (page, reader) = reading.await.map_err(|_| watch_ended(self.group.id))?;
         self.reader = reader;
-        self.accept(page)
+        self.accept_page(page)
     }
 
     fn point(&self) -> Result<Arc<AppliedPoint>, RequestError> {
@@ -113,7 +113,7 @@ impl RetainedSource {
         Ok(self.replica.upgrade().filter(|_| is_open).ok_or_else(|| watch_ended(self.group.id))?.point())
     }
 
-    fn accept(
+    fn accept_page(
         &mut self,
         page: Result<EventPage, RetentionRefusal>,
     ) -> Result<Vec<WatchMessage>, RequestError> {
@@ -128,7 +128,7 @@ impl RetainedSource {
                 return Err(RequestError::RetentionRefused { name: self.group.name.to_string(), refusal });
             }
         };
-        self.meter.load().note_work(EVENT_DELIVERY * page.scanned);
+        self.meter.load().note_work(EVENT_DELIVERY_COST * page.scanned);
         self.next = page.next;
         if page.scanned > 0 {
             self.has_skipped = page.ends_with_skip;
@@ -138,8 +138,8 @@ impl RetainedSource {
 }
 
 /// Sleeps unless the delay is zero, because even a zero sleep waits for the timer's next tick.
-async fn pause_for(pause: Duration) {
-    if !pause.is_zero() {
-        sleep(pause).await;
+async fn sleep_if_nonzero(delay: Duration) {
+    if !delay.is_zero() {
+        sleep(delay).await;
     }
 }

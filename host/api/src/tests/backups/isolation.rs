@@ -69,7 +69,7 @@ async fn exports_are_audited_and_end_with_their_token() {
     fill(&admin, 8).await;
     let running = begin(&client, STORE, "").await.expect("the export starts");
 
-    let records = served.node.authorizer.refusals.list().await.expect("the audit log");
+    let records = served.node.authorizer.audit_log.list().await.expect("the audit log");
     let count =
         |act: Act| records.iter().filter(|of| of.method == act.method()).map(|of| of.count).sum::<u64>();
     assert_eq!([Act::ExportGroup, Act::FollowLogs].map(count), [2, 1]);

@@ -9,22 +9,22 @@ use std::{
 };
 
 /// The timeout of a background confirmation, for which no client waits.
-pub(super) const CONFIRM_WAIT_MAX: Duration = Duration::from_secs(5);
+pub(super) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 /// The interval between checks for the result of the first confirmation attempt.
-const WORD_PAUSE: Duration = Duration::from_millis(10);
+const FIRST_ATTEMPT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Tracks the age of the local copy of the catalog, and refreshes it with quorum reads.
-pub(super) struct Confirmed {
+pub(super) struct CatalogFreshness {
     catalog: Arc<Catalog>,
     age: Mutex<RightsAge>,
     /// Allows only one token check at a time to refresh the catalog.
-    catching_up: tokio::sync::Mutex<()>,
+    refresh_lock: tokio::sync::Mutex<()>,
 }
 
-impl Confirmed {
+impl CatalogFreshness {
     pub(super) fn new(catalog: Arc<Catalog>) -> Self {
         let age = RightsAge::new(clock::monotonic(), catalog.cluster.config.rights_kept);
-        Self { catalog, age: Mutex::new(age), catching_up: tokio::sync::Mutex::default() }
+        Self { catalog, age: Mutex::new(age), refresh_lock: tokio::sync::Mutex::default() }
     }
 
     fn age(&self) -> MutexGuard<'_, RightsAge> {
@@ -32,26 +32,26 @@ impl Confirmed {
     }
 
     /// Whether a quorum has confirmed the catalog since the node started.
-    pub(super) fn is_there(&self) -> bool {
+    pub(super) fn is_confirmed(&self) -> bool {
         self.age().is_confirmed()
     }
 
     /// Returns the applied index of the local catalog replica.
-    pub(super) fn applied(&self) -> u64 {
-        self.catalog.registry.get(GroupId::CATALOG).map_or(0, |catalog| catalog.shared.applied.newest())
+    pub(super) fn applied_index(&self) -> u64 {
+        self.catalog.registry.get(GroupId::CATALOG).map_or(0, |catalog| catalog.shared.applied.latest())
     }
 
     /// Refreshes the catalog, unless it is already applied up to `index`.
     pub(super) async fn catch_up(&self, index: u64, deadline: Deadline) -> Result<(), RequestError> {
-        let _turn = self.catching_up.lock().await;
-        if self.applied() < index { self.confirm(deadline).await } else { Ok(()) }
+        let _guard = self.refresh_lock.lock().await;
+        if self.applied_index() < index { self.confirm(deadline).await } else { Ok(()) }
     }
 
     /// Confirms the local copy with a linearizable read of the catalog.
     pub(super) async fn confirm(&self, deadline: Deadline) -> Result<(), RequestError> {
-        let asked = clock::monotonic();
+        let requested_at = clock::monotonic();
         self.catalog.requests.barrier(GroupId::CATALOG, deadline).await?;
-        self.age().confirm(asked);
+        self.age().confirm(requested_at);
         Ok(())
     }
 
@@ -62,7 +62,7 @@ impl Confirmed {
             return Ok(());
         }
         let outdated = || RequestError::PermissionsOutdated { node: self.catalog.cluster.node() };
-        let _turn = self.catching_up.lock().await;
+        let _guard = self.refresh_lock.lock().await;
         if self.age().needs_word(clock::monotonic()) {
             return self.confirm(deadline).await.map_err(|_| outdated());
         }
@@ -71,25 +71,25 @@ impl Confirmed {
 
     /// Confirms the catalog if that is due. Records a failure to reach a quorum, so that the confirmation is
     /// retried.
-    pub(super) async fn keep(&self) {
+    pub(super) async fn confirm_if_due(&self) {
         let has_tokens = self.catalog.cluster.catalog_state().access().tokens().next().is_some();
         if !self.age().is_due(clock::monotonic(), has_tokens) {
             return;
         }
-        let asked = self.confirm(Deadline::after(CONFIRM_WAIT_MAX)).await;
+        let result = self.confirm(Deadline::after(CONFIRM_TIMEOUT)).await;
         // Only an unreachable quorum counts as a failure. A starting node will get its response later, and a
         // stopping node needs none.
-        let is_to_come =
-            matches!(asked, Err(RequestError::GroupNotReady { .. } | RequestError::ShuttingDown));
-        if asked.is_err() && !is_to_come {
+        let is_starting_or_stopping =
+            matches!(result, Err(RequestError::GroupNotReady { .. } | RequestError::ShuttingDown));
+        if result.is_err() && !is_starting_or_stopping {
             self.age().note_silence();
         }
     }
 
     /// Waits until the first confirmation attempt since startup has either succeeded or failed.
-    pub(super) async fn await_word(&self, deadline: Deadline) -> Result<(), RequestError> {
+    pub(super) async fn wait_for_first_attempt(&self, deadline: Deadline) -> Result<(), RequestError> {
         while !self.age().was_asked() {
-            if deadline.remaining() <= WORD_PAUSE {
+            if deadline.remaining() <= FIRST_ATTEMPT_POLL_INTERVAL {
                 let why = "the node does not know yet whether clients must authenticate";
                 return Err(RequestError::NoQuorum {
                     group: GroupId::CATALOG,
@@ -97,7 +97,7 @@ impl Confirmed {
                     waited: deadline.elapsed(),
                 });
             }
-            tokio::time::sleep(WORD_PAUSE).await;
+            tokio::time::sleep(FIRST_ATTEMPT_POLL_INTERVAL).await;
         }
         Ok(())
     }

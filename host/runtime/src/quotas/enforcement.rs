@@ -1,6 +1,6 @@
 //! Runs the periodic pass that reports the tenants' usage on this node and enforces their quotas.
 
-use super::{TELL_TIMEOUT, TenantQuotas, connections_key, rates_max};
+use super::{LEADER_CALL_TIMEOUT, TenantQuotas, connections_key, rates_max};
 use crate::{Deadline, clock, inbox::RaftInbox, replicas::LocalReplica};
 use quorate_catalog::{CatalogState, Change, LifecycleChange, Tenant, catalog_group};
 use quorate_consensus::{GroupInput, Input};
@@ -15,46 +15,46 @@ use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 use tokio_util::sync::CancellationToken;
 
 /// The interval between enforcement passes.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const ENFORCEMENT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The state that carries over from one enforcement pass to the next.
 #[derive(Default)]
-struct Known {
-    looked: Duration,
-    parts: Parts,
+struct EnforcementState {
+    last_pass: Duration,
+    shares: Parts,
     /// For the quotas on stored bytes and on plugin memory.
     fullness: BTreeMap<TenantName, (Fullness, Fullness, Eviction)>,
-    measuring: Measuring,
+    measurement_schedule: Measuring,
 }
 
 /// The replicas that lead their groups on this node, by tenant. Includes only tenants that have a catalog
 /// record.
-type Leading = BTreeMap<TenantName, Vec<Arc<LocalReplica>>>;
+type LeadersByTenant = BTreeMap<TenantName, Vec<Arc<LocalReplica>>>;
 
 impl TenantQuotas {
     /// Reports the local usage and enforces the quotas on the local groups, until the node stops.
-    pub(crate) async fn keep(self: Arc<Self>, stopping: CancellationToken) {
-        let keep = async {
-            let mut known = Known { looked: clock::monotonic(), ..Known::default() };
+    pub(crate) async fn run_enforcement(self: Arc<Self>, stopping: CancellationToken) {
+        let enforce = async {
+            let mut enforcement = EnforcementState { last_pass: clock::monotonic(), ..EnforcementState::default() };
             loop {
-                tokio::time::sleep(LOOK_INTERVAL).await;
-                self.look(&mut known, clock::monotonic()).await;
+                tokio::time::sleep(ENFORCEMENT_INTERVAL).await;
+                self.enforce_once(&mut enforcement, clock::monotonic()).await;
             }
         };
-        stopping.run_until_cancelled(keep).await;
+        stopping.run_until_cancelled(enforce).await;
     }
 
-    async fn look(&self, known: &mut Known, now: Duration) {
-        let elapsed = now.saturating_sub(mem::replace(&mut known.looked, now));
+    async fn enforce_once(&self, enforcement: &mut EnforcementState, now: Duration) {
+        let elapsed = now.saturating_sub(mem::replace(&mut enforcement.last_pass, now));
         let state = self.cluster.catalog_state();
-        let (meters, leading) = (self.meters.all(), self.leading(&state));
-        let mut uses = uses(&state, &meters, &leading, elapsed);
-        self.add_held(&state, &mut uses);
-        self.add_full_memory(&state, &mut uses);
-        if known.parts.are_due(now, &uses)
-            && let Some(shares) = self.ask(Some(uses), Deadline::after(TELL_TIMEOUT)).await
+        let (meters, leaders) = (self.meters.all(), self.leaders_by_tenant(&state));
+        let mut usage = usage(&state, &meters, &leaders, elapsed);
+        self.add_held_slots(&state, &mut usage);
+        self.add_full_memory(&state, &mut usage);
+        if enforcement.shares.are_due(now, &usage)
+            && let Some(shares) = self.request_shares(Some(usage), Deadline::after(LEADER_CALL_TIMEOUT)).await
         {
-            known.parts.tell(now, shares);
+            enforcement.shares.tell(now, shares);
         }
         let state = self.cluster.catalog_state();
         let weights = weights(&state);
@@ -62,24 +62,24 @@ impl TenantQuotas {
         self.watches.set_weights(weights.clone());
         self.uploads.set_weights(weights.clone());
         self.inbox.set_weights(&weights);
-        limit(&state, &known.parts, now, &meters);
-        for group in fill(&state, known, now, &leading, &self.inbox) {
+        apply_limits(&state, &enforcement.shares, now, &meters);
+        for group in update_full_groups(&state, enforcement, now, &leaders, &self.inbox) {
             // A failure is retried in the next pass.
             let evict = Change::Lifecycle(LifecycleChange::Evict(group));
-            let _ = self.catalog.change(evict, Deadline::after(TELL_TIMEOUT)).await;
+            let _ = self.catalog.change(evict, Deadline::after(LEADER_CALL_TIMEOUT)).await;
         }
-        self.note_remote_activity().await;
+        self.record_remote_activity().await;
     }
 
     /// Adds the watch and connection counts of tenants that have a catalog record, even if they have no local
     /// replica.
-    fn add_held(&self, state: &CatalogState, uses: &mut TenantUses) {
+    fn add_held_slots(&self, state: &CatalogState, usage: &mut TenantUses) {
         for tenant in state.access().tenants() {
             let name = tenant.name.as_str();
             let (watches, connections) =
                 (self.watches.held_by(name), self.connections.held_by(&connections_key(state, name)));
             if watches > 0 || connections > 0 {
-                let held = &mut uses.entry(tenant.name.clone()).or_default().held;
+                let held = &mut usage.entry(tenant.name.clone()).or_default().held;
                 *held = PerNode { watches, connections, ..*held };
             }
         }
@@ -87,7 +87,7 @@ impl TenantQuotas {
 
     /// Counts full memory machines even while they have no instance. A refused command discards the instance, which
     /// would otherwise lift the quota.
-    fn add_full_memory(&self, state: &CatalogState, uses: &mut TenantUses) {
+    fn add_full_memory(&self, state: &CatalogState, usage: &mut TenantUses) {
         if state.access().tenants().all(|tenant| tenant.quotas.per_node_max.memory_bytes.is_none()) {
             return;
         }
@@ -99,23 +99,23 @@ impl TenantQuotas {
                 full.map_or(0, |full| full.current_bytes());
         }
         for (tenant, bytes) in sums {
-            if let Some(used) = uses.get_mut(tenant) {
+            if let Some(used) = usage.get_mut(tenant) {
                 used.held.memory_bytes = used.held.memory_bytes.max(bytes);
             }
         }
     }
 
-    fn leading(&self, state: &CatalogState) -> Leading {
-        let mut leading = Leading::new();
+    fn leaders_by_tenant(&self, state: &CatalogState) -> LeadersByTenant {
+        let mut leaders = LeadersByTenant::new();
         if state.access().tenants().next().is_none() {
-            return leading;
+            return leaders;
         }
         for replica in self.registry.all_that(|replica| replica.shared.leads()) {
             if let Some(tenant) = state.access().tenant(replica.shared.info.name.tenant()) {
-                leading.entry(tenant.name.clone()).or_default().push(replica);
+                leaders.entry(tenant.name.clone()).or_default().push(replica);
             }
         }
-        leading
+        leaders
     }
 }
 
@@ -133,31 +133,31 @@ pub(super) fn weight(state: &CatalogState, tenant: &str) -> u32 {
 }
 
 /// Returns the local usage of each tenant that has a catalog record.
-fn uses(
+fn usage(
     state: &CatalogState,
     meters: &[(String, Arc<Meter>)],
-    leading: &Leading,
+    leaders: &LeadersByTenant,
     elapsed: Duration,
 ) -> TenantUses {
-    let mut uses = TenantUses::new();
+    let mut usage = TenantUses::new();
     for (tenant, meter) in meters {
         let rates = meter.take_use(elapsed);
         if let Some(tenant) = state.access().tenant(tenant) {
             let mut sum = StoredBytes::default();
-            for replica in leading.get(&tenant.name).into_iter().flatten() {
-                let StoredBytes { measured, since } = stored(replica);
+            for replica in leaders.get(&tenant.name).into_iter().flatten() {
+                let StoredBytes { measured, since: since_measured } = stored_bytes(replica);
                 sum.measured = sum.measured.saturating_add(measured);
-                sum.since = sum.since.saturating_add(since);
+                sum.since = sum.since.saturating_add(since_measured);
             }
-            let held = PerNode { memory_bytes: meter.memory_bytes(), ..PerNode::default() };
-            let used = TenantUse { rates, stored: sum, held };
-            uses.insert(tenant.name.clone(), used);
+            let resources = PerNode { memory_bytes: meter.memory_bytes(), ..PerNode::default() };
+            let used = TenantUse { rates, stored: sum, held: resources };
+            usage.insert(tenant.name.clone(), used);
         }
     }
-    uses
+    usage
 }
 
-fn stored(replica: &LocalReplica) -> StoredBytes {
+fn stored_bytes(replica: &LocalReplica) -> StoredBytes {
     let progress = replica.shared.progress();
     // Snapshots include retained events and keys, but those can change by far more than the size of the commands.
     let retained = progress.applied.tables.retained_bytes();
@@ -175,36 +175,36 @@ fn needs_expiry(state: &CatalogState, replica: &LocalReplica) -> bool {
     })
 }
 
-fn limit(state: &CatalogState, parts: &Parts, now: Duration, meters: &[(String, Arc<Meter>)]) {
+fn apply_limits(state: &CatalogState, local_shares: &Parts, now: Duration, meters: &[(String, Arc<Meter>)]) {
     let nodes = state.nodes().count();
     for (tenant, meter) in meters {
         let max = rates_max(state, tenant);
         let record = state.access().tenant(tenant);
-        let parts = record.map(|tenant| parts.of(now, &tenant.name, max, nodes));
-        meter.limit(max, parts.unwrap_or_default());
+        let local_shares = record.map(|tenant| local_shares.of(now, &tenant.name, max, nodes));
+        meter.limit(max, local_shares.unwrap_or_default());
         meter.limit_memory(record.and_then(|tenant| tenant.quotas.per_node_max.memory_bytes));
     }
 }
 
 /// Marks groups as full while their tenant exceeds its quota on stored bytes or, for memory machines, on plugin memory.
 /// Returns the deleted groups that must be purged to free storage.
-fn fill(
+fn update_full_groups(
     state: &CatalogState,
-    known: &mut Known,
+    enforcement: &mut EnforcementState,
     now: Duration,
-    leading: &Leading,
+    leaders: &LeadersByTenant,
     inbox: &RaftInbox,
 ) -> Vec<GroupName> {
     let mut evicting = Vec::new();
-    known.fullness.retain(|tenant, _| leading.contains_key(tenant));
-    let Some(shares) = known.parts.shares(now) else { return evicting };
-    for (tenant, groups) in leading {
+    enforcement.fullness.retain(|tenant, _| leaders.contains_key(tenant));
+    let Some(shares) = enforcement.shares.shares(now) else { return evicting };
+    for (tenant, groups) in leaders {
         let record = state.access().tenant(tenant.as_str());
         let (Some(share), Some(record)) = (shares.get(tenant), record) else { continue };
-        let (of_storage, of_memory, eviction) = known.fullness.entry(tenant.clone()).or_default();
-        let storage = of_storage.look(share.stored, record.quotas.stored_bytes_max);
+        let (storage_fullness, memory_fullness, eviction) = enforcement.fullness.entry(tenant.clone()).or_default();
+        let storage = storage_fullness.look(share.stored, record.quotas.stored_bytes_max);
         let in_memory = StoredBytes { measured: share.held.memory_bytes, since: 0 };
-        let memory = of_memory.look(in_memory, record.quotas.per_node_max.memory_bytes);
+        let memory = memory_fullness.look(in_memory, record.quotas.per_node_max.memory_bytes);
         // Full groups stay full until the tenant is somewhat below its quota.
         let has_full_group = groups.iter().any(|group| {
             // Freeing storage does not help a machine that is full of memory.
@@ -230,8 +230,8 @@ fn fill(
             if storage.measures && needs_expiry(state, group) {
                 inbox.push_feedback([Input::group(group.shared.group, GroupInput::ProposeTimers)]);
             }
-            let StoredBytes { measured, since } = stored(group);
-            if step.measures && since > 0 && known.measuring.is_due(now, group.shared.group, measured) {
+            let StoredBytes { measured, since: since_measured } = stored_bytes(group);
+            if step.measures && since_measured > 0 && enforcement.measurement_schedule.is_due(now, group.shared.group, measured) {
                 group.apply(ApplyInput::MeasurementDue);
             }
         }

@@ -3,18 +3,18 @@
 //! The API identifies each caller with [`Authorizer::identify`], and checks [`Authorizer::allow`] before it
 //! passes a request on. Permissions are never checked during apply.
 
-mod confirmed;
-mod fresh;
-mod refusals;
-mod strangers;
+mod freshness;
+mod background_refresh;
+mod audit_log;
+mod anonymous_clients;
 mod tenants;
 
-pub use refusals::{ActNote, RefusalTrail};
-pub use strangers::Stranger;
-pub use tenants::{Tenants, TokenToMake};
+pub use audit_log::{PendingAuditRecord, AuditLog};
+pub use anonymous_clients::AnonymousClient;
+pub use tenants::{Tenants, TokenSpec};
 
 use crate::{Deadline, RequestError, catalog::Catalog, clock, cluster::Cluster};
-use confirmed::{CONFIRM_WAIT_MAX, Confirmed};
+use freshness::{CONFIRM_TIMEOUT, CatalogFreshness};
 use quorate_catalog::{Act, Allowed, Anything, At, Caller, CatalogState, Denied, Named, Token, Who};
 use quorate_storage::DataFolder;
 use quorate_types::{PluginReference, Security, SecurityStep, TenantName, TokenText};
@@ -23,62 +23,62 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
-use strangers::Strangers;
+use anonymous_clients::AnonymousClients;
 
 /// How often the permissions of a client with an open stream are checked again.
-const LAPSE_INTERVAL: Duration = Duration::from_secs(2);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Authenticates callers and checks their permissions.
-pub struct Rights {
+pub struct Authorizer {
     cluster: Arc<Cluster>,
     catalog: Arc<Catalog>,
-    folder: Arc<DataFolder>,
+    directory: Arc<DataFolder>,
     /// The authentication mode that is stored in the data directory. `None` until the node has learned it.
-    kept: Mutex<Option<Security>>,
-    confirmed: Confirmed,
-    strangers: Strangers,
+    persisted_security: Mutex<Option<Security>>,
+    freshness: CatalogFreshness,
+    anonymous_clients: AnonymousClients,
     /// The audit log of this node.
-    pub refusals: Arc<RefusalTrail>,
+    pub audit_log: Arc<AuditLog>,
 }
 
-crate::thread_safety::threads_share!(Rights {
+crate::thread_safety::threads_share!(Authorizer {
     cluster,
     catalog,
-    folder,
-    kept,
-    confirmed,
-    strangers,
-    refusals
+    directory,
+    persisted_security,
+    freshness,
+    anonymous_clients,
+    audit_log
 });
 
-impl Rights {
+impl Authorizer {
     pub(crate) fn new(
         cluster: Arc<Cluster>,
         catalog: Arc<Catalog>,
-        folder: Arc<DataFolder>,
-        refusals: Arc<RefusalTrail>,
-        kept: Option<Security>,
+        directory: Arc<DataFolder>,
+        audit_log: Arc<AuditLog>,
+        persisted_security: Option<Security>,
     ) -> Self {
         Self {
             cluster,
-            refusals,
-            confirmed: Confirmed::new(catalog.clone()),
+            audit_log,
+            freshness: CatalogFreshness::new(catalog.clone()),
             catalog,
-            folder,
-            kept: Mutex::new(kept),
-            strangers: Strangers::default(),
+            directory,
+            persisted_security: Mutex::new(persisted_security),
+            anonymous_clients: AnonymousClients::default(),
         }
     }
 
-    fn kept(&self) -> Option<Security> {
-        *self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    fn persisted_security(&self) -> Option<Security> {
+        *self.persisted_security.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the inputs of an authorization decision other than the catalog. Reads the clock only for
     /// tokens, since nothing else expires.
-    fn at(&self, who: Who) -> At {
-        let time_ms = if matches!(who, Who::Token(_)) { clock::now().wall_ms } else { 0 };
-        At { time_ms, kept: self.kept().unwrap_or_default() }
+    fn access_context(&self, principal: Who) -> At {
+        let time_ms = if matches!(principal, Who::Token(_)) { clock::now().wall_ms } else { 0 };
+        At { time_ms, kept: self.persisted_security().unwrap_or_default() }
     }
 
     fn state(&self) -> Arc<CatalogState> {
@@ -92,74 +92,74 @@ impl Rights {
     /// If the token is invalid, or cannot be verified.
     pub async fn identify(
         &self,
-        shown: Option<&str>,
+        token_text: Option<&str>,
         from: Option<SocketAddr>,
-        act: Act,
+        action: Act,
         deadline: Deadline,
     ) -> Result<Caller, RequestError> {
-        let who = match shown {
+        let principal = match token_text {
             Some(text) => {
-                let holder = self.holder(text, deadline).await;
-                holder.inspect_err(|error| self.refusals.note_login(from, act, error))?
+                let holder = self.authenticate_token(text, deadline).await;
+                holder.inspect_err(|error| self.audit_log.record_failed_login(from, action, error))?
             }
             None => {
-                self.know_security(act, deadline).await?;
-                self.note_stranger(from, act, 1);
+                self.ensure_security_known(action, deadline).await?;
+                self.record_anonymous_call(from, action, 1);
                 Who::Anyone
             }
         };
-        Ok(Caller { who, from })
+        Ok(Caller { who: principal, from })
     }
 
-    fn note_stranger(&self, from: Option<SocketAddr>, act: Act, calls: u64) {
+    fn record_anonymous_call(&self, from: Option<SocketAddr>, action: Act, calls: u64) {
         if self.security().step == SecurityStep::Listed {
-            self.strangers.note(from, act, clock::now().wall_ms, calls);
+            self.anonymous_clients.record(from, action, clock::now().wall_ms, calls);
         }
     }
 
-    async fn holder(&self, text: &str, deadline: Deadline) -> Result<Who, RequestError> {
+    async fn authenticate_token(&self, text: &str, deadline: Deadline) -> Result<Who, RequestError> {
         let invalid = |why| RequestError::from(Denied::TokenInvalid { why });
         let text: TokenText = text.parse().map_err(|_| invalid("it is truncated or malformed"))?;
-        self.confirmed.refresh(deadline).await?;
+        self.freshness.refresh(deadline).await?;
         let digest = text.secret.digest();
-        let proves = || self.state().access().token(text.token).map(|token| token.secret == digest);
-        let mut proved = proves();
-        if proved.is_none() && self.confirmed.applied() < text.index {
-            self.confirmed.catch_up(text.index, deadline).await?;
-            proved = proves();
+        let secret_matches = || self.state().access().token(text.token).map(|token| token.secret == digest);
+        let mut is_match = secret_matches();
+        if is_match.is_none() && self.freshness.applied_index() < text.index {
+            self.freshness.catch_up(text.index, deadline).await?;
+            is_match = secret_matches();
         }
-        match proved {
+        match is_match {
             Some(true) => Ok(Who::Token(text.token)),
             _ => Err(invalid("it was revoked or belongs to another cluster")),
         }
     }
 
     /// Ensures that this node knows whether clients must authenticate. The mode on its disk may be outdated.
-    async fn know_security(&self, act: Act, deadline: Deadline) -> Result<(), RequestError> {
-        let kept = self.kept();
-        let has_never_asked = kept == Some(Security::default());
-        let asks = kept.is_some_and(|kept| kept.step == SecurityStep::Required);
+    async fn ensure_security_known(&self, action: Act, deadline: Deadline) -> Result<(), RequestError> {
+        let persisted_security = self.persisted_security();
+        let never_required_tokens = persisted_security == Some(Security::default());
+        let requires_tokens = persisted_security.is_some_and(|persisted_security| persisted_security.step == SecurityStep::Required);
         // Before the node is in a cluster, these calls reveal nothing but the node itself.
-        let is_about_itself = matches!(
-            act,
+        let is_node_level_action = matches!(
+            action,
             Act::ListNodes | Act::NodeStatus | Act::ReadMetrics | Act::Reflect | Act::ReflectAlpha
         );
-        let sees_itself = is_about_itself && self.state().nodes().next().is_none();
-        if self.confirmed.is_there() || sees_itself || asks {
+        let reveals_only_this_node = is_node_level_action && self.state().nodes().next().is_none();
+        if self.freshness.is_confirmed() || reveals_only_this_node || requires_tokens {
             return Ok(());
         }
-        if has_never_asked {
+        if never_required_tokens {
             // The cluster may have begun to require tokens while this node was down. Without a quorum the
             // node continues as before, which is safe because tokens are required only after every node has
             // acknowledged that they may be.
-            return self.confirmed.await_word(deadline).await;
+            return self.freshness.wait_for_first_attempt(deadline).await;
         }
-        self.confirmed.confirm(deadline).await
+        self.freshness.confirm(deadline).await
     }
 
     /// Returns the authentication mode, which determines how this node treats clients without a token.
     pub fn security(&self) -> Security {
-        self.state().security(&self.at(Who::Anyone))
+        self.state().security(&self.access_context(Who::Anyone))
     }
 
     /// Returns this node's time, in milliseconds since the Unix epoch.
@@ -168,36 +168,36 @@ impl Rights {
     }
 
     /// Whether the current authentication mode is stored on this node's disk.
-    pub fn is_security_kept(&self) -> bool {
-        self.kept() == Some(self.security())
+    pub fn is_security_persisted(&self) -> bool {
+        self.persisted_security() == Some(self.security())
     }
 
     /// Returns when this node began to list unauthenticated clients, in milliseconds since the Unix epoch,
     /// and the clients that it has served.
-    pub fn strangers(&self) -> (Option<u64>, Vec<Stranger>) {
-        self.strangers.list()
+    pub fn anonymous_clients(&self) -> (Option<u64>, Vec<AnonymousClient>) {
+        self.anonymous_clients.list()
     }
 
     /// Checks whether `caller` may perform `action` on `target`. A denial is recorded in the audit log.
     ///
     /// # Errors
     /// If the call is denied.
-    pub fn allow<T: Named>(&self, caller: &Caller, act: Act, on: T) -> Result<Allowed<T>, RequestError> {
+    pub fn allow<T: Named>(&self, caller: &Caller, action: Act, target: T) -> Result<Allowed<T>, RequestError> {
         let state = self.state();
-        state.allow_or_return(caller, act, on, &self.at(caller.who)).map_err(|(denied, on)| {
-            self.refusals.note(&state, caller, act, on.of(), &denied);
+        state.allow_or_return(caller, action, target, &self.access_context(caller.who)).map_err(|(denied, target)| {
+            self.audit_log.record_denial(&state, caller, action, target.of(), &denied);
             denied.into()
         })
     }
 
     /// Starts the audit record of an authorized action.
-    pub fn note_act(&self, caller: &Caller, act: Act, on: &impl Named) -> ActNote {
-        self.refusals.note_act(&self.state(), caller, act, on.of())
+    pub fn audit_action(&self, caller: &Caller, action: Act, target: &impl Named) -> PendingAuditRecord {
+        self.audit_log.start_action(&self.state(), caller, action, target.of())
     }
 
     /// Whether `caller` would be allowed to perform `action`. Records nothing in the audit log.
-    pub fn might(&self, caller: &Caller, act: Act) -> bool {
-        self.state().allow(caller, act, Anything, &self.at(caller.who)).is_ok()
+    pub fn is_allowed(&self, caller: &Caller, action: Act) -> bool {
+        self.state().allow(caller, action, Anything, &self.access_context(caller.who)).is_ok()
     }
 
     /// Checks whether `caller` may make a group run `plugin`. A denial is recorded in the audit log under
@@ -208,28 +208,28 @@ impl Rights {
     pub fn allow_plugin(
         &self,
         caller: &Caller,
-        act: Act,
+        action: Act,
         plugin: &PluginReference,
     ) -> Result<(), RequestError> {
         let state = self.state();
-        state.allow_plugin(caller, plugin, &self.at(caller.who)).map_err(|denied| {
-            self.refusals.note(&state, caller, act, plugin.of(), &denied);
+        state.allow_plugin(caller, plugin, &self.access_context(caller.who)).map_err(|denied| {
+            self.audit_log.record_denial(&state, caller, action, plugin.of(), &denied);
             denied.into()
         })
     }
 
     /// Whether `plugin` is listed for `caller` as a plugin that its groups may run.
-    pub fn shows_plugin(&self, caller: &Caller, plugin: &PluginReference) -> bool {
-        self.state().allow_plugin(caller, plugin, &self.at(caller.who)).is_ok()
+    pub fn is_plugin_visible(&self, caller: &Caller, plugin: &PluginReference) -> bool {
+        self.state().allow_plugin(caller, plugin, &self.access_context(caller.who)).is_ok()
     }
 
     /// Returns the only tenant that `caller` may see, or `None` if it may see all tenants.
     ///
     /// # Errors
     /// If the caller's token is no longer valid.
-    pub fn only_of(&self, caller: &Caller) -> Result<Option<TenantName>, RequestError> {
+    pub fn visible_tenant(&self, caller: &Caller) -> Result<Option<TenantName>, RequestError> {
         let state = self.state();
-        Ok(state.grant(caller, &self.at(caller.who))?.and_then(|grant| grant.tenant().cloned()))
+        Ok(state.grant(caller, &self.access_context(caller.who))?.and_then(|grant| grant.tenant().cloned()))
     }
 
     /// The caller as plugins see it; `None` without a token.
@@ -247,19 +247,19 @@ impl Rights {
     }
 
     /// Waits until a caller with an open stream is no longer authorized, and returns the reason.
-    pub async fn lapsed(&self, caller: Caller, act: Act) -> RequestError {
+    pub async fn wait_until_unauthorized(&self, caller: Caller, action: Act) -> RequestError {
         loop {
-            tokio::time::sleep(LAPSE_INTERVAL).await;
-            let age = match caller.who {
-                Who::Token(_) => self.confirmed.refresh(Deadline::after(CONFIRM_WAIT_MAX)).await,
+            tokio::time::sleep(RECHECK_INTERVAL).await;
+            let refreshed = match caller.who {
+                Who::Token(_) => self.freshness.refresh(Deadline::after(CONFIRM_TIMEOUT)).await,
                 Who::Anyone => {
                     // Keep the client listed, because requiring tokens would cut off its stream too.
-                    self.note_stranger(caller.from, act, 0);
+                    self.record_anonymous_call(caller.from, action, 0);
                     Ok(())
                 }
                 Who::Local => Ok(()),
             };
-            if let Err(error) = age.and_then(|()| self.allow(&caller, act, Anything)) {
+            if let Err(error) = refreshed.and_then(|()| self.allow(&caller, action, Anything)) {
                 return error;
             }
         }

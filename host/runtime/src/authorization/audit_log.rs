@@ -22,98 +22,98 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 /// The interval at which buffered records are flushed.
-const WRITE_INTERVAL: Duration = Duration::from_secs(5);
+const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
 /// The number of records that a subscriber may lag behind.
-const TOLD_MAX: usize = 512;
+const SUBSCRIBER_LAG_MAX: usize = 512;
 /// Records whose write takes longer than this count as lost.
-const WRITE_PATIENCE: Duration = Duration::from_secs(1);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The audit log of one node.
-pub struct RefusalTrail {
-    folder: Arc<DataFolder>,
+pub struct AuditLog {
+    directory: Arc<DataFolder>,
     metrics: Arc<Metrics>,
-    known: Mutex<Refusals>,
-    unknown: Mutex<Refusals>,
+    denied_with_token: Mutex<Refusals>,
+    denied_without_token: Mutex<Refusals>,
     allowed: Mutex<Refusals>,
     /// Broadcasts each flushed record to the subscribers.
-    told: broadcast::Sender<Refusal>,
+    subscribers: broadcast::Sender<Refusal>,
     /// Allows one write at a time, so that no further write starts while one hangs.
-    writing: Arc<Semaphore>,
+    write_permit: Arc<Semaphore>,
     /// Held during a flush and while listing, because records that are being flushed are neither in memory
     /// nor on disk.
-    handing_over: tokio::sync::Mutex<()>,
+    flush_lock: tokio::sync::Mutex<()>,
 }
 
 /// The audit record of an authorized action in progress. It is added to the log when dropped, however the
 /// action ends.
-pub struct ActNote {
-    trail: Arc<RefusalTrail>,
-    act: Option<Refusal>,
+pub struct PendingAuditRecord {
+    audit_log: Arc<AuditLog>,
+    record: Option<Refusal>,
     is_in_catalog: bool,
 }
 
-impl ActNote {
+impl PendingAuditRecord {
     /// Marks the action as one that a catalog entry records, so that it is logged here only if it fails.
     #[must_use]
-    pub fn unless_in_catalog(mut self) -> Self {
+    pub fn only_on_failure(mut self) -> Self {
         self.is_in_catalog = true;
         self
     }
 
     /// Records that the action has succeeded, or has failed with the reason `failure`.
-    pub fn end(mut self, failed: Option<&'static str>) {
+    pub fn finish(mut self, failure: Option<&'static str>) {
         // After `NOT_LEADER`, the client retries at the leader, which records the action.
-        let is_told_elsewhere = failed.map_or(self.is_in_catalog, |why| why == reason::NOT_LEADER);
-        if is_told_elsewhere {
-            self.act = None;
+        let is_recorded_elsewhere = failure.map_or(self.is_in_catalog, |why| why == reason::NOT_LEADER);
+        if is_recorded_elsewhere {
+            self.record = None;
         }
-        if let Some(act) = &mut self.act {
-            act.reason = failed.unwrap_or_default().to_owned();
+        if let Some(record) = &mut self.record {
+            record.reason = failure.unwrap_or_default().to_owned();
         }
     }
 }
 
-impl Drop for ActNote {
+impl Drop for PendingAuditRecord {
     fn drop(&mut self) {
-        if let Some(act) = self.act.take() {
-            self.trail.add(RefusalsOf::Allowed, act);
+        if let Some(record) = self.record.take() {
+            self.audit_log.add(RefusalsOf::Allowed, record);
         }
     }
 }
 
-impl RefusalTrail {
-    pub(crate) fn new(folder: Arc<DataFolder>, metrics: Arc<Metrics>) -> Self {
-        let [known, unknown, allowed] = [(); 3].map(|()| Mutex::default());
-        let (told, writing) = (broadcast::Sender::new(TOLD_MAX), Arc::new(Semaphore::new(1)));
-        let handing_over = tokio::sync::Mutex::default();
-        Self { folder, metrics, known, unknown, allowed, told, writing, handing_over }
+impl AuditLog {
+    pub(crate) fn new(directory: Arc<DataFolder>, metrics: Arc<Metrics>) -> Self {
+        let [denied_with_token, denied_without_token, allowed] = [(); 3].map(|()| Mutex::default());
+        let (subscribers, write_permit) = (broadcast::Sender::new(SUBSCRIBER_LAG_MAX), Arc::new(Semaphore::new(1)));
+        let flush_lock = tokio::sync::Mutex::default();
+        Self { directory, metrics, denied_with_token, denied_without_token, allowed, subscribers, write_permit, flush_lock }
     }
 
-    fn waiting(&self, of: RefusalsOf) -> &Mutex<Refusals> {
-        match of {
-            RefusalsOf::Known => &self.known,
-            RefusalsOf::Unknown => &self.unknown,
+    fn buffer(&self, category: RefusalsOf) -> &Mutex<Refusals> {
+        match category {
+            RefusalsOf::Known => &self.denied_with_token,
+            RefusalsOf::Unknown => &self.denied_without_token,
             RefusalsOf::Allowed => &self.allowed,
         }
     }
 
     /// Records a denied call.
-    pub(super) fn note(&self, state: &CatalogState, caller: &Caller, act: Act, on: Of<'_>, denied: &Denied) {
+    pub(super) fn record_denial(&self, state: &CatalogState, caller: &Caller, action: Act, target: Of<'_>, denied: &Denied) {
         // A caller that finds a group paused does have the permission, so this is not a denial.
         if matches!(denied, Denied::Paused { .. }) {
             return;
         }
         let reason = RequestError::from(denied.clone()).reason().to_owned();
-        let refusal = Refusal { reason, ..by(state, caller, act, on) };
+        let refusal = Refusal { reason, ..new_record(state, caller, action, target) };
         self.add(if refusal.token.is_some() { RefusalsOf::Known } else { RefusalsOf::Unknown }, refusal);
     }
 
     /// Records a login with an invalid token.
-    pub(super) fn note_login(&self, from: Option<SocketAddr>, act: Act, error: &RequestError) {
+    pub(super) fn record_failed_login(&self, from: Option<SocketAddr>, action: Act, error: &RequestError) {
         if let RequestError::Denied(_) = error {
             let refusal = Refusal {
                 from: address(from),
-                method: act.method().to_owned(),
+                method: action.method().to_owned(),
                 reason: error.reason().to_owned(),
                 ..Refusal::default()
             };
@@ -122,58 +122,58 @@ impl RefusalTrail {
     }
 
     /// Starts the record of an authorized action.
-    pub(crate) fn note_act(
+    pub(crate) fn start_action(
         self: &Arc<Self>,
         state: &CatalogState,
         caller: &Caller,
-        act: Act,
-        on: Of<'_>,
-    ) -> ActNote {
+        action: Act,
+        target: Of<'_>,
+    ) -> PendingAuditRecord {
         // The default, unless `PendingAuditRecord::finish` reports the outcome.
         let reason = reason::OUTCOME_UNKNOWN.to_owned();
-        let act = Refusal { reason, tenant: tenant_of(on), ..by(state, caller, act, on) };
-        ActNote { trail: self.clone(), act: Some(act), is_in_catalog: false }
+        let action = Refusal { reason, tenant: tenant_of(target), ..new_record(state, caller, action, target) };
+        PendingAuditRecord { audit_log: self.clone(), record: Some(action), is_in_catalog: false }
     }
 
-    fn add(&self, of: RefusalsOf, refusal: Refusal) {
-        let mut waiting = self.waiting(of).lock().unwrap_or_else(PoisonError::into_inner);
-        if !waiting.note(clock::now(), refusal) {
+    fn add(&self, category: RefusalsOf, refusal: Refusal) {
+        let mut buffered = self.buffer(category).lock().unwrap_or_else(PoisonError::into_inner);
+        if !buffered.note(clock::now(), refusal) {
             self.metrics.audit_records_lost.add(1);
         }
     }
 
     /// Flushes the records periodically, and once more when the node stops.
-    pub(crate) async fn keep(self: Arc<Self>, stopping: CancellationToken) {
-        let folder = self.folder.clone();
-        if let Err(error) = run_blocking(move || folder.mend_refusals()).await {
+    pub(crate) async fn run_flush_loop(self: Arc<Self>, stopping: CancellationToken) {
+        let directory = self.directory.clone();
+        if let Err(error) = run_blocking(move || directory.mend_refusals()).await {
             tracing::warn!(error, "failed to read earlier audit records");
         }
-        let keep = async {
+        let flush_loop = async {
             loop {
-                tokio::time::sleep(WRITE_INTERVAL).await;
-                self.write(clock::monotonic()).await;
+                tokio::time::sleep(FLUSH_INTERVAL).await;
+                self.flush(clock::monotonic()).await;
             }
         };
-        stopping.run_until_cancelled(keep).await;
-        self.write(Duration::MAX).await;
+        stopping.run_until_cancelled(flush_loop).await;
+        self.flush(Duration::MAX).await;
     }
 
     /// Writes the records that are due at `now`.
-    async fn write(&self, now: Duration) {
+    async fn flush(&self, now: Duration) {
         // Use a timeout, so that a reader that is stuck on the disk delays a flush no longer than the disk
         // itself would.
-        let _turn = timeout(WRITE_PATIENCE, self.handing_over.lock()).await;
-        for of in RefusalsOf::ALL {
-            let due = self.waiting(of).lock().unwrap_or_else(PoisonError::into_inner).take_due(now);
+        let _guard = timeout(WRITE_TIMEOUT, self.flush_lock.lock()).await;
+        for category in RefusalsOf::ALL {
+            let due = self.buffer(category).lock().unwrap_or_else(PoisonError::into_inner).take_due(now);
             if due.is_empty() {
                 continue;
             }
             for refusal in &due {
                 // Usually there is no subscriber.
-                let _ = self.told.send(refusal.clone());
+                let _ = self.subscribers.send(refusal.clone());
             }
             let count = due.len();
-            let Err(why) = self.append(of, due).await else { continue };
+            let Err(why) = self.append(category, due).await else { continue };
             self.metrics.audit_records_lost.add(u64::try_from(count).unwrap_or(u64::MAX));
             tracing::warn!(count, why, "failed to write audit records");
         }
@@ -182,21 +182,21 @@ impl RefusalTrail {
     /// Subscribes to the records that are flushed from now on.
     #[must_use]
     pub fn subscribe(&self) -> broadcast::Receiver<Refusal> {
-        self.told.subscribe()
+        self.subscribers.subscribe()
     }
 
-    async fn append(&self, of: RefusalsOf, due: Vec<Refusal>) -> Result<(), String> {
-        let (folder, writing) = (self.folder.clone(), self.writing.clone());
+    async fn append(&self, category: RefusalsOf, due: Vec<Refusal>) -> Result<(), String> {
+        let (directory, write_permit) = (self.directory.clone(), self.write_permit.clone());
         let write = async move {
             // At shutdown, an earlier write may still be in progress, and will finish shortly.
-            let permit = writing.acquire_owned().await.map_err(|error| error.to_string())?;
+            let permit = write_permit.acquire_owned().await.map_err(|error| error.to_string())?;
             let append = move || {
                 let _permit = permit;
-                folder.append_refusals(of, &due)
+                directory.append_refusals(category, &due)
             };
             run_blocking(append).await
         };
-        timeout(WRITE_PATIENCE, write).await.unwrap_or_else(|_| Err("the disk write timed out".to_owned()))
+        timeout(WRITE_TIMEOUT, write).await.unwrap_or_else(|_| Err("the disk write timed out".to_owned()))
     }
 
     /// Returns all retained records, oldest first.
@@ -204,15 +204,15 @@ impl RefusalTrail {
     /// # Errors
     /// If the disk cannot be read.
     pub async fn list(&self) -> Result<Vec<Refusal>, RequestError> {
-        let _turn = self.handing_over.lock().await;
-        let folder = self.folder.clone();
+        let _guard = self.flush_lock.lock().await;
+        let directory = self.directory.clone();
         let read = run_blocking(move || {
-            let read = RefusalsOf::ALL.map(|of| folder.refusals(of));
+            let read = RefusalsOf::ALL.map(|category| directory.refusals(category));
             read.into_iter().collect::<Result<Vec<_>, _>>()
         });
         let mut refusals = read.await.map_err(|why| RequestError::Internal { why })?.concat();
-        for of in RefusalsOf::ALL {
-            refusals.extend(self.waiting(of).lock().unwrap_or_else(PoisonError::into_inner).waiting());
+        for category in RefusalsOf::ALL {
+            refusals.extend(self.buffer(category).lock().unwrap_or_else(PoisonError::into_inner).waiting());
         }
         refusals.sort_by_key(|refusal| refusal.time_ms);
         Ok(refusals)
@@ -220,7 +220,7 @@ impl RefusalTrail {
 }
 
 /// Builds a record with the caller, the action and its target.
-fn by(state: &CatalogState, caller: &Caller, act: Act, on: Of<'_>) -> Refusal {
+fn new_record(state: &CatalogState, caller: &Caller, action: Act, target: Of<'_>) -> Refusal {
     let token = match caller.who {
         Who::Token(id) => state.access().token(id),
         Who::Anyone | Who::Local => None,
@@ -230,8 +230,8 @@ fn by(state: &CatalogState, caller: &Caller, act: Act, on: Of<'_>) -> Refusal {
         token: token.map(|token| token.id),
         from: address(caller.from),
         tenant: token.and_then(|token| token.grant.tenant()).map(ToString::to_string).unwrap_or_default(),
-        method: act.method().to_owned(),
-        on: about(on),
+        method: action.method().to_owned(),
+        on: describe_target(target),
         ..Refusal::default()
     }
 }
@@ -240,8 +240,8 @@ fn address(from: Option<SocketAddr>) -> String {
     from.map(|from| from.ip().to_string()).unwrap_or_default()
 }
 
-fn about(on: Of<'_>) -> String {
-    match on {
+fn describe_target(target: Of<'_>) -> String {
+    match target {
         Of::Anybody => String::new(),
         Of::Tenant(tenant) => tenant.to_owned(),
         Of::Group(name) => name.to_string(),
@@ -249,8 +249,8 @@ fn about(on: Of<'_>) -> String {
     }
 }
 
-fn tenant_of(on: Of<'_>) -> String {
-    match on {
+fn tenant_of(target: Of<'_>) -> String {
+    match target {
         Of::Anybody | Of::Cluster => String::new(),
         Of::Tenant(tenant) => tenant.to_owned(),
         Of::Group(name) => name.tenant().to_owned(),
@@ -265,43 +265,43 @@ mod tests {
     use rustix::fs::{CWD, Mode, mkfifoat};
     use std::{fs, path::Path};
 
-    fn trail(data: &Path) -> (RefusalTrail, Arc<Metrics>) {
+    fn audit_log(data: &Path) -> (AuditLog, Arc<Metrics>) {
         let identity = NodeIdentity { cluster: "test".to_owned(), node: NodeId(1) };
-        let folder = Arc::new(DataFolder::open(data, identity).expect("opened"));
+        let directory = Arc::new(DataFolder::open(data, identity).expect("opened"));
         let metrics = Arc::new(Metrics::new(true));
-        (RefusalTrail::new(folder, metrics.clone()), metrics)
+        (AuditLog::new(directory, metrics.clone()), metrics)
     }
 
     #[tokio::test]
-    async fn what_is_left_when_a_node_ends_in_the_midst_of_a_write_is_written_behind_that() {
+    async fn final_flush_waits_for_write_in_progress() {
         let disk = tempfile::tempdir().expect("a temporary directory");
-        let (trail, metrics) = trail(&disk.path().join("data"));
-        let under_way = trail.writing.clone().try_acquire_owned().expect("no write is in progress");
-        trail.note_login(None, Act::Submit, &RequestError::from(Denied::TokenMissing));
-        tokio::join!(trail.write(Duration::MAX), async { drop(under_way) });
+        let (audit_log, metrics) = audit_log(&disk.path().join("data"));
+        let write_in_progress = audit_log.write_permit.clone().try_acquire_owned().expect("no write is in progress");
+        audit_log.record_failed_login(None, Act::Submit, &RequestError::from(Denied::TokenMissing));
+        tokio::join!(audit_log.flush(Duration::MAX), async { drop(write_in_progress) });
         assert_eq!(metrics.audit_records_lost.get(), 0);
-        assert_eq!(trail.list().await.expect("the disk is read").len(), 1);
+        assert_eq!(audit_log.list().await.expect("the disk is read").len(), 1);
     }
 
     #[tokio::test]
-    async fn what_is_being_written_down_is_listed() {
+    async fn records_being_flushed_are_listed() {
         let disk = tempfile::tempdir().expect("a temporary directory");
-        let (trail, _) = trail(&disk.path().join("data"));
-        let under_way = trail.writing.clone().try_acquire_owned().expect("no write is in progress");
-        trail.note_login(None, Act::Submit, &RequestError::from(Denied::TokenMissing));
+        let (audit_log, _) = audit_log(&disk.path().join("data"));
+        let write_in_progress = audit_log.write_permit.clone().try_acquire_owned().expect("no write is in progress");
+        audit_log.record_failed_login(None, Act::Submit, &RequestError::from(Denied::TokenMissing));
         let ((), listed, ()) =
-            tokio::join!(trail.write(Duration::MAX), trail.list(), async { drop(under_way) });
+            tokio::join!(audit_log.flush(Duration::MAX), audit_log.list(), async { drop(write_in_progress) });
         assert_eq!(listed.expect("the disk is read").len(), 1);
     }
 
     #[tokio::test]
-    async fn what_the_disk_refuses_or_never_takes_is_counted_and_holds_up_nobody() {
+    async fn failed_or_hung_writes_count_as_lost_without_blocking() {
         let disk = tempfile::tempdir().expect("a temporary directory");
         let data = disk.path().join("data");
-        let (trail, metrics) = trail(&data);
+        let (audit_log, metrics) = audit_log(&data);
         let lost = async || {
-            trail.note_login(None, Act::Submit, &RequestError::from(Denied::TokenMissing));
-            trail.write(Duration::MAX).await;
+            audit_log.record_failed_login(None, Act::Submit, &RequestError::from(Denied::TokenMissing));
+            audit_log.flush(Duration::MAX).await;
             metrics.audit_records_lost.get()
         };
         let refusals = data.join("refusals");

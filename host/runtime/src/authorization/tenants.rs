@@ -6,13 +6,13 @@ use quorate_types::{GroupId, Level, NodeId, Secret, SecurityStep, TokenId, Token
 use std::{sync::Arc, time::Duration};
 
 /// How long to wait for all nodes to acknowledge that tokens may become required.
-const NOTE_WAIT_MAX: Duration = Duration::from_secs(10);
+const ACKNOWLEDGMENT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval between checks for those acknowledgments.
-const LOOK_PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The parameters of a token to create.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TokenToMake {
+pub struct TokenSpec {
     /// A human-readable name.
     pub name: String,
     /// The token's role, and the scope in which it applies.
@@ -39,7 +39,7 @@ impl Tenants {
     }
 
     /// Returns this node's copy of the catalog, which may be stale.
-    pub fn known(&self) -> Arc<CatalogState> {
+    pub fn local_state(&self) -> Arc<CatalogState> {
         self.catalog.cluster.catalog_state()
     }
 
@@ -47,32 +47,32 @@ impl Tenants {
     ///
     /// # Errors
     /// If there is no such tenant, it has reached its token limit, or the catalog cannot be changed in time.
-    pub async fn make_token(
+    pub async fn create_token(
         &self,
-        make: TokenToMake,
+        spec: TokenSpec,
         deadline: Deadline,
     ) -> Result<(Token, String), RequestError> {
-        NewToken::check_name(&make.name)
+        NewToken::check_name(&spec.name)
             .map_err(|error| RequestError::CatalogRefused { why: error.to_string() })?;
-        if let Some(tenant) = make.grant.tenant().filter(|_| make.replaces.is_none()) {
-            let room = self.known().check_tokens_of(tenant);
-            room.map_err(|error| RequestError::CatalogRefused { why: error.to_string() })?;
+        if let Some(tenant) = spec.grant.tenant().filter(|_| spec.replaces.is_none()) {
+            let limit_check = self.local_state().check_tokens_of(tenant);
+            limit_check.map_err(|error| RequestError::CatalogRefused { why: error.to_string() })?;
         }
         let mut random = [0; 32];
         getrandom::fill(&mut random).map_err(|error| RequestError::Internal {
             why: format!("failed to get random bytes from the operating system: {error}"),
         })?;
         let secret = Secret::new(random);
-        let expires_ms = make.valid_for.map(|valid_for| {
+        let expires_ms = spec.valid_for.map(|valid_for| {
             let valid_ms = u64::try_from(valid_for.as_millis()).unwrap_or(u64::MAX);
             clock::now().wall_ms.saturating_add(valid_ms)
         });
         let new = NewToken {
-            name: make.name,
-            grant: make.grant,
+            name: spec.name,
+            grant: spec.grant,
             secret: secret.digest(),
             expires_ms,
-            replaces: make.replaces,
+            replaces: spec.replaces,
         };
         match self.change(AccessChange::CreateToken(new), deadline).await? {
             CatalogReply::Token(token) => {
@@ -134,20 +134,20 @@ impl Tenants {
             unknown.map_or(Ok(()), |node| Err(RequestError::NodeNotFound { node: *node }))?;
         }
         if step == SecurityStep::Required {
-            self.await_notes(without, deadline).await?;
+            self.wait_for_acknowledgments(without, deadline).await?;
         }
         self.change(AccessChange::SetSecurity { step }, deadline).await.map(drop)
     }
 
-    async fn await_notes(&self, without: &[NodeId], deadline: Deadline) -> Result<(), RequestError> {
-        let patience = deadline.at_most(NOTE_WAIT_MAX);
+    async fn wait_for_acknowledgments(&self, without: &[NodeId], deadline: Deadline) -> Result<(), RequestError> {
+        let wait_deadline = deadline.at_most(ACKNOWLEDGMENT_TIMEOUT);
         let mut state = self.state(deadline).await?;
         // Nodes of older releases do not acknowledge.
         while state.level() >= Level::NOTED {
-            let has_noted = |node: &NodeId| state.access().is_security_kept_by(*node);
+            let has_acknowledged = |node: &NodeId| state.access().is_security_kept_by(*node);
             let nodes = state.nodes().map(|node| node.id);
             let missing: Vec<String> = nodes
-                .filter(|node| !without.contains(node) && !has_noted(node))
+                .filter(|node| !without.contains(node) && !has_acknowledged(node))
                 .map(|node| node.to_string())
                 .collect();
             if missing.is_empty() {
@@ -156,7 +156,7 @@ impl Tenants {
             if state.access().security().step == SecurityStep::Open {
                 // Nodes have nothing to acknowledge until the cluster has left the `Open` step.
                 self.change(AccessChange::SetSecurity { step: SecurityStep::Listed }, deadline).await?;
-            } else if patience.remaining() <= LOOK_PAUSE {
+            } else if wait_deadline.remaining() <= POLL_INTERVAL {
                 let why = format!(
                     "a node that has not learned that authentication is being enabled could still serve \
                      clients without a token: start or remove node {}, or skip it with `--without`",
@@ -164,7 +164,7 @@ impl Tenants {
                 );
                 return Err(RequestError::CatalogRefused { why });
             }
-            tokio::time::sleep(LOOK_PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             state = self.catalog.cluster.catalog_state();
         }
         Ok(())
@@ -188,14 +188,14 @@ impl Tenants {
             };
             self.catalog.require_finalized(level, feature, deadline).await?;
         }
-        let what = match level {
+        let feature_name = match level {
             Level::TENANTS => "tenants and tokens",
             Level::RATES => "tenant rate limits",
             Level::FULL => "tenant weights and storage quotas",
             Level::NOTED => "changing a token's role",
             _ => "per-node tenant quotas",
         };
-        self.catalog.wait_for_level(level, what, deadline).await?;
+        self.catalog.wait_for_level(level, feature_name, deadline).await?;
         self.catalog.change(Change::Access(change), deadline).await
     }
 }
