@@ -14,7 +14,7 @@ use crate::{
     counters::{DurationHistogram, Family, GroupCounters},
     replicas::{
         ReplicaViews,
-        report::{report, run},
+        report::{report, run_state},
     },
     view::GroupView,
 };
@@ -53,9 +53,9 @@ impl Monitor {
         let run_state = match registry.witness(group.id) {
             Some(witness) if witness.failure().is_some() => ReplicaRun::Failed,
             Some(_) => ReplicaRun::Running,
-            None => group.replica_on(cluster.node()).map(|_| run(&control.replica_state(group.id)))?,
+            None => group.replica_on(cluster.node()).map(|_| run_state(&control.replica_state(group.id)))?,
         };
-        let lead = registry.lead(group.id);
+        let lead = registry.raft_role(group.id);
         let (term, leader) =
             lead.map_or((0, None), |lead| (lead.term, lead.leader.map(|leader| leader.node)));
         Some(ReplicaReport { run: run_state, term, leader, ..ReplicaReport::default() })
@@ -70,7 +70,7 @@ impl Monitor {
     /// The consumers of a group, as of the local replica's last applied entry.
     #[must_use]
     pub fn consumers(&self, group: GroupId) -> Vec<ConsumerStatus> {
-        let point = self.views.registry.get(group).map(|replica| replica.shared.point());
+        let point = self.views.registry.get(group).map(|replica| replica.shared.applied_point());
         point.iter().flat_map(|point| &point.tables.events).flat_map(EventStream::consumers).collect()
     }
 
@@ -84,7 +84,7 @@ impl Monitor {
     pub fn group_metrics(&self, groups: impl IntoIterator<Item = GroupId>) -> Vec<Family> {
         let total = GroupCounters::default();
         for replica in groups.into_iter().filter_map(|group| self.views.registry.get(group)) {
-            let counters = &replica.shared.counted;
+            let counters = &replica.shared.counters;
             total.commands.add(counters.commands.get());
             total.traps.add(counters.traps.get());
             total.fuel.add(counters.fuel.get());

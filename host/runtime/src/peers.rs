@@ -73,7 +73,7 @@ impl InboundHandle {
 
 impl HeldReplicas for PeerReceiver {
     fn is_open(&self, group: GroupId, replica: ReplicaId) -> bool {
-        self.registry.number(group) == Some(replica)
+        self.registry.replica_id(group) == Some(replica)
     }
 
     fn has_stopped(&self, group: GroupId, replica: ReplicaId) -> bool {
@@ -147,7 +147,7 @@ impl PeerReceiver {
     fn describe_cluster(&self, handshake: &Greeting) -> Option<Met> {
         // Checked first, so that the response reflects at least this state of the catalog.
         let catalog = self.registry.get(GroupId::CATALOG);
-        let has_caught_up = catalog.is_some_and(|catalog| catalog.shared.is_within(Duration::MAX));
+        let has_caught_up = catalog.is_some_and(|catalog| catalog.shared.is_within_staleness(Duration::MAX));
         let description = self.cluster.discovery_response(handshake);
         // A pod treats an unknown ID as free, but a catalog that is still being replayed may lack it.
         let may_mislead = self.cluster.config.is_ordinal && description.is_member && description.knows == Acquaintance::None;
@@ -158,7 +158,7 @@ impl PeerReceiver {
     fn deliver_attestations(&self, attestations: Vec<Attestation>) {
         for attestation in attestations {
             if let Some(replica) = self.registry.get(attestation.group)
-                && replica.shared.leads()
+                && replica.shared.is_leader()
             {
                 replica.apply(ApplyInput::Attested(attestation));
             }

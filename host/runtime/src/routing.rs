@@ -142,7 +142,7 @@ impl Routing {
     }
 
     fn local_state(&self, range: GroupId) -> Option<Arc<RangeState>> {
-        self.catalog.registry.get(range)?.shared.point().range.clone()
+        self.catalog.registry.get(range)?.shared.applied_point().range.clone()
     }
 
     /// Submits a command. Unless it names a range or has a ticket, it follows a key that moves.
@@ -239,7 +239,7 @@ impl Routing {
         buffer_delay: Duration,
         deadline: Deadline,
     ) -> Result<Watch, RequestError> {
-        let named = |watch: Watch| watch.named(name.get(), &self.catalog.cluster);
+        let named = |watch: Watch| watch.with_name(name.get(), &self.catalog.cluster);
         let destination = self.resolve(name, deadline).await?;
         if let Destination::Group(group) = destination {
             let watch = self.watches.open(group, spec, buffer_delay, deadline).await;

@@ -67,8 +67,8 @@ impl ApplyWorker {
                 tracing::debug!(group = %shared.info.name, index, bytes = info.bytes, "snapshot taken");
                 handles.metrics.record_snapshot(info.bytes);
                 let mut progress = shared.progress();
-                progress.note_size((&info).into());
-                progress.note_durable(index);
+                progress.record_size((&info).into());
+                progress.record_durable_index(index);
                 progress.snapshot = Some(info);
             }
             ApplyEffect::SnapshotTaken { who: waiter, taken: snapshot } => waiter.send_snapshot_result(snapshot),
@@ -99,9 +99,9 @@ impl ApplyWorker {
                     Notice::NotSaved { why } => self.record_snapshot_failure(why),
                     Notice::Synced { index } => {
                         handles.metrics.state_syncs.add(1);
-                        shared.progress().note_durable(index);
+                        shared.progress().record_durable_index(index);
                     }
-                    Notice::Measured(size) => shared.progress().note_size(size),
+                    Notice::Measured(size) => shared.progress().record_size(size),
                     Notice::NotMeasured { why } => {
                         shared.progress().is_unreadable = true;
                         self.record_snapshot_failure(why);
@@ -115,7 +115,7 @@ impl ApplyWorker {
 
     fn record_snapshot_failure(&self, why: String) {
         self.handles.metrics.snapshots_failed.add(1);
-        self.shared.note_snapshot_failure(why);
+        self.shared.record_snapshot_failure(why);
     }
 
     /// Publishes the replica's progress to the state that it shares with other threads.
@@ -145,7 +145,7 @@ impl ApplyWorker {
             progress.retained_changed_at = progress.applied.index;
         }
         progress.timer_traps = replica.timer_traps().clone();
-        progress.bytes_since = replica.bytes_since_snapshot();
+        progress.bytes_since_measurement = replica.bytes_since_snapshot();
         let (index, is_frozen) = (progress.applied.index, progress.applied.poison.is_frozen());
         let has_advanced = progress.applied.term != previous.term
             || progress.applied.configuration != previous.configuration
@@ -156,7 +156,7 @@ impl ApplyWorker {
             // Watches of this log alone would miss the events of future ranges. They resume on the sharded group.
             self.shared.events.end();
         }
-        if has_advanced && self.shared.leads() {
+        if has_advanced && self.shared.is_leader() {
             self.handles.control.leader_advanced(self.shared.group);
         }
         self.shared.frozen.store(is_frozen, Ordering::Relaxed);
@@ -179,11 +179,11 @@ impl ApplyWorker {
         // Only the group's leader updates the counters, so that the sum over all nodes counts each command
         // once.
         let is_counted = self.handles.metrics.measures_requests && !self.shared.group.is_catalog();
-        if is_counted && self.shared.leads() {
+        if is_counted && self.shared.is_leader() {
             let tally = CallTally::from_calls(&applied.result.commands);
             let call_kind = if is_timers { CallKind::Timer } else { CallKind::Command };
             self.handles.metrics.record_calls(call_kind, &tally);
-            self.shared.counted.record(&tally);
+            self.shared.counters.record(&tally);
             // Includes duplicates and session keep-alives, because they also go through the log.
             let commands = u64::try_from(applied.result.commands.len()).unwrap_or(u64::MAX);
             self.shared.meter.note(commands, tally.fuel());
@@ -199,7 +199,7 @@ impl ApplyWorker {
         let mut deliveries = 0;
         let answers = applied.into_answers(|PluginOutput { position, key, events, logs }| {
             let span = usize::try_from(position.ordinal).ok().and_then(|ordinal| spans.get(ordinal)?.as_ref());
-            self.shared.log.lines(position.index, &logs, span.map(Span::context));
+            self.shared.log.write_lines(position.index, &logs, span.map(Span::context));
             deliveries += self.shared.events.publish(position, key.as_ref(), &events);
         });
         self.shared.meter.load().note_work(EVENT_DELIVERY_COST * u32::try_from(deliveries).unwrap_or(u32::MAX));
@@ -221,7 +221,7 @@ impl ApplyWorker {
         let timer = self.handles.runtime.spawn(async move {
             tokio::time::sleep(after).await;
             if let Some(shared) = shared.upgrade() {
-                shared.tell_apply(work);
+                shared.send_to_apply(work);
             }
         });
         timer.abort_handle()
@@ -245,7 +245,7 @@ fn prepare_checkpoint(runtime: &Handle, shared: &Arc<ReplicaShared>, work: Backg
                 Err(ReplicaFault::Host { doing: "preparing a checkpoint", fault })
             });
         if let Some(shared) = shared.upgrade() {
-            shared.tell_apply(ApplyWork::from(ApplyInput::CheckpointPrepared { index, prepared }));
+            shared.send_to_apply(ApplyWork::from(ApplyInput::CheckpointPrepared { index, prepared }));
         }
     }));
 }

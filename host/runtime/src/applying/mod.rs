@@ -89,8 +89,8 @@ impl ApplyWorker {
         replica: Replica,
     ) -> Self {
         let policy =
-            ApplyPolicy { entries_between_comparisons: shared.check_entries, ..ApplyPolicy::default() };
-        let applier = Applier::new(shared.place(), policy, replica);
+            ApplyPolicy { entries_between_comparisons: shared.divergence_check_entries, ..ApplyPolicy::default() };
+        let applier = Applier::new(shared.location(), policy, replica);
         Self {
             config: config.subscribe(),
             local_snapshots: LocalSnapshotPolicy::default(),

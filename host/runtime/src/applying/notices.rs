@@ -51,7 +51,7 @@ pub(super) fn log(shared: &ReplicaShared, notice: &Notice) {
 pub(super) fn log_command_traps(shared: &ReplicaShared, result: &EntryResult) {
     for call in &result.commands {
         if let Outcome::Trapped(trap) = &call.outcome {
-            shared.log.trap(result.index, "command", trap);
+            shared.log.record_trap(result.index, "command", trap);
             tracing::debug!(group = %shared.info.name, index = result.index, %trap, "command trapped");
         }
     }
@@ -74,7 +74,7 @@ pub(super) fn log_timers(shared: &ReplicaShared, result: &EntryResult) {
                 tracing::info!(%group, index, %why, "plugin rejected its own timer");
             }
             Outcome::Trapped(trap) => {
-                shared.log.trap(index, "timer", trap);
+                shared.log.record_trap(index, "timer", trap);
                 tracing::warn!(%group, index, %trap, "plugin trapped in a timer");
             }
         }

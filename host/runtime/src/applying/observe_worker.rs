@@ -89,7 +89,7 @@ impl ObserveWorker {
             None | Some(QueryOutcome::Answered(_)) => None,
             Some(QueryOutcome::Missed) if calls.is_empty() => {
                 let read = ApplyInput::Read { index: 0, who: Caller::Read(vec![ticket]), wants_state: true };
-                return self.shared.tell_apply(read);
+                return self.shared.send_to_apply(read);
             }
             Some(QueryOutcome::Missed) => None,
             Some(QueryOutcome::NoRoom) => {
@@ -117,9 +117,9 @@ impl ObserveWorker {
         }
         shared.meter.note(0, tally.fuel());
         let results = calls.into_iter().map(|call| {
-            shared.log.lines(applied, &call.logs, ticket.trace.as_ref());
+            shared.log.write_lines(applied, &call.logs, ticket.trace.as_ref());
             if let Outcome::Trapped(trap) = &call.outcome {
-                shared.log.trap(applied, "query", trap);
+                shared.log.record_trap(applied, "query", trap);
                 tracing::info!(group = %shared.info.name, %trap, "query trapped");
             }
             Queried { applied, outcome: call.outcome, fuel: call.fuel }
@@ -137,16 +137,16 @@ impl ObserveWorker {
         for effect in effects {
             match effect {
                 ObserveEffect::Called { event, applied, callback } => {
-                    self.shared.log.lines(applied, &callback.logs, None);
+                    self.shared.log.write_lines(applied, &callback.logs, None);
                     let tally = CallTally::from_callback(callback.failure.as_ref());
                     self.metrics.record_calls(CallKind::Callback, &tally);
                     if let Some(trap) = callback.failure {
-                        self.shared.log.trap(applied, "callback", &trap);
+                        self.shared.log.record_trap(applied, "callback", &trap);
                         tracing::warn!(group = %self.shared.info.name, ?event, %trap, "callback trapped");
                     }
                     callback.proposals.into_iter().for_each(|command| self.propose(command));
                 }
-                ObserveEffect::MomentMissed => self.shared.tell_apply(ApplyInput::MomentMissed),
+                ObserveEffect::MomentMissed => self.shared.send_to_apply(ApplyInput::MomentMissed),
                 ObserveEffect::Failed(fault) => {
                     tracing::warn!(group = %self.shared.info.name, %fault, "callback failed with a host fault");
                     self.request_replacement(fault);
@@ -158,12 +158,12 @@ impl ObserveWorker {
     /// Proposes a command from a callback. If the replica no longer leads, the command is dropped, either
     /// here or by Raft.
     fn propose(&self, command: bytes::Bytes) {
-        if !self.shared.leads() {
+        if !self.shared.is_leader() {
             return;
         }
         self.shared.meter.charge_commands(1);
         let command =
-            if self.shared.point().range.is_some() { Command::local(command) } else { Command::new(command) };
+            if self.shared.applied_point().range.is_some() { Command::local(command) } else { Command::new(command) };
         let propose = Input::command(self.shared.group, self.waiters.number(), command);
         let name = &self.shared.info.name;
         if self.inbox.push_request(name.tenant(), propose).is_err() {
@@ -172,7 +172,7 @@ impl ObserveWorker {
     }
 
     fn request_replacement(&self, fault: ReplicaFault) {
-        self.shared.tell_apply(ApplyInput::ObserverFailed { number: self.observer_index, fault });
+        self.shared.send_to_apply(ApplyInput::ObserverFailed { number: self.observer_index, fault });
     }
 }
 

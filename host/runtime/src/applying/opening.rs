@@ -6,7 +6,7 @@ use crate::{
     health::StorageFailure,
     meters::Meters,
     replicas::{
-        ApplyQueue, LocalReplica, LocalWitness, PluginLog, Progress, Registry, ReplicaShared, ReplicaStores,
+        ApplyQueue, LocalReplica, LocalWitness, PluginLog, ReplicaProgress, Registry, ReplicaShared, ReplicaStores,
     },
     view::ReplicaState,
 };
@@ -128,7 +128,7 @@ impl ReplicaOpener {
         let size = replica.state_size().map_err(NotOpened::from)?;
         let synced_index =
             if replica.lacks_local_snapshot().map_err(NotOpened::from)? { replica.synced_index() } else { 0 };
-        let progress = Progress {
+        let progress = ReplicaProgress {
             state: ReplicaState::Running,
             plugin: replica.code(),
             state_version: replica.plugin().state_version(),
@@ -138,11 +138,11 @@ impl ReplicaOpener {
             is_unreadable: false,
             state_bytes: size.map(|size| size.bytes),
             measured_index: size.map_or(0, |size| size.index),
-            measured_table_bytes: Progress::table_bytes(size, replica.applied()),
+            measured_table_bytes: ReplicaProgress::table_bytes(size, replica.applied()),
             can_reshard: replica.plugin().reshards(),
             keys_crowded_until_ms: replica.applied().tables.keys.crowded_until_ms(replica.limits()),
-            measured_moved: Progress::moved(replica.applied()),
-            bytes_since: 0,
+            moved_at_measurement: ReplicaProgress::moved_bytes(replica.applied()),
+            bytes_since_measurement: 0,
             retained_change: replica.applied().tables.retained_bytes(),
             retained_changed_at: 0,
             snapshot_failure: None,
@@ -174,13 +174,13 @@ impl ReplicaOpener {
         let apply: Arc<dyn ApplyQueue> =
             self.handles.workers.apply.mailbox(shared.info.name.tenant(), shared.meter.load(), worker);
         // This is the only place that sets the mailbox, so it cannot fail.
-        let _ = shared.apply.set(Arc::downgrade(&apply));
+        let _ = shared.apply_queue.set(Arc::downgrade(&apply));
         shared.set_checkpoint_mode(checkpoint_mode);
         // Overdue timers must not fire before the control task has checked whether the group is paused.
         shared.set_paused(!shared.group.is_catalog());
         self.registry.insert(Arc::new(LocalReplica { shared, apply }));
         self.handles.inbox.push_feedback(inputs);
-        self.registry.announce();
+        self.registry.notify_opened();
         Ok(())
     }
 
@@ -215,7 +215,7 @@ impl ReplicaOpener {
         tracing::debug!(group = %group.name, replica = %stored.replica, last = stored.last.index, "witness opened");
         self.registry.insert_witness(Arc::new(LocalWitness::new(group.id, stored.replica)));
         self.handles.inbox.push_feedback([open_witness(stored.into_raft_state())]);
-        self.registry.announce();
+        self.registry.notify_opened();
         Ok(())
     }
 

@@ -64,7 +64,7 @@ pub(super) fn measure_state(workers: &Arc<Workers>, shared: &Arc<ReplicaShared>,
 pub(super) fn sync_state(runtime: &Handle, shared: &Arc<ReplicaShared>, sync: StateSync) {
     let shared = shared.clone();
     drop(spawn_blocking_on(runtime, move || {
-        shared.tell_apply(ApplyInput::StateSynced(catch_failure(|| sync.run())));
+        shared.send_to_apply(ApplyInput::StateSynced(catch_failure(|| sync.run())));
     }));
 }
 
@@ -84,7 +84,7 @@ fn spawn_scan(
     let (load, workers, shared) = (shared.meter.load(), workers.clone(), shared.clone());
     pools.spawn(tenant, load, move || {
         let started = Instant::now();
-        shared.tell_apply(scan(&shared, &mut throttle_callback(&workers, &shared)));
+        shared.send_to_apply(scan(&shared, &mut throttle_callback(&workers, &shared)));
         let is_throttled = shared.meter.load().gives_way();
         drop((workers, shared));
         if is_throttled {
@@ -97,7 +97,7 @@ fn spawn_scan(
 fn throttle_callback(workers: &Workers, shared: &ReplicaShared) -> impl FnMut(u64) {
     let (mut throttle, mut started) = (SnapshotThrottle::default(), Instant::now());
     move |bytes| {
-        let pause = throttle.delay_after_chunk(started.elapsed(), bytes, shared.progress().bytes_since);
+        let pause = throttle.delay_after_chunk(started.elapsed(), bytes, shared.progress().bytes_since_measurement);
         // Do not sleep while other snapshots wait for this thread, because their groups' logs keep growing.
         if !pause.is_zero() && workers.write.queued_mailboxes() == 0 {
             thread::sleep(pause);

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     Deadline, RequestError,
-    replicas::{Caller, LocalReplica, Progress, ReplicaShared},
+    replicas::{Caller, LocalReplica, ReplicaProgress, ReplicaShared},
     view::GroupView,
 };
 use bytes::Bytes;
@@ -159,13 +159,13 @@ async fn store_base(replica: &LocalReplica, deadline: Deadline) -> Result<Export
         end: (&header.point).into(),
         header,
         state: Some(Box::new(move || pairs.next_piece())),
-        bytes_estimate: progress.state_bytes.unwrap_or(progress.bytes_since),
+        bytes_estimate: progress.state_bytes.unwrap_or(progress.bytes_since_measurement),
     })
 }
 
 /// Returns a memory machine's newest snapshot, or the start of its log if it has none. Blocks.
 fn memory_base(shared: &ReplicaShared, record: &Group) -> Result<ExportBase, RequestError> {
-    let Progress { applied, snapshot, state_version, .. } = shared.progress().clone();
+    let ReplicaProgress { applied, snapshot, state_version, .. } = shared.progress().clone();
     let end = LogPosition::from(&*applied);
     match snapshot {
         Some(snapshot) if snapshot.header.point.index <= applied.index => {

@@ -114,7 +114,7 @@ impl CursorPoll {
         if let (Some(follower), Some(stored)) = (&self.follower, stored) {
             self.holds.hold(group, Holder::Follower(follower.clone()), stored.index);
         }
-        let leadership = shared.lead();
+        let leadership = shared.raft_role();
         let is_leader = leadership.role == Role::Leader && leadership.term == position.cursor.term;
         let is_current = is_running
             && position.cursor.epoch >= record.epoch.max(stored.map_or(0, |stored| stored.epoch))

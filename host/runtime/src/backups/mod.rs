@@ -56,7 +56,7 @@ impl Backups {
         deadline: Deadline,
     ) -> Result<(ClusterId, Arc<CatalogState>), RequestError> {
         if is_local {
-            self.router.entered(deadline).await?;
+            self.router.wait_for_membership(deadline).await?;
         } else {
             self.catalog.requests.barrier(GroupId::CATALOG, deadline).await?;
         }

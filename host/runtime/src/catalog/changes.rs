@@ -30,7 +30,7 @@ impl Catalog {
         change: Change,
         deadline: Deadline,
     ) -> Result<CatalogReply, RequestError> {
-        self.requests.router.entered(deadline).await?;
+        self.requests.router.wait_for_membership(deadline).await?;
         // Older nodes cannot parse the name of a range or a detached group, and would reach a different outcome.
         let is_detached = self
             .cluster
@@ -141,7 +141,7 @@ impl Catalog {
 
     /// Returns the catalog's leader, as far as this node knows.
     pub(crate) fn leader(&self) -> Option<NodeId> {
-        let leadership = self.registry.get(GroupId::CATALOG)?.shared.lead();
+        let leadership = self.registry.get(GroupId::CATALOG)?.shared.raft_role();
         match leadership.role {
             Role::Leader => Some(self.cluster.node()),
             _ => leadership.leader.map(|leader| leader.node),

@@ -34,7 +34,7 @@ impl<'a> GroupStatus<'a> {
         members: &[Member],
         reachable: &BTreeSet<NodeId>,
     ) -> Option<NodeId> {
-        let leader = self.registry.lead(group)?.leader?.node;
+        let leader = self.registry.raft_role(group)?.leader?.node;
         if leader != self.cluster.node() {
             return Some(leader);
         }

@@ -183,7 +183,7 @@ impl ControlTask {
 }
 
 fn leading_replicas(replicas: &[Arc<LocalReplica>]) -> Vec<LeadingReplica> {
-    let facts = replicas.iter().filter(|replica| replica.shared.leads()).map(|replica| LeadingReplica {
+    let facts = replicas.iter().filter(|replica| replica.shared.is_leader()).map(|replica| LeadingReplica {
         group: replica.shared.group,
         applied: replica.shared.progress().applied.clone(),
     });

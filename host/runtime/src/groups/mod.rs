@@ -199,7 +199,7 @@ impl Groups {
             return Ok(());
         }
         // If the replica does not open in time, the barrier reports why.
-        let opened = self.router.registry.opened(group.id);
+        let opened = self.router.registry.wait_until_open(group.id);
         let _ = tokio::time::timeout(deadline.remaining().min(OPENING_WAIT_MAX), opened).await;
         loop {
             let error = match self.requests.barrier(group.id, deadline).await {
@@ -247,14 +247,14 @@ impl Groups {
         if *name == catalog_group().name {
             let view = self.catalog.raft_group_view()?;
             let statuses = self.requests.statuses_of([GroupId::CATALOG]).await?;
-            return Ok(GroupView { local: self.views.of_catalog(&statuses), ..view });
+            return Ok(GroupView { local: self.views.catalog_view(&statuses), ..view });
         }
         let group = self.catalog.find_record(name, deadline).await?;
         if group.is_sharded() {
             return Ok(self.catalog.group_view(&group));
         }
         let statuses = self.requests.statuses_of([group.id]).await?;
-        let local = self.views.of_group(&group, &statuses).await;
+        let local = self.views.group_view(&group, &statuses).await;
         Ok(GroupView { local, ..self.catalog.group_view(&group) })
     }
 
@@ -271,9 +271,9 @@ impl Groups {
     ) -> Result<(), RequestError> {
         let group = self.catalog.find_group(name, deadline).await?.id;
         self.router.leading_replica(group)?;
-        match self.requests.ask(group, Request::ProposeOrder(order), deadline).await {
+        match self.requests.send_raft_request(group, Request::ProposeOrder(order), deadline).await {
             Ok(_) => Ok(()),
-            Err(unanswered) => Err(self.router.unanswered(group, 0, unanswered)),
+            Err(unanswered) => Err(self.router.unanswered_error(group, 0, unanswered)),
         }
     }
 

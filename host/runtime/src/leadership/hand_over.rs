@@ -24,7 +24,7 @@ impl Leadership {
         self.is_yielding.store(true, Ordering::Relaxed);
         let leading_replicas = || {
             let replicas = self.registry.all().into_iter();
-            replicas.filter(|replica| replica.shared.leads()).collect::<Vec<_>>()
+            replicas.filter(|replica| replica.shared.is_leader()).collect::<Vec<_>>()
         };
         let clocks = self.cluster.clocks.borrow().clone();
         let statuses = self.requests.statuses().await.unwrap_or_default();

@@ -65,7 +65,7 @@ impl Leadership {
     ) -> Result<LeadershipMoved, RequestError> {
         let replica = self.router.leading_replica(transfer.group)?;
         let name = &replica.shared.info.name;
-        if replica.shared.lead().term != transfer.term {
+        if replica.shared.raft_role().term != transfer.term {
             return Err(transfer_failed(name, "the transfer was planned in an earlier term"));
         }
         // Allow one more election timeout for the target to respond.
@@ -81,7 +81,7 @@ impl Leadership {
         deadline: Deadline,
     ) -> Result<LeadershipMoved, RequestError> {
         let group = replica.shared.group;
-        let leadership = replica.shared.lead();
+        let leadership = replica.shared.raft_role();
         let from = self.cluster.node();
         if to == Some(from) {
             return Ok(LeadershipMoved { from, to: from, term: leadership.term });
@@ -107,7 +107,7 @@ impl Leadership {
             (_, Some(moved)) => {
                 Err(transfer_failed(name, format!("node {} became the leader instead", moved.to)))
             }
-            (Ok(Ok(Err(unanswered))), None) => Err(self.router.unanswered(group, 0, unanswered)),
+            (Ok(Ok(Err(unanswered))), None) => Err(self.router.unanswered_error(group, 0, unanswered)),
             (Ok(Ok(Ok(_))), None) => Err(RequestError::Internal {
                 why: "this node is still the leader after the leadership transfer".to_owned(),
             }),
@@ -168,7 +168,7 @@ impl Leadership {
     /// Returns the new leader, once this node knows that another node leads in a term after `term`.
     fn observed_transfer(&self, group: GroupId, replica: &LocalReplica, term: u64) -> Option<LeadershipMoved> {
         // The replica may have been reopened in the meantime.
-        let leadership = self.registry.get(group).map_or_else(|| replica.shared.lead(), |current| current.shared.lead());
+        let leadership = self.registry.get(group).map_or_else(|| replica.shared.raft_role(), |current| current.shared.raft_role());
         let leader = leadership.leader.filter(|leader| leadership.term > term && leader.node != self.cluster.node())?;
         Some(LeadershipMoved { from: self.cluster.node(), to: leader.node, term: leadership.term })
     }

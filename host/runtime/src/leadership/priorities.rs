@@ -34,12 +34,12 @@ impl Leadership {
             return Ok(());
         }
         let request = Request::ChangePriorities(BTreeMap::from([(member.replica, priority)]));
-        match self.requests.ask(group, request, deadline).await {
+        match self.requests.send_raft_request(group, request, deadline).await {
             Ok(_) => Ok(()),
             Err(Unanswered::Refused(Refusal::Configuration { cause })) => {
                 Err(RequestError::InvalidArgument { argument: "the priority", why: cause })
             }
-            Err(unanswered) => Err(self.router.unanswered(group, 0, unanswered)),
+            Err(unanswered) => Err(self.router.unanswered_error(group, 0, unanswered)),
         }
     }
 }

@@ -55,11 +55,11 @@ impl Members {
         tracing::warn!(group = %name, ?survivors, "group recovery requested by an operator");
         let request =
             Request::Recover { survivors: replicas, is_range: self.is_range(group, deadline).await };
-        let configuration = match self.requests.ask(group, request, deadline).await {
+        let configuration = match self.requests.send_raft_request(group, request, deadline).await {
             Ok(Answer::Configured(configuration)) => configuration,
             Ok(other) => return refused(format!("unexpected response: {other:?}")),
             Err(Unanswered::Refused(Refusal::NotRecovered { cause })) => return refused(cause),
-            Err(unanswered) => return Err(self.router.unanswered(group, 0, unanswered)),
+            Err(unanswered) => return Err(self.router.unanswered_error(group, 0, unanswered)),
         };
         tracing::warn!(group = %name, epoch = configuration.epoch, "group recovered with its surviving replicas");
         self.wait_until_recorded(group, configuration.epoch, deadline).await;

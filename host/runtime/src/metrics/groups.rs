@@ -41,7 +41,7 @@ impl ReplicaCounts {
     fn from_replicas(replicas: &[Arc<LocalReplica>], reachable: &BTreeSet<NodeId>) -> Self {
         let mut counts = Self::default();
         for LocalReplica { shared, .. } in replicas.iter().map(AsRef::as_ref) {
-            let leads = shared.leads();
+            let leads = shared.is_leader();
             let progress = shared.progress();
             counts.add(&progress.state);
             counts.leading += u64::from(leads);
@@ -58,7 +58,7 @@ impl NodeMetrics {
     pub(super) fn replicas(&self, stats: Option<&RaftStats>) -> Vec<Family> {
         // Detached groups must neither raise alerts nor duplicate the labels of the group that has their name.
         let catalog = self.cluster.catalog_state();
-        let replicas = self.registry.all_that(|replica| !catalog.is_detached(replica.shared.group));
+        let replicas = self.registry.filter(|replica| !catalog.is_detached(replica.shared.group));
         let stats = stats.map(|stats| RaftStats {
             lags: reported_lags(&catalog, &stats.lags),
             busy_times: stats.busy_times.clone(),
@@ -118,22 +118,22 @@ impl NodeMetrics {
             Family::counters(
                 "quorate_group_commands_total",
                 "Commands and timers applied by the group.",
-                series(&|index| shown[index].counted.commands.get()),
+                series(&|index| shown[index].counters.commands.get()),
             ),
             Family::counters(
                 "quorate_group_traps_total",
                 "Commands and timers of the group that trapped.",
-                series(&|index| shown[index].counted.traps.get()),
+                series(&|index| shown[index].counters.traps.get()),
             ),
             Family::counters(
                 "quorate_group_fuel_total",
                 "Fuel consumed by the group's commands and timers.",
-                series(&|index| shown[index].counted.fuel.get()),
+                series(&|index| shown[index].counters.fuel.get()),
             ),
             Family::gauges(
                 "quorate_group_leads",
                 "1 if this node leads the group, otherwise 0.",
-                series(&|index| u64::from(shown[index].leads())),
+                series(&|index| u64::from(shown[index].is_leader())),
             ),
             Family::gauges(
                 "quorate_group_unapplied_entries",
@@ -153,7 +153,7 @@ impl NodeMetrics {
 /// Returns the labels of a per-group series.
 pub(super) fn labels(replica: &ReplicaShared) -> Labels {
     let name = &replica.info.name;
-    let name = if replica.point().range.is_some() { &name.range(replica.group) } else { name };
+    let name = if replica.applied_point().range.is_some() { &name.range(replica.group) } else { name };
     vec![("tenant", name.tenant().to_owned()), ("group", name.to_string())]
 }
 

@@ -16,7 +16,7 @@ pub(super) fn families(
     catalog: &CatalogState,
     reachable: &BTreeSet<NodeId>,
 ) -> Vec<Family> {
-    let led = replicas.iter().map(|replica| &replica.shared).filter(|shared| shared.leads());
+    let led = replicas.iter().map(|replica| &replica.shared).filter(|shared| shared.is_leader());
     let reports: Vec<_> = led
         .filter_map(|shared| {
             catalog.group(shared.group).map(|group| (group, report(shared, catalog, group, reachable)))

@@ -5,7 +5,7 @@ use super::{Family, NodeMetrics};
 impl NodeMetrics {
     pub(super) fn ranges(&self) -> Vec<Family> {
         let (catalog, counters) = (self.cluster.catalog_state(), &self.resharders.counters);
-        let leads = |range| self.registry.get(range).is_some_and(|replica| replica.shared.leads());
+        let leads = |range| self.registry.get(range).is_some_and(|replica| replica.shared.is_leader());
         let active = || catalog.sharded_groups().filter(|sharded| sharded.record.phase.is_active());
         vec![
             Family::gauge(

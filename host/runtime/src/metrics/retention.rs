@@ -13,7 +13,7 @@ fn backlog_bytes(tables: &Tables) -> u64 {
 /// retains any data also gets its own series.
 pub(super) fn families(replicas: &[Arc<LocalReplica>], groups_max: usize) -> Vec<Family> {
     let groups = replicas.iter().map(|replica| &replica.shared).filter(|shared| !shared.group.is_catalog());
-    let groups: Vec<_> = groups.map(|shared| (shared, shared.point())).collect();
+    let groups: Vec<_> = groups.map(|shared| (shared, shared.applied_point())).collect();
     let series = |value: fn(&Tables) -> u64| -> Vec<_> {
         let shown = groups.iter().take(groups_max);
         let retaining =

@@ -76,13 +76,13 @@ impl NodeMetrics {
             Family::gauge(
                 "quorate_state_damaged",
                 "1 if the node has found corruption in its state database, otherwise 0.",
-                u64::from(self.views.folder.is_state_damaged()),
+                u64::from(self.views.directory.is_state_damaged()),
             ),
             Family::gauge(
                 "quorate_upgrade_unfinalized",
                 "1 if the node runs a newer release and the cluster's upgrade to it is not finalized, \
                  otherwise 0.",
-                u64::from(self.views.folder.level() < Level::READ),
+                u64::from(self.views.directory.level() < Level::READ),
             ),
             Family::gauge(
                 "quorate_plugin_instances",

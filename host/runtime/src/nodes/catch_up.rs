@@ -112,7 +112,7 @@ impl CatchUp {
                 if self.is_current(id).await {
                     return None;
                 }
-                if replica.shared.lead().leader.is_some() {
+                if replica.shared.raft_role().leader.is_some() {
                     leader_seen_at = Instant::now();
                 } else if leader_seen_at.elapsed() > self.cluster.config.election_timeout * LEADERLESS_ELECTIONS_MAX {
                     tracing::warn!(group = %group.name, "not waiting for a group that has no leader");

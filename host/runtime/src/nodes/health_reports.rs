@@ -39,7 +39,7 @@ impl HealthReporter {
             // The peers detected this failure, and report it themselves.
             StorageFailure::RefusedByCluster(_) => None,
         });
-        let leading = self.registry.all_that(|replica| replica.shared.leads());
+        let leading = self.registry.filter(|replica| replica.shared.is_leader());
         let snapshots = leading.iter().filter_map(|replica| {
             let failure = replica.shared.progress().snapshot_failure.clone()?;
             let SnapshotFailureView { replica: replica_id, why: cause, since_ms, .. } = failure;

@@ -84,7 +84,7 @@ impl Nodes {
     /// but not once its Raft workers have stopped.
     #[must_use]
     pub fn is_alive(&self) -> bool {
-        self.requests.is_driven()
+        self.requests.is_raft_running()
     }
 
     /// Returns the reason why this node's replicas have not all caught up since it started, or `None` once
@@ -99,7 +99,7 @@ impl Nodes {
     ///
     /// Returns `false` if a worker has stopped, and does not return while one is stuck.
     pub async fn ping_raft_workers(&self) -> bool {
-        self.requests.shard_steps().await
+        self.requests.ping_raft_workers().await
     }
 
     /// Whether `host` is the host name of a cluster node, according to the configuration or the catalog.
@@ -129,7 +129,7 @@ impl Nodes {
             cluster: self.config.cluster.clone(),
             node: self.cluster.node(),
             address: self.config.address.clone(),
-            data_format: self.views.folder.format(),
+            data_format: self.views.directory.format(),
             registered: self.control.lock().is_registered(&self.cluster.catalog_state()),
             failure: self.local_failure(),
             alarms: self.alarms_of(self.cluster.node()),
@@ -195,7 +195,7 @@ impl Nodes {
         if let Some(local_certificates) = &self.certificates {
             alarms.extend(certificates::alarms(local_certificates, SystemTime::now()));
         }
-        if self.views.folder.is_state_damaged() {
+        if self.views.directory.is_state_damaged() {
             let alarm = "its state database is corrupt: check the disk, and restart the node while all others are \
                 healthy, to rebuild it";
             alarms.push(alarm.to_owned());

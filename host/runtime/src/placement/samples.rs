@@ -30,13 +30,13 @@ impl Samples {
 fn sample(replica: &ReplicaShared) -> Option<GroupSample> {
     // Read the activity first, so that a concurrent change marks the replica as active again.
     let (command_time, query_time) = replica.activity.read();
-    let lead = replica.lead();
+    let lead = replica.raft_role();
     if lead.role != Role::Leader || replica.failure().is_some() {
         return None;
     }
     let (applied, measured, written) = {
         let progress = replica.progress();
-        (progress.applied.clone(), progress.state_bytes, progress.bytes_since)
+        (progress.applied.clone(), progress.state_bytes, progress.bytes_since_measurement)
     };
     Some(GroupSample {
         group: replica.group,
@@ -52,7 +52,7 @@ fn sample(replica: &ReplicaShared) -> Option<GroupSample> {
 
 /// Returns `None` while the measured size predates the current bounds, or the range does not serve its keys.
 fn range_report(replica: &ReplicaShared) -> Option<Box<RangeReport>> {
-    let point = replica.point();
+    let point = replica.applied_point();
     let (median, is_ascending) = point.range.as_ref().map(|range| {
         let sample = replica.key_sample();
         (sample.median(range), sample.is_ascending(range))

@@ -43,7 +43,7 @@ impl Placement {
     }
 
     pub(super) fn leading_term(&self) -> Option<u64> {
-        let lead = self.catalog.registry.lead(GroupId::CATALOG)?;
+        let lead = self.catalog.registry.raft_role(GroupId::CATALOG)?;
         let is_working = self.catalog.requests.router.health.is_intact()
             && self.catalog.registry.failure(GroupId::CATALOG).is_none();
         (lead.role == Role::Leader && is_working).then_some(lead.term)

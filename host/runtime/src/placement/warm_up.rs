@@ -22,7 +22,7 @@ pub(super) async fn logs_applied(requests: &Requests) {
                 controller.hosting().held().contains_key(&group)
                     && matches!(controller.hosting().state(group), ReplicaState::Starting { .. })
             };
-            while registry.number(group).is_none() && is_opening() {
+            while registry.replica_id(group).is_none() && is_opening() {
                 sleep(POLL_INTERVAL).await;
             }
         }

@@ -91,7 +91,7 @@ impl TenantQuotas {
         if state.access().tenants().all(|tenant| tenant.quotas.per_node_max.memory_bytes.is_none()) {
             return;
         }
-        let replicas = self.registry.all_that(|replica| replica.shared.kind == MachineKind::Memory);
+        let replicas = self.registry.filter(|replica| replica.shared.kind == MachineKind::Memory);
         let mut sums = BTreeMap::<&str, u64>::new();
         for replica in replicas.iter().filter(|replica| !state.is_detached(replica.shared.group)) {
             let full = replica.shared.progress().applied.full;
@@ -110,7 +110,7 @@ impl TenantQuotas {
         if state.access().tenants().next().is_none() {
             return leaders;
         }
-        for replica in self.registry.all_that(|replica| replica.shared.leads()) {
+        for replica in self.registry.filter(|replica| replica.shared.is_leader()) {
             if let Some(tenant) = state.access().tenant(replica.shared.info.name.tenant()) {
                 leaders.entry(tenant.name.clone()).or_default().push(replica);
             }
@@ -163,7 +163,7 @@ fn stored_bytes(replica: &LocalReplica) -> StoredBytes {
     let retained = progress.applied.tables.retained_bytes();
     StoredBytes {
         measured: progress.remaining_bytes().max(retained),
-        since: progress.bytes_since.saturating_add(progress.retained_change),
+        since: progress.bytes_since_measurement.saturating_add(progress.retained_change),
     }
 }
 
@@ -171,7 +171,7 @@ fn stored_bytes(replica: &LocalReplica) -> StoredBytes {
 fn needs_expiry(state: &CatalogState, replica: &LocalReplica) -> bool {
     state.group(replica.shared.group).is_some_and(|group| {
         let may_fire_timers = !state.is_paused(&group.name) && !state.is_detached(group.id);
-        may_fire_timers && replica.shared.point().tables.has_expired(clock::now().wall_ms, &group.limits)
+        may_fire_timers && replica.shared.applied_point().tables.has_expired(clock::now().wall_ms, &group.limits)
     })
 }
 

@@ -49,7 +49,7 @@ impl TenantQuotas {
         let tenants = meters.iter().filter(|(_, meter)| meter.load().gives_way());
         let tenants: BTreeMap<&str, Arc<str>> =
             tenants.map(|(tenant, _)| (tenant.as_str(), tenant.as_str().into())).collect();
-        let replicas = self.registry.all_that(|replica| replica.shared.meter.load().gives_way());
+        let replicas = self.registry.filter(|replica| replica.shared.meter.load().gives_way());
         let groups = replicas.iter().filter_map(|replica| {
             Some((replica.shared.group, tenants.get(replica.shared.info.name.tenant())?.clone()))
         });

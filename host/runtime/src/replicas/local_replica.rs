@@ -33,7 +33,7 @@ use std::{
 
 /// A replica's apply, snapshot and size progress.
 #[derive(Clone, Debug)]
-pub(crate) struct Progress {
+pub(crate) struct ReplicaProgress {
     pub(crate) state: ReplicaState,
     /// The plugin that the replica runs, and the version of its state.
     pub(crate) plugin: CodeId,
@@ -55,9 +55,9 @@ pub(crate) struct Progress {
     pub(crate) measured_index: u64,
     pub(crate) measured_table_bytes: Option<u64>,
     /// The latest resharding at the time of the measurement, and the bytes that it had moved away.
-    pub(crate) measured_moved: (u64, u64),
+    pub(crate) moved_at_measurement: (u64, u64),
     /// The total size of the commands applied since the measurement.
-    pub(crate) bytes_since: u64,
+    pub(crate) bytes_since_measurement: u64,
     /// The bytes by which retained events and keys may have grown or shrunk since the measurement, and the
     /// index of the last change.
     pub(crate) retained_change: u64,
@@ -67,7 +67,7 @@ pub(crate) struct Progress {
     pub(crate) leaders_seen: Vec<TermOfLeader>,
 }
 
-impl Progress {
+impl ReplicaProgress {
     /// Returns the size of the host's tables within a `size` that was measured before a restart, or `None` if
     /// a new measurement is needed.
     pub(crate) fn table_bytes(size: Option<StateSize>, point: &AppliedPoint) -> Option<u64> {
@@ -77,7 +77,7 @@ impl Progress {
     }
 
     /// Returns the latest resharding with this range as its source, and the bytes that it has moved.
-    pub(crate) fn moved(point: &AppliedPoint) -> (u64, u64) {
+    pub(crate) fn moved_bytes(point: &AppliedPoint) -> (u64, u64) {
         point.range.as_ref().map_or((0, 0), |range| (range.progress.resharding, range.progress.bytes))
     }
 
@@ -85,9 +85,9 @@ impl Progress {
     /// range.
     pub(crate) fn remaining_bytes(&self) -> u64 {
         let ((resharding, moved), (measured_in, moved_before)) =
-            (Self::moved(&self.applied), self.measured_moved);
-        let left = if resharding == measured_in { moved.saturating_sub(moved_before) } else { moved };
-        self.state_bytes.unwrap_or(0).saturating_sub(left)
+            (Self::moved_bytes(&self.applied), self.moved_at_measurement);
+        let moved_since = if resharding == measured_in { moved.saturating_sub(moved_before) } else { moved };
+        self.state_bytes.unwrap_or(0).saturating_sub(moved_since)
     }
 
     /// The size of the state that a split or a merge would move.
@@ -95,12 +95,12 @@ impl Progress {
         let is_outdated = self.measured_table_bytes.is_none()
             || self.applied.range.as_ref().is_some_and(|range| range.resized_at > self.measured_index);
         let measured = self.remaining_bytes().saturating_sub(self.measured_table_bytes.unwrap_or(0));
-        RangeSize { measured, written: self.bytes_since, is_outdated }
+        RangeSize { measured, written: self.bytes_since_measurement, is_outdated }
     }
 
-    pub(crate) fn note_size(&mut self, size: StateSize) {
+    pub(crate) fn record_size(&mut self, size: StateSize) {
         self.state_bytes = Some(size.bytes);
-        self.measured_moved = Self::moved(&self.applied);
+        self.moved_at_measurement = Self::moved_bytes(&self.applied);
         (self.measured_index, self.measured_table_bytes) = (size.index, size.table_bytes);
         // A change while the state was read must still cause another measurement.
         self.retained_change = u64::from(self.retained_changed_at > size.index);
@@ -109,7 +109,7 @@ impl Progress {
         }
     }
 
-    pub(crate) fn note_durable(&mut self, index: u64) {
+    pub(crate) fn record_durable_index(&mut self, index: u64) {
         self.durable_index = self.durable_index.max(index);
         if !self.is_unreadable {
             self.snapshot_failure = None;
@@ -140,7 +140,7 @@ pub(crate) struct ReplicaShared {
     /// Whether the group's timers are paused, as last sent to the apply worker.
     is_paused: AtomicBool,
     /// The number of entries with work for the state machine between two divergence checks.
-    pub(crate) check_entries: u64,
+    pub(crate) divergence_check_entries: u64,
     node: NodeId,
     pub(crate) snapshots: Arc<SnapshotStore>,
     pub(crate) history: Arc<GroupHistory>,
@@ -151,16 +151,16 @@ pub(crate) struct ReplicaShared {
     /// The index of the last applied entry, which tasks can subscribe to.
     pub(crate) applied: AppliedIndex,
     /// The apply worker's mailbox, once it has been created.
-    pub(crate) apply: OnceLock<Weak<dyn ApplyQueue>>,
+    pub(crate) apply_queue: OnceLock<Weak<dyn ApplyQueue>>,
     /// Whether the group is frozen and refuses commands, as of the last applied entry.
     pub(crate) frozen: AtomicBool,
     /// Counts the plugin calls that ran while this replica was the leader.
-    pub(crate) counted: Arc<GroupCounters>,
+    pub(crate) counters: Arc<GroupCounters>,
     /// The usage and the limits of the group's tenant on this node.
     pub(crate) meter: Arc<Meter>,
     pub(crate) activity: Arc<Activity>,
-    progress: Mutex<Progress>,
-    lead: Mutex<RoleChange>,
+    progress: Mutex<ReplicaProgress>,
+    raft_role: Mutex<RoleChange>,
     /// Bounds the staleness of the replica's state.
     freshness: Mutex<Freshness>,
     key_sample: Mutex<KeySample>,
@@ -175,15 +175,15 @@ impl ReplicaShared {
         info: GroupInfo,
         limits: &GroupLimits,
         kind: MachineKind,
-        check_entries: u64,
+        divergence_check_entries: u64,
         node: NodeId,
         meter: Arc<Meter>,
         active: Arc<ActiveGroups>,
         stores: ReplicaStores,
         log: Arc<PluginLog>,
-        progress: Progress,
+        progress: ReplicaProgress,
     ) -> Self {
-        let lead = RoleChange { role: Role::Follower, term: 0, leader: None };
+        let raft_role = RoleChange { role: Role::Follower, term: 0, leader: None };
         let ReplicaStores { state, snapshots, history } = stores;
         Self {
             group: info.id,
@@ -194,7 +194,7 @@ impl ReplicaShared {
             kind,
             checkpoint_mode: Mutex::default(),
             is_paused: AtomicBool::new(false),
-            check_entries,
+            divergence_check_entries,
             node,
             snapshots,
             history,
@@ -202,24 +202,24 @@ impl ReplicaShared {
             events: Events::default(),
             log,
             applied: AppliedIndex::new(progress.applied.index),
-            apply: OnceLock::new(),
+            apply_queue: OnceLock::new(),
             frozen: AtomicBool::new(progress.applied.poison.is_frozen()),
-            counted: Arc::default(),
+            counters: Arc::default(),
             meter,
             progress: Mutex::new(progress),
-            lead: Mutex::new(lead),
+            raft_role: Mutex::new(raft_role),
             freshness: Mutex::default(),
             key_sample: Mutex::default(),
             throttle: Mutex::default(),
         }
     }
 
-    pub(crate) fn progress(&self) -> MutexGuard<'_, Progress> {
+    pub(crate) fn progress(&self) -> MutexGuard<'_, ReplicaProgress> {
         self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the latest applied state, which can be read without holding a lock.
-    pub(crate) fn point(&self) -> Arc<AppliedPoint> {
+    pub(crate) fn applied_point(&self) -> Arc<AppliedPoint> {
         self.progress().applied.clone()
     }
 
@@ -238,28 +238,28 @@ impl ReplicaShared {
             let progress = self.progress();
             (progress.applied.range.as_ref().map_or(0, |range| range.generation), progress.range_size())
         });
-        let is_throttled = writes != Writes::Admitted && self.leads();
+        let is_throttled = writes != Writes::Admitted && self.is_leader();
         if is_throttled && writes == (Writes::Refused { measure: true }) {
-            self.tell_apply(ApplyInput::MeasurementDue);
+            self.send_to_apply(ApplyInput::MeasurementDue);
         }
         is_throttled
     }
 
     /// Records a failed snapshot. Consecutive failures keep the time of the first.
-    pub(crate) fn note_snapshot_failure(&self, why: String) {
+    pub(crate) fn record_snapshot_failure(&self, reason: String) {
         let (node, replica) = (self.node, self.replica);
         let failure = &mut self.progress().snapshot_failure;
         let since_ms = failure.as_ref().map_or_else(|| clock::now().wall_ms, |failure| failure.since_ms);
-        *failure = Some(SnapshotFailureView { node, replica, why, since_ms });
+        *failure = Some(SnapshotFailureView { node, replica, why: reason, since_ms });
     }
 
     /// Returns the role, term and leader that Raft last reported.
-    pub(crate) fn lead(&self) -> RoleChange {
-        *self.lead.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn raft_role(&self) -> RoleChange {
+        *self.raft_role.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn set_lead(&self, change: RoleChange) {
-        *self.lead.lock().unwrap_or_else(PoisonError::into_inner) = change;
+    pub(crate) fn set_raft_role(&self, change: RoleChange) {
+        *self.raft_role.lock().unwrap_or_else(PoisonError::into_inner) = change;
         self.activity.touch();
     }
 
@@ -271,17 +271,17 @@ impl ReplicaShared {
 
     /// Sets how the replica proposes checkpoints while it leads.
     pub(crate) fn set_checkpoint_mode(&self, mode: CheckpointMode) {
-        let mut told = self.checkpoint_mode.lock().unwrap_or_else(PoisonError::into_inner);
-        if *told != mode {
-            *told = mode;
-            self.tell_apply(ApplyInput::CheckpointMode(mode));
+        let mut current = self.checkpoint_mode.lock().unwrap_or_else(PoisonError::into_inner);
+        if *current != mode {
+            *current = mode;
+            self.send_to_apply(ApplyInput::CheckpointMode(mode));
         }
     }
 
     /// Pauses or resumes the group's timers.
     pub(crate) fn set_paused(&self, is_paused: bool) {
         if self.is_paused.swap(is_paused, Ordering::Relaxed) != is_paused {
-            self.tell_apply(ApplyInput::Paused(is_paused));
+            self.send_to_apply(ApplyInput::Paused(is_paused));
         }
     }
 
@@ -291,28 +291,28 @@ impl ReplicaShared {
 
     /// Records that a quorum has confirmed read index `index` for a read that started at monotonic time
     /// `requested_at`.
-    pub(crate) fn note_confirmed(&self, asked: Duration, index: u64) {
-        self.freshness().confirm(asked, index);
+    pub(crate) fn record_confirmed_read(&self, requested_at: Duration, index: u64) {
+        self.freshness().confirm(requested_at, index);
     }
 
     /// Whether the state includes every command that was acknowledged more than `max_staleness` ago.
-    pub(crate) fn is_within(&self, max_staleness: Duration) -> bool {
+    pub(crate) fn is_within_staleness(&self, max_staleness: Duration) -> bool {
         self.freshness().is_within(max_staleness, clock::monotonic(), self.applied.latest())
     }
 
     /// Whether Raft last reported this replica as the leader.
-    pub(crate) fn leads(&self) -> bool {
-        self.lead().role == Role::Leader
+    pub(crate) fn is_leader(&self) -> bool {
+        self.raft_role().role == Role::Leader
     }
 
     /// Returns the replica's group, ID and node.
-    pub(crate) fn place(&self) -> ReplicaPlace {
+    pub(crate) fn location(&self) -> ReplicaPlace {
         ReplicaPlace { group: self.group, replica: self.replica, node: self.node }
     }
 
     /// Queues work for the apply worker, unless the replica has been closed.
-    pub(crate) fn tell_apply(&self, work: impl Into<ApplyWork>) {
-        if let Some(apply) = self.apply.get().and_then(Weak::upgrade) {
+    pub(crate) fn send_to_apply(&self, work: impl Into<ApplyWork>) {
+        if let Some(apply) = self.apply_queue.get().and_then(Weak::upgrade) {
             apply.send(work.into());
         }
     }
@@ -320,7 +320,7 @@ impl ReplicaShared {
     /// Returns the reason why the replica has stopped, if it has.
     pub(crate) fn failure(&self) -> Option<String> {
         match &self.progress().state {
-            ReplicaState::Failed { why } => Some(why.clone()),
+            ReplicaState::Failed { why: reason } => Some(reason.clone()),
             ReplicaState::Starting { .. } | ReplicaState::Running => None,
         }
     }
@@ -341,9 +341,9 @@ impl LocalReplica {
     /// Queues reads, to be answered once `index` is applied.
     pub(crate) fn read(&self, index: u64, mut tickets: Vec<ReadTicket>) {
         let barriers: Vec<_> = tickets.extract_if(.., |ticket| ticket.requests.is_empty()).collect();
-        for (tickets, wants_state) in [(barriers, false), (tickets, true)] {
+        for (tickets, runs_query) in [(barriers, false), (tickets, true)] {
             if !tickets.is_empty() {
-                self.apply(ApplyInput::Read { index, who: Caller::Read(tickets), wants_state });
+                self.apply(ApplyInput::Read { index, who: Caller::Read(tickets), wants_state: runs_query });
             }
         }
     }

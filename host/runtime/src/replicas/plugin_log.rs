@@ -18,18 +18,18 @@ const BURST_SECONDS: f64 = 10.0;
 pub(crate) struct PluginLog {
     group: GroupInfo,
     config: LiveConfig,
-    budget: Mutex<Budget>,
+    budget: Mutex<LineBudget>,
     recent: Mutex<RecentLog>,
 }
 
 /// A token bucket for log lines, which also counts the dropped lines.
 #[derive(Debug)]
-struct Budget {
+struct LineBudget {
     per_second: f64,
-    lines: f64,
-    since: Instant,
+    available: f64,
+    refilled_at: Instant,
     /// The number of lines dropped since the last line that was written.
-    dropping: u64,
+    consecutive_dropped: u64,
     dropped: u64,
 }
 
@@ -37,40 +37,40 @@ struct Budget {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum LineDecision {
     /// Write the line. `dropped_before` lines were dropped since the previous write.
-    Write { after: u64 },
+    Write { dropped_before: u64 },
     /// Drop the line, which is the first of a series of dropped lines.
     BeginDropping,
     /// Drop the line, like the previous line.
     Drop,
 }
 
-impl Budget {
+impl LineBudget {
     fn new(lines_per_second_max: u32, now: Instant) -> Self {
         let per_second = f64::from(lines_per_second_max);
-        Self { per_second, lines: per_second * BURST_SECONDS, since: now, dropping: 0, dropped: 0 }
+        Self { per_second, available: per_second * BURST_SECONDS, refilled_at: now, consecutive_dropped: 0, dropped: 0 }
     }
 
-    fn take(&mut self, now: Instant) -> LineDecision {
-        let passed = now.saturating_duration_since(self.since).as_secs_f64();
-        self.lines = (self.lines + passed * self.per_second).min(self.per_second * BURST_SECONDS);
-        self.since = now;
-        if self.lines >= 1.0 {
-            self.lines -= 1.0;
-            return LineDecision::Write { after: std::mem::take(&mut self.dropping) };
+    fn admit_line(&mut self, now: Instant) -> LineDecision {
+        let elapsed = now.saturating_duration_since(self.refilled_at).as_secs_f64();
+        self.available = (self.available + elapsed * self.per_second).min(self.per_second * BURST_SECONDS);
+        self.refilled_at = now;
+        if self.available >= 1.0 {
+            self.available -= 1.0;
+            return LineDecision::Write { dropped_before: std::mem::take(&mut self.consecutive_dropped) };
         }
-        self.dropping += 1;
+        self.consecutive_dropped += 1;
         self.dropped += 1;
-        if self.dropping == 1 { LineDecision::BeginDropping } else { LineDecision::Drop }
+        if self.consecutive_dropped == 1 { LineDecision::BeginDropping } else { LineDecision::Drop }
     }
 }
 
 impl PluginLog {
     pub(crate) fn new(group: GroupInfo, config: LiveConfig) -> Self {
-        let budget = Budget::new(config.current().plugin_log_lines_per_second_max, Instant::now());
+        let budget = LineBudget::new(config.current().plugin_log_lines_per_second_max, Instant::now());
         Self { group, config, budget: Mutex::new(budget), recent: Mutex::default() }
     }
 
-    fn budget(&self) -> MutexGuard<'_, Budget> {
+    fn budget(&self) -> MutexGuard<'_, LineBudget> {
         self.budget.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -84,7 +84,7 @@ impl PluginLog {
     }
 
     /// Records a trap for [`Self::records`]. `call` names the kind of call, such as `query`.
-    pub(crate) fn trap(&self, index: u64, call: &str, trap: &Trap) {
+    pub(crate) fn record_trap(&self, index: u64, call: &str, trap: &Trap) {
         self.recent().push(clock::now().wall_ms, index, None, &format!("{call}: {trap}"));
     }
 
@@ -95,7 +95,7 @@ impl PluginLog {
 
     /// Writes lines, tagged with the tenant, the group, the log index, and the trace of the request that
     /// produced them.
-    pub(crate) fn lines(&self, index: u64, lines: &[LogLine], trace: Option<&TraceContext>) {
+    pub(crate) fn write_lines(&self, index: u64, lines: &[LogLine], trace: Option<&TraceContext>) {
         if lines.is_empty() {
             return;
         }
@@ -109,8 +109,8 @@ impl PluginLog {
         let max = self.config.current().plugin_log_lines_per_second_max;
         self.budget().per_second = f64::from(max);
         // Lines below the enabled log level do not count against the rate limit.
-        for LogLine { level, message } in lines.iter().filter(|line| is_wanted(line.level)) {
-            let decision = self.budget().take(Instant::now());
+        for LogLine { level, message } in lines.iter().filter(|line| is_enabled(line.level)) {
+            let decision = self.budget().admit_line(Instant::now());
             match decision {
                 LineDecision::Drop => continue,
                 LineDecision::BeginDropping => {
@@ -120,11 +120,11 @@ impl PluginLog {
                     );
                     continue;
                 }
-                LineDecision::Write { after: 0 } => {}
-                LineDecision::Write { after } => {
+                LineDecision::Write { dropped_before: 0 } => {}
+                LineDecision::Write { dropped_before } => {
                     tracing::warn!(
-                        target: "plugin", %tenant, %group, index, dropped = after,
-                        "dropped {after} plugin log lines"
+                        target: "plugin", %tenant, %group, index, dropped = dropped_before,
+                        "dropped {dropped_before} plugin log lines"
                     );
                 }
             }
@@ -152,11 +152,11 @@ impl PluginLog {
 impl LogSink for PluginLog {
     fn write(&self, index: u64, lines: &[LogLine]) {
         // Saving and loading are not part of a request, so there is no trace.
-        self.lines(index, lines, None);
+        self.write_lines(index, lines, None);
     }
 }
 
-fn is_wanted(level: LogLevel) -> bool {
+fn is_enabled(level: LogLevel) -> bool {
     match level {
         LogLevel::Trace => enabled!(target: "plugin", Level::TRACE),
         LogLevel::Debug => enabled!(target: "plugin", Level::DEBUG),
@@ -172,31 +172,31 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn lines_are_dropped_past_so_many_a_second_and_counted() {
-        let begin = Instant::now();
-        let mut budget = Budget::new(2, begin);
-        let write = LineDecision::Write { after: 0 };
-        assert!((0..20).all(|_| budget.take(begin) == write), "the burst is ten seconds' worth of lines");
-        assert_eq!(budget.take(begin), LineDecision::BeginDropping);
-        assert!((0..7).all(|_| budget.take(begin) == LineDecision::Drop));
-        let later = begin + Duration::from_secs(1);
-        assert_eq!(budget.take(later), LineDecision::Write { after: 8 });
+    fn lines_above_the_rate_limit_are_dropped_and_counted() {
+        let start = Instant::now();
+        let mut budget = LineBudget::new(2, start);
+        let write = LineDecision::Write { dropped_before: 0 };
+        assert!((0..20).all(|_| budget.admit_line(start) == write), "the burst is ten seconds' worth of lines");
+        assert_eq!(budget.admit_line(start), LineDecision::BeginDropping);
+        assert!((0..7).all(|_| budget.admit_line(start) == LineDecision::Drop));
+        let later = start + Duration::from_secs(1);
+        assert_eq!(budget.admit_line(later), LineDecision::Write { dropped_before: 8 });
         assert_eq!(
-            [budget.take(later), budget.take(later)],
+            [budget.admit_line(later), budget.admit_line(later)],
             [write, LineDecision::BeginDropping],
             "two lines per second"
         );
         assert_eq!(budget.dropped, 9);
-        let silence = later + Duration::from_secs(3600);
-        assert_eq!(budget.take(silence), LineDecision::Write { after: 1 });
-        assert!((0..19).all(|_| budget.take(silence) == write), "the burst never exceeds ten seconds' worth of lines");
-        assert_eq!(budget.take(silence), LineDecision::BeginDropping);
+        let much_later = later + Duration::from_secs(3600);
+        assert_eq!(budget.admit_line(much_later), LineDecision::Write { dropped_before: 1 });
+        assert!((0..19).all(|_| budget.admit_line(much_later) == write), "the burst never exceeds ten seconds' worth of lines");
+        assert_eq!(budget.admit_line(much_later), LineDecision::BeginDropping);
     }
 
     #[test]
-    fn a_group_of_which_no_line_is_wanted_writes_none() {
-        let mut budget = Budget::new(0, Instant::now());
-        assert_eq!(budget.take(Instant::now()), LineDecision::BeginDropping);
-        assert_eq!(budget.take(Instant::now() + Duration::from_secs(60)), LineDecision::Drop);
+    fn zero_rate_limit_drops_all_lines() {
+        let mut budget = LineBudget::new(0, Instant::now());
+        assert_eq!(budget.admit_line(Instant::now()), LineDecision::BeginDropping);
+        assert_eq!(budget.admit_line(Instant::now() + Duration::from_secs(60)), LineDecision::Drop);
     }
 }

@@ -42,7 +42,7 @@ impl Registry {
     }
 
     /// Returns the ID of the group's local replica or witness.
-    pub(crate) fn number(&self, group: GroupId) -> Option<ReplicaId> {
+    pub(crate) fn replica_id(&self, group: GroupId) -> Option<ReplicaId> {
         let replica = self.read().get(&group).map(|replica| replica.shared.replica);
         replica.or_else(|| self.witness(group).map(|witness| witness.replica))
     }
@@ -54,9 +54,9 @@ impl Registry {
     }
 
     /// Returns the role, term and leader that Raft last reported for the group's replica or witness.
-    pub(crate) fn lead(&self, group: GroupId) -> Option<RoleChange> {
-        let replica = self.get(group).map(|replica| replica.shared.lead());
-        replica.or_else(|| self.witness(group).map(|witness| witness.lead()))
+    pub(crate) fn raft_role(&self, group: GroupId) -> Option<RoleChange> {
+        let replica = self.get(group).map(|replica| replica.shared.raft_role());
+        replica.or_else(|| self.witness(group).map(|witness| witness.raft_role()))
     }
 
     /// Returns the group IDs of all local replicas and witnesses.
@@ -76,13 +76,13 @@ impl Registry {
 
     /// Returns the data replicas that match `predicate`, ordered by group ID. `predicate` runs under the
     /// registry's lock, so it must not call the registry.
-    pub(crate) fn all_that(&self, is_so: impl Fn(&LocalReplica) -> bool) -> Vec<Arc<LocalReplica>> {
-        self.read().values().filter(|replica| is_so(replica)).cloned().collect()
+    pub(crate) fn filter(&self, predicate: impl Fn(&LocalReplica) -> bool) -> Vec<Arc<LocalReplica>> {
+        self.read().values().filter(|replica| predicate(replica)).cloned().collect()
     }
 
     /// Returns the data replicas of the selected groups. Filters by ID, without accessing the other replicas,
     /// of which there may be many.
-    pub(crate) fn all_of(&self, is_wanted: impl Fn(GroupId) -> bool) -> Vec<Arc<LocalReplica>> {
+    pub(crate) fn filter_by_group(&self, is_wanted: impl Fn(GroupId) -> bool) -> Vec<Arc<LocalReplica>> {
         let replicas = self.read();
         let wanted = replicas.iter().filter(|(group, _)| is_wanted(**group));
         wanted.map(|(_, replica)| replica.clone()).collect()
@@ -96,15 +96,15 @@ impl Registry {
 
     /// Wakes the callers of [`wait_until_open`](Self::wait_until_open). Call it once a new replica is in the
     /// Raft worker's inbox.
-    pub(crate) fn announce(&self) {
+    pub(crate) fn notify_opened(&self) {
         self.inserted.notify_waiters();
     }
 
     /// Waits until the group has a replica or witness here.
-    pub(crate) async fn opened(&self, group: GroupId) {
+    pub(crate) async fn wait_until_open(&self, group: GroupId) {
         loop {
             let inserted = self.inserted.notified();
-            if self.number(group).is_some() {
+            if self.replica_id(group).is_some() {
                 return;
             }
             inserted.await;

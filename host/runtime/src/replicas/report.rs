@@ -8,7 +8,7 @@ use quorate_replica::ports::EventStream;
 use quorate_types::{MachineKind, NodeId};
 use std::collections::BTreeSet;
 
-pub(crate) fn run(state: &ReplicaState) -> ReplicaRun {
+pub(crate) fn run_state(state: &ReplicaState) -> ReplicaRun {
     match state {
         ReplicaState::Starting { .. } => ReplicaRun::Starting,
         ReplicaState::Running => ReplicaRun::Running,
@@ -24,17 +24,17 @@ pub(crate) fn report(
     group: &Group,
     reachable: &BTreeSet<NodeId>,
 ) -> ReplicaReport {
-    let (lead, leads) = (shared.lead(), shared.leads());
+    let (raft_role, is_leader) = (shared.raft_role(), shared.is_leader());
     // Work on a copy, because counting unexpired keys is too slow to do while holding the replica's lock.
     let progress = shared.progress().clone();
     let (applied, size) = (&progress.applied, progress.range_size());
     let saved_bytes = if shared.kind == MachineKind::Memory { size.measured } else { 0 };
     // A hibernating leader does not notice that its quorum is gone.
-    let is_isolated = leads && has_lost_quorum(&applied.configuration.members, reachable);
+    let is_isolated = is_leader && has_lost_quorum(&applied.configuration.members, reachable);
     ReplicaReport {
-        run: run(&progress.state),
-        term: lead.term,
-        leader: lead.leader.map(|leader| leader.node).filter(|_| !is_isolated),
+        run: run_state(&progress.state),
+        term: raft_role.term,
+        leader: raft_role.leader.map(|leader| leader.node).filter(|_| !is_isolated),
         applied: applied.index,
         is_frozen: applied.poison.is_frozen(),
         has_trapped_timer: !progress.timer_traps.report(&applied.timers).is_empty(),
@@ -42,7 +42,7 @@ pub(crate) fn report(
         // The same estimate as the placement driver's.
         state_bytes: progress
             .state_bytes
-            .unwrap_or(progress.bytes_since)
+            .unwrap_or(progress.bytes_since_measurement)
             .max(applied.tables.retained_bytes()),
         pending_bytes: applied.tables.events.as_ref().map_or(0, EventStream::pending_bytes),
         traps_in_a_row: applied.poison.traps_in_a_row,
@@ -51,7 +51,7 @@ pub(crate) fn report(
             .range
             .as_ref()
             .is_some_and(|range| range.outgoing.is_some() && range.progress.failure.is_some()),
-        is_oversized: leads
+        is_oversized: is_leader
             && progress.can_reshard
             && state.sharded_of(group).is_some_and(|sharded| size.is_overdue(sharded, group.id)),
     }

@@ -18,14 +18,14 @@ use std::{collections::BTreeMap, convert::Infallible, path::PathBuf, sync::Arc, 
 use tokio::time::timeout;
 
 /// Disk information that takes longer than this to read is omitted, because the disk may be stalled.
-const DISK_PATIENCE: Duration = Duration::from_secs(1);
+const DISK_READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Describes the replicas that this node holds, or is assigned to hold.
 pub(crate) struct ReplicaViews {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) registry: Arc<Registry>,
     pub(crate) control: Arc<ControllerHandle>,
-    pub(crate) folder: Arc<DataFolder>,
+    pub(crate) directory: Arc<DataFolder>,
     pub(crate) health: Arc<StorageHealth>,
 }
 
@@ -45,14 +45,14 @@ impl ReplicaViews {
             replicas.insert(witness.group, self.witness_view(&witness, statuses.get(&witness.group)));
         }
         for (group, replica, state) in self.not_running() {
-            replicas.entry(group).or_insert_with(|| idle_view(group, replica, self.cluster.node(), state));
+            replicas.entry(group).or_insert_with(|| not_running_view(group, replica, self.cluster.node(), state));
         }
-        replicas.values_mut().for_each(|replica| self.stop_with_node(replica));
+        replicas.values_mut().for_each(|replica| self.apply_node_failure(replica));
         replicas
     }
 
     /// Marks a running replica as failed if the node is unavailable, because then no replica works.
-    fn stop_with_node(&self, replica: &mut ReplicaView) {
+    fn apply_node_failure(&self, replica: &mut ReplicaView) {
         if replica.state == ReplicaState::Running
             && let Err(failure) = self.health.check(self.cluster.node())
         {
@@ -61,15 +61,15 @@ impl ReplicaViews {
     }
 
     /// Returns the view of the local catalog replica.
-    pub(crate) fn of_catalog(&self, statuses: &BTreeMap<GroupId, ReplicaStatus>) -> Option<ReplicaView> {
+    pub(crate) fn catalog_view(&self, statuses: &BTreeMap<GroupId, ReplicaStatus>) -> Option<ReplicaView> {
         let replica = self.registry.get(GroupId::CATALOG)?;
         let mut view = self.replica_view(&replica, statuses.get(&GroupId::CATALOG));
-        self.stop_with_node(&mut view);
+        self.apply_node_failure(&mut view);
         Some(view)
     }
 
     /// Returns the view of a group's local replica, including information about its files on disk.
-    pub(crate) async fn of_group(
+    pub(crate) async fn group_view(
         &self,
         group: &Group,
         statuses: &BTreeMap<GroupId, ReplicaStatus>,
@@ -80,44 +80,44 @@ impl ReplicaViews {
             let state = self.control.replica_state(group.id);
             group
                 .replica_on(self.cluster.node())
-                .map(|replica| idle_view(group.id, replica, self.cluster.node(), state))
+                .map(|replica| not_running_view(group.id, replica, self.cluster.node(), state))
         };
         let replica = self.registry.get(group.id).map(|replica| self.replica_view(&replica, status));
         let mut view = replica.or_else(witness).or_else(idle)?;
-        self.stop_with_node(&mut view);
-        let (log_bytes, evidence) = self.on_disk(group.id).await;
-        Some(ReplicaView { log_bytes, evidence, ..view })
+        self.apply_node_failure(&mut view);
+        let (log_bytes, evidence_paths) = self.read_disk_info(group.id).await;
+        Some(ReplicaView { log_bytes, evidence: evidence_paths, ..view })
     }
 
     /// Returns the size of a group's log, and the directories to which its replicas' snapshots were moved as
     /// evidence. Omits unreadable information, because disk failures are reported elsewhere.
-    async fn on_disk(&self, group: GroupId) -> (Option<u64>, Vec<PathBuf>) {
-        let folder = self.folder.clone();
-        let read = move || Ok::<_, Infallible>((folder.raft().log_bytes(group).ok(), folder.evidence(group)));
-        timeout(DISK_PATIENCE, run_blocking(read)).await.ok().and_then(Result::ok).unwrap_or_default()
+    async fn read_disk_info(&self, group: GroupId) -> (Option<u64>, Vec<PathBuf>) {
+        let directory = self.directory.clone();
+        let read = move || Ok::<_, Infallible>((directory.raft().log_bytes(group).ok(), directory.evidence(group)));
+        timeout(DISK_READ_TIMEOUT, run_blocking(read)).await.ok().and_then(Result::ok).unwrap_or_default()
     }
 
     /// Returns the replicas that this node holds or is assigned, but that are not running.
     pub(crate) fn not_running(&self) -> Vec<(GroupId, ReplicaId, ReplicaState)> {
         let state = self.cluster.catalog_state();
-        let mine = |group: &Group| group.replica_on(self.cluster.node()).map(|replica| (group.id, replica));
-        let mut idle: BTreeMap<GroupId, ReplicaId> = state.groups().filter_map(mine).collect();
+        let local_replica = |group: &Group| group.replica_on(self.cluster.node()).map(|replica| (group.id, replica));
+        let mut idle: BTreeMap<GroupId, ReplicaId> = state.groups().filter_map(local_replica).collect();
         let held = self.control.lock().hosting().held().clone();
         // A replica with damaged records may have no known ID. It is then listed only if the catalog assigns
         // it.
         idle.extend(held.into_iter().filter_map(|(group, replica)| Some((group, replica?))));
         idle.into_iter()
-            .filter(|(group, _)| self.registry.number(*group).is_none())
+            .filter(|(group, _)| self.registry.replica_id(*group).is_none())
             .map(|(group, replica)| (group, replica, self.control.replica_state(group)))
             .collect()
     }
 
     fn replica_view(&self, replica: &LocalReplica, status: Option<&ReplicaStatus>) -> ReplicaView {
         let shared = &replica.shared;
-        let lead = shared.lead();
+        let raft_role = shared.raft_role();
         let progress = shared.progress().clone();
-        let own_role = shared.place().member(&progress.applied.configuration).role;
-        let role = match lead.role {
+        let own_role = shared.location().member(&progress.applied.configuration).role;
+        let role = match raft_role.role {
             Role::Leader => ReplicaRole::Leader,
             Role::Candidate | Role::PreCandidate => ReplicaRole::Candidate,
             Role::Follower if own_role == MemberRole::Learner => ReplicaRole::Learner,
@@ -125,7 +125,7 @@ impl ReplicaViews {
         };
         let state = match status.and_then(|status| status.failure.clone()) {
             Some(cause) if progress.state == ReplicaState::Running => {
-                ReplicaState::Failed { why: raft_failed(&cause) }
+                ReplicaState::Failed { why: raft_failure_message(&cause) }
             }
             _ => progress.state,
         };
@@ -140,8 +140,8 @@ impl ReplicaViews {
             state,
             asleep: status.is_some_and(|status| status.is_hibernating),
             role,
-            term: lead.term,
-            leader: lead.leader,
+            term: raft_role.term,
+            leader: raft_role.leader,
             // The Raft status was read earlier, so the applied index may be ahead of its commit index.
             commit: status.map_or(0, |status| status.commit).max(progress.applied.index),
             applied: progress.applied.index,
@@ -179,19 +179,19 @@ impl ReplicaViews {
 
     fn witness_view(&self, witness: &LocalWitness, status: Option<&ReplicaStatus>) -> ReplicaView {
         let state = match witness.failure().or_else(|| status.and_then(|status| status.failure.clone())) {
-            Some(why) => ReplicaState::Failed { why },
+            Some(reason) => ReplicaState::Failed { why: reason },
             None => ReplicaState::Running,
         };
-        let lead = witness.lead();
+        let raft_role = witness.raft_role();
         ReplicaView {
             role: ReplicaRole::Witness,
-            term: lead.term,
-            leader: lead.leader,
+            term: raft_role.term,
+            leader: raft_role.leader,
             asleep: status.is_some_and(|status| status.is_hibernating),
             commit: status.map_or(0, |status| status.commit),
             log_first: status.map_or(0, |status| status.truncated.index + 1),
             log_last: status.map_or(0, |status| status.last.index),
-            ..idle_view(witness.group, witness.replica, self.cluster.node(), state)
+            ..not_running_view(witness.group, witness.replica, self.cluster.node(), state)
         }
     }
 
@@ -210,7 +210,7 @@ impl ReplicaViews {
     }
 }
 
-fn idle_view(group: GroupId, replica: ReplicaId, node: NodeId, state: ReplicaState) -> ReplicaView {
+fn not_running_view(group: GroupId, replica: ReplicaId, node: NodeId, state: ReplicaState) -> ReplicaView {
     ReplicaView {
         group,
         replica,
@@ -250,7 +250,7 @@ fn idle_view(group: GroupId, replica: ReplicaId, node: NodeId, state: ReplicaSta
 
 /// Explains why Raft cannot continue with a replica. The usual cause is that its disk has lost acknowledged
 /// entries.
-pub(crate) fn raft_failed(cause: &str) -> String {
+pub(crate) fn raft_failure_message(cause: &str) -> String {
     format!(
         "raft cannot continue from this replica's log ({cause}): if this recurs after a node restart, the \
          data on disk is incomplete or corrupt; remove the replica with `quorate group members remove` and \

@@ -14,14 +14,14 @@ pub(crate) struct LocalWitness {
 }
 
 struct WitnessState {
-    lead: RoleChange,
+    raft_role: RoleChange,
     failure: Option<String>,
 }
 
 impl LocalWitness {
     pub(crate) fn new(group: GroupId, replica: ReplicaId) -> Self {
-        let lead = RoleChange { role: Role::Follower, term: 0, leader: None };
-        Self { group, replica, state: Mutex::new(WitnessState { lead, failure: None }) }
+        let raft_role = RoleChange { role: Role::Follower, term: 0, leader: None };
+        Self { group, replica, state: Mutex::new(WitnessState { raft_role, failure: None }) }
     }
 
     fn state(&self) -> MutexGuard<'_, WitnessState> {
@@ -29,12 +29,12 @@ impl LocalWitness {
     }
 
     /// Returns the role, term and leader that Raft last reported.
-    pub(crate) fn lead(&self) -> RoleChange {
-        self.state().lead
+    pub(crate) fn raft_role(&self) -> RoleChange {
+        self.state().raft_role
     }
 
-    pub(crate) fn set_lead(&self, change: RoleChange) {
-        self.state().lead = change;
+    pub(crate) fn set_raft_role(&self, change: RoleChange) {
+        self.state().raft_role = change;
     }
 
     /// Returns the reason why the witness has stopped, if it has.

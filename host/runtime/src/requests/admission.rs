@@ -59,7 +59,7 @@ impl Requests {
         if let Some((_, refusal)) = refused.pop() {
             return refusal;
         }
-        let submitted = self.submitted(group, bytes, answered(call, answer).await)?;
+        let submitted = self.command_result(group, bytes, answered(call, answer).await)?;
         if let Some(Batch { started: Some(started), counters, .. }) = queued {
             let latency = started.elapsed();
             self.metrics.command_latency.record(latency);
@@ -126,7 +126,7 @@ impl Requests {
                 commands,
                 unanswered,
                 started,
-                counters: replica.shared.counted.clone(),
+                counters: replica.shared.counters.clone(),
                 registration,
             }),
             refused,
@@ -174,7 +174,7 @@ fn admit(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError>
     }
     // Commands that are already in flight are refused when they are applied. A command with a ticket or an
     // idempotency key may have been applied before, and consumers keep working in a frozen group.
-    if !command.has_session() && replica.frozen.load(Ordering::Relaxed) && replica.leads() {
+    if !command.has_session() && replica.frozen.load(Ordering::Relaxed) && replica.is_leader() {
         return Err(RequestError::GroupFrozen { name: replica.info.name.clone() });
     }
     Ok(())
@@ -186,7 +186,7 @@ fn admit(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError>
 /// Session keep-alives are never refused. Neither are commands that release events, which would otherwise be
 /// starved by producers that retry on a full stream.
 fn meter(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError> {
-    if !replica.leads() {
+    if !replica.is_leader() {
         return Ok(());
     }
     let frees_events = matches!(command, Command::Consumer(consumer) if !matches!(consumer.change, ConsumerChange::Create { .. }));

@@ -167,7 +167,7 @@ impl Batches {
             }
             self.unanswered -= 1;
             self.unanswered_bytes -= command.bytes;
-            let outcome = self.requests.submitted(group, command.bytes, answer);
+            let outcome = self.requests.command_result(group, command.bytes, answer);
             match (&outcome, latency, command.span) {
                 (Ok(_), Some(latency), _) => self.requests.metrics.command_latency.record(latency),
                 (Err(error), _, Some(mut span)) => span.fail(error.reason()),

@@ -40,6 +40,6 @@ impl Requests {
     ) -> Result<Option<EventStream>, RequestError> {
         refuse_catalog(group)?;
         self.barrier(group, deadline).await?;
-        Ok(self.router.replica(group)?.shared.point().tables.events.clone())
+        Ok(self.router.replica(group)?.shared.applied_point().tables.events.clone())
     }
 }

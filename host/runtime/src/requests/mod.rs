@@ -31,7 +31,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 /// The delay before a read that no replica could serve is retried.
-const READ_RETRY_PAUSE: Duration = Duration::from_millis(25);
+const READ_RETRY_DELAY: Duration = Duration::from_millis(25);
 /// The timeout of one read attempt, in election timeouts. The read is then retried, since its messages may
 /// have been lost.
 const READ_ATTEMPT_ELECTIONS: u32 = 2;
@@ -71,7 +71,7 @@ impl Requests {
     ) -> Self {
         let attempts = ReadAttempts {
             attempt_max: config.election_timeout * READ_ATTEMPT_ELECTIONS,
-            pause: READ_RETRY_PAUSE,
+            pause: READ_RETRY_DELAY,
         };
         Self { router, inbox, waiters, metrics, traces, attempts, stopping }
     }
@@ -118,7 +118,7 @@ impl Requests {
     }
 
     /// Converts the answer to a command of size `bytes` into the result for its caller.
-    fn submitted(
+    fn command_result(
         &self,
         group: GroupId,
         bytes: usize,
@@ -127,19 +127,19 @@ impl Requests {
         match answer {
             Ok(Answer::Submitted(submitted)) => Ok(submitted),
             Ok(Answer::SessionRefused(refusal)) => Err(RequestError::SessionRefused { group, refusal }),
-            Ok(Answer::RetentionRefused(refusal)) => Err(self.router.retention_refused(group, refusal)),
-            Ok(Answer::RangeRefused(refusal)) => Err(self.router.range_refused(group, refusal)),
-            Ok(Answer::Frozen) => Err(self.router.frozen(group)),
-            Ok(Answer::Full) => Err(self.router.full(group)),
+            Ok(Answer::RetentionRefused(refusal)) => Err(self.router.retention_error(group, refusal)),
+            Ok(Answer::RangeRefused(refusal)) => Err(self.router.range_error(group, refusal)),
+            Ok(Answer::Frozen) => Err(self.router.frozen_error(group)),
+            Ok(Answer::Full) => Err(self.router.quota_error(group)),
             Ok(other) => {
                 Err(RequestError::Internal { why: format!("unexpected response to a command: {other:?}") })
             }
-            Err(unanswered) => Err(self.router.unanswered(group, bytes, unanswered)),
+            Err(unanswered) => Err(self.router.unanswered_error(group, bytes, unanswered)),
         }
     }
 
     /// Sends a request other than a command to Raft, and returns its outcome.
-    pub(crate) async fn ask(
+    pub(crate) async fn send_raft_request(
         &self,
         group: GroupId,
         request: Request,
@@ -165,8 +165,8 @@ impl Requests {
             Ok(Ok(taken)) => taken,
             Ok(Err(_)) => Err(RequestError::ShuttingDown),
             Err(_) => {
-                let what = "the snapshot to be written".to_owned();
-                Err(RequestError::DeadlineExceeded { waiting_for: what, waited: deadline.elapsed() })
+                let waiting_for = "the snapshot to be written".to_owned();
+                Err(RequestError::DeadlineExceeded { waiting_for, waited: deadline.elapsed() })
             }
         }
     }
@@ -186,22 +186,22 @@ impl Requests {
         group: GroupId,
         begin: impl FnOnce(&ReplicaShared) -> Option<T>,
     ) -> Result<T, RequestError> {
-        let begun = begin(&self.router.replica(group)?.shared);
+        let subscription = begin(&self.router.replica(group)?.shared);
         // Check again: a replica that stopped just before the subscription would never close this watch.
         self.router.replica(group)?;
-        begun.ok_or_else(|| {
+        subscription.ok_or_else(|| {
             let why = "its replica on this node is not receiving the log from a leader".to_owned();
             RequestError::GroupNotReady { group, why }
         })
     }
 
     /// Whether the Raft workers are running, or stopped only because the node is shutting down.
-    pub(crate) fn is_driven(&self) -> bool {
+    pub(crate) fn is_raft_running(&self) -> bool {
         self.stopping.is_cancelled() || !self.inbox.is_stopped()
     }
 
     /// Waits for each Raft worker's next step. Returns `false` if a worker has stopped.
-    pub(crate) async fn shard_steps(&self) -> bool {
+    pub(crate) async fn ping_raft_workers(&self) -> bool {
         self.inbox.stats().await.is_ok()
     }
 

@@ -97,11 +97,11 @@ impl Requests {
             let latency = deadline.elapsed();
             results.iter().for_each(|_| self.metrics.query_latency.record(latency));
             if let Some(replica) = self.router.registry.get(group) {
-                results.iter().for_each(|_| replica.shared.counted.query_latency.record(latency));
+                results.iter().for_each(|_| replica.shared.counters.query_latency.record(latency));
             }
         }
         Ok(results.into_iter().map(move |queried| match queried.outcome {
-            Outcome::Range(refusal) => Err(self.router.range_refused(group, refusal)),
+            Outcome::Range(refusal) => Err(self.router.range_error(group, refusal)),
             _ => Ok(queried),
         }))
     }
@@ -123,7 +123,7 @@ impl Requests {
         deadline: Deadline,
     ) -> Result<Vec<Queried>, RequestError> {
         if group.is_catalog() {
-            Box::pin(self.router.entered(deadline)).await?;
+            Box::pin(self.router.wait_for_membership(deadline)).await?;
         }
         loop {
             let mut attempt = self.start_attempt(group, requests.to_vec(), routes.to_vec(), caller, consistency)?;
@@ -160,7 +160,7 @@ impl Requests {
     ) -> Result<ReadAttempt, RequestError> {
         let replica = self.router.replica(group)?;
         let (reply, answer) = oneshot::channel();
-        let mode = consistency.read_mode(|max_staleness| replica.shared.is_within(max_staleness));
+        let mode = consistency.read_mode(|max_staleness| replica.shared.is_within_staleness(max_staleness));
         let requested_at = (mode == Some(ReadMode::Linearizable)).then(clock::monotonic);
         let is_confirmed = Arc::new(AtomicBool::new(mode.is_none()));
         let (shared_is_confirmed, trace) = (is_confirmed.clone(), current_trace());
@@ -186,7 +186,7 @@ impl Requests {
     fn read_error(&self, group: GroupId, failure: Unread, deadline: Deadline) -> RequestError {
         let waited = deadline.elapsed();
         match failure {
-            Unread::Refused(refusal) => self.router.refused(group, 0, refusal),
+            Unread::Refused(refusal) => self.router.refusal_error(group, 0, refusal),
             // Even a healthy quorum may take this long, for example during an election, so do not report
             // `NoQuorum` yet.
             Unread::Unconfirmed if waited < self.attempts.attempt_max => {

@@ -35,11 +35,11 @@ impl Router {
             return Err(match witness.failure() {
                 Some(why) => RequestError::ReplicaFailed { group, why },
                 None => {
-                    RequestError::NotLeader { group, leader: self.cluster.leader_hint(self.beside(&witness)) }
+                    RequestError::NotLeader { group, leader: self.cluster.leader_hint(self.witness_redirect(&witness)) }
                 }
             });
         }
-        let Some(replica) = self.registry.get(group) else { return Err(self.not_here(group)) };
+        let Some(replica) = self.registry.get(group) else { return Err(self.no_replica_error(group)) };
         match replica.shared.failure() {
             Some(why) => Err(RequestError::ReplicaFailed { group, why }),
             None => Ok(replica),
@@ -47,9 +47,9 @@ impl Router {
     }
 
     /// Waits until this node is a cluster member and its catalog replica is open.
-    pub(crate) async fn entered(&self, deadline: Deadline) -> Result<(), RequestError> {
-        let mut standing = self.cluster.join_state.subscribe();
-        let decided = standing.wait_for(|standing| *standing == JoinState::Joined || !self.health.is_intact());
+    pub(crate) async fn wait_for_membership(&self, deadline: Deadline) -> Result<(), RequestError> {
+        let mut membership = self.cluster.join_state.subscribe();
+        let decided = membership.wait_for(|membership| *membership == JoinState::Joined || !self.health.is_intact());
         let is_decided = tokio::select! {
             biased;
             () = self.stopping.cancelled() => return Err(RequestError::ShuttingDown),
@@ -70,16 +70,16 @@ impl Router {
     /// Returns the group's local replica, if it is the leader.
     pub(crate) fn leading_replica(&self, group: GroupId) -> Result<Arc<LocalReplica>, RequestError> {
         let replica = self.replica(group)?;
-        if !replica.shared.leads() {
-            let leader = self.cluster.leader_hint(replica.shared.lead().leader);
+        if !replica.shared.is_leader() {
+            let leader = self.cluster.leader_hint(replica.shared.raft_role().leader);
             return Err(RequestError::NotLeader { group, leader });
         }
         Ok(replica)
     }
 
     /// Returns the member to which a witness redirects: the leader, or else a reachable data replica.
-    fn beside(&self, witness: &LocalWitness) -> Option<Member> {
-        witness.lead().leader.or_else(|| {
+    fn witness_redirect(&self, witness: &LocalWitness) -> Option<Member> {
+        witness.raft_role().leader.or_else(|| {
             let state = self.cluster.catalog_state();
             let group = state.group(witness.group)?;
             let mut with_data = group.members.iter().filter(|member| !member.role.is_witness());
@@ -88,49 +88,49 @@ impl Router {
     }
 
     /// Returns the error for a group that has no replica on this node.
-    fn not_here(&self, group: GroupId) -> RequestError {
+    fn no_replica_error(&self, group: GroupId) -> RequestError {
         let state = self.cluster.catalog_state();
-        let Some(known) = state.group(group) else {
+        let Some(record) = state.group(group) else {
             return RequestError::GroupNotFound { name: group.to_string() };
         };
-        if known.replica_on(self.cluster.node()).is_some() {
+        if record.replica_on(self.cluster.node()).is_some() {
             let why = self.control.why_not_running(group);
             return RequestError::GroupNotReady { group, why };
         }
         // Redirect to a data replica, which is more likely to know the leader.
-        let with_data = || known.members.iter().filter(|member| !member.role.is_witness());
+        let with_data = || record.members.iter().filter(|member| !member.role.is_witness());
         let holder = with_data().find(|member| self.cluster.is_reachable(member.node));
         let holder = holder.or(with_data().next()).copied();
         RequestError::NotLeader { group, leader: self.cluster.leader_hint(holder) }
     }
 
     /// Returns the error for a command to a frozen group.
-    pub(super) fn frozen(&self, group: GroupId) -> RequestError {
+    pub(super) fn frozen_error(&self, group: GroupId) -> RequestError {
         match self.registry.get(group) {
             Some(replica) => RequestError::GroupFrozen { name: replica.shared.info.name.clone() },
-            None => self.not_here(group),
+            None => self.no_replica_error(group),
         }
     }
 
     /// The error for a refusal that involves retained events, a consumer or an idempotency key.
-    pub(crate) fn retention_refused(&self, group: GroupId, refusal: RetentionRefusal) -> RequestError {
+    pub(crate) fn retention_error(&self, group: GroupId, refusal: RetentionRefusal) -> RequestError {
         let state = self.cluster.catalog_state();
         let name = state.group(group).map_or_else(|| group.to_string(), |group| group.name.to_string());
         RequestError::RetentionRefused { name, refusal }
     }
 
     /// The error for a request that a range did not pass to its plugin.
-    pub(super) fn range_refused(&self, group: GroupId, refusal: RangeRefusal) -> RequestError {
+    pub(super) fn range_error(&self, group: GroupId, refusal: RangeRefusal) -> RequestError {
         match self.cluster.catalog_state().group(group) {
             // The catalog may not know yet that the group has been sharded.
-            Some(known) => RequestError::RangeRefused { name: known.name.range(group), refusal },
+            Some(record) => RequestError::RangeRefused { name: record.name.range(group), refusal },
             None => RequestError::GroupNotFound { name: group.to_string() },
         }
     }
 
     /// Returns the error for a command that would grow a group whose tenant has reached a quota.
-    pub(super) fn full(&self, group: GroupId) -> RequestError {
-        let Some(replica) = self.registry.get(group) else { return self.not_here(group) };
+    pub(super) fn quota_error(&self, group: GroupId) -> RequestError {
+        let Some(replica) = self.registry.get(group) else { return self.no_replica_error(group) };
         let (name, state) = (&replica.shared.info.name, self.cluster.catalog_state());
         let tenant = name.tenant();
         let quotas = state.access().tenant(tenant).map(|tenant| &tenant.quotas);
@@ -150,15 +150,15 @@ impl Router {
     }
 
     /// Returns the caller's error for a request of size `bytes` that got no answer.
-    pub(crate) fn unanswered(&self, group: GroupId, bytes: usize, unanswered: Unanswered) -> RequestError {
+    pub(crate) fn unanswered_error(&self, group: GroupId, bytes: usize, unanswered: Unanswered) -> RequestError {
         match unanswered {
-            Unanswered::Refused(refusal) => self.refused(group, bytes, refusal),
-            Unanswered::Unknown { why } => RequestError::OutcomeUnknown { group, why },
+            Unanswered::Refused(refusal) => self.refusal_error(group, bytes, refusal),
+            Unanswered::Unknown { why: cause } => RequestError::OutcomeUnknown { group, why: cause },
         }
     }
 
     /// Returns the caller's error for a request of size `bytes` that Raft refused without appending it.
-    pub(super) fn refused(&self, group: GroupId, bytes: usize, refusal: Refusal) -> RequestError {
+    pub(super) fn refusal_error(&self, group: GroupId, bytes: usize, refusal: Refusal) -> RequestError {
         match refusal {
             Refusal::NotLeader { leader } => {
                 RequestError::NotLeader { group, leader: self.cluster.leader_hint(leader) }

@@ -42,7 +42,7 @@ impl Resharders {
 
     /// The range's leader according to its local replica, or else the node that answered for it last.
     pub(crate) fn likely_leader(&self, range: GroupId) -> Option<NodeId> {
-        match self.catalog.registry.lead(range) {
+        match self.catalog.registry.raft_role(range) {
             Some(raft_role) => raft_role.leader.map(|leader| leader.node),
             None => self.leaders().get(&range).copied(),
         }
@@ -84,8 +84,8 @@ impl Resharders {
             Some(Ask::Order(order)) => {
                 let order = RangeOrder::try_from(order)
                     .map_err(|error| RequestError::Internal { why: error.to_string() })?;
-                let handle_call = requests.ask(range, Request::ProposeOrder(order.into()), deadline).await;
-                handle_call.map_err(|unanswered| requests.router.unanswered(range, 0, unanswered))?;
+                let handle_call = requests.send_raft_request(range, Request::ProposeOrder(order.into()), deadline).await;
+                handle_call.map_err(|unanswered| requests.router.unanswered_error(range, 0, unanswered))?;
             }
             Some(Ask::Inherit(inheritance)) => self.inherit(range, &inheritance, deadline).await?,
             Some(Ask::Barrier(_)) => requests.barrier(range, deadline).await?,
@@ -99,7 +99,7 @@ impl Resharders {
         Ok(RangeReply {
             failure: None,
             leader: cluster.node().0,
-            state: replica.shared.point().range.as_deref().map(Into::into),
+            state: replica.shared.applied_point().range.as_deref().map(Into::into),
             bytes,
             load,
             waits_for: obstacle.or(deletion).unwrap_or_default().to_owned(),
@@ -113,10 +113,10 @@ impl Resharders {
         deadline: Deadline,
     ) -> Result<(), RequestError> {
         let requests = &self.catalog.requests;
-        let unanswered = |unanswered| requests.router.unanswered(range, 0, unanswered);
+        let unanswered = |unanswered| requests.router.unanswered_error(range, 0, unanswered);
         let order = Order::FreezeAfter { traps: inheritance.freeze_after_traps };
-        requests.ask(range, Request::ProposeOrder(order), deadline).await.map_err(unanswered)?;
-        let point = requests.router.leading_replica(range)?.shared.point();
+        requests.send_raft_request(range, Request::ProposeOrder(order), deadline).await.map_err(unanswered)?;
+        let point = requests.router.leading_replica(range)?.shared.applied_point();
         let priority = |member: &Member| Some((member.replica, *inheritance.priorities.get(&member.node.0)?));
         let mut priorities: BTreeMap<_, _> =
             point.configuration.members.iter().filter_map(priority).collect();
@@ -124,7 +124,7 @@ impl Resharders {
         if priorities.is_empty() {
             return Ok(());
         }
-        match requests.ask(range, Request::ChangePriorities(priorities), deadline).await {
+        match requests.send_raft_request(range, Request::ChangePriorities(priorities), deadline).await {
             // On nodes other than the source's, these priorities may leave no voter that can lead.
             Ok(_) | Err(Unanswered::Refused(Refusal::Configuration { .. })) => Ok(()),
             Err(failed) => Err(unanswered(failed)),
@@ -135,11 +135,11 @@ impl Resharders {
     /// measurement.
     async fn measure(&self, range: GroupId, deadline: Deadline) -> Result<(), RequestError> {
         let replica = self.catalog.requests.router.leading_replica(range)?.shared.clone();
-        let index = replica.point().index;
+        let index = replica.applied_point().index;
         if replica.progress().range_size().is_accurate() {
             return Ok(());
         }
-        replica.tell_apply(ApplyInput::MeasurementDue);
+        replica.send_to_apply(ApplyInput::MeasurementDue);
         let is_measured = || replica.progress().measured_index >= index;
         while !is_measured() && deadline.wait_for_next_poll().await {}
         Ok(())

@@ -26,7 +26,7 @@ use tokio::{
 
 /// The maximum time between two searches for work. `SEARCH_INTERVAL_MIN` is the minimum.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
-const SEARCH_PAUSE: Duration = Duration::from_millis(25);
+const SEARCH_INTERVAL_MIN: Duration = Duration::from_millis(25);
 /// The timeout after which a step is retried.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -66,7 +66,7 @@ impl Resharders {
     /// Starts resharders and measurements. `elected` signals that any local replica has become a leader.
     pub(crate) async fn run(self: Arc<Self>, mut elected: watch::Receiver<()>) {
         let registry = &self.catalog.registry;
-        registry.opened(GroupId::CATALOG).await;
+        registry.wait_until_open(GroupId::CATALOG).await;
         let applied = registry.get(GroupId::CATALOG).map(|catalog| catalog.shared.applied.subscribe());
         let Some(mut applied) = applied else { return };
         let (mut tasks, mut sizes) = (JoinSet::new(), SizeChecks::default());
@@ -76,7 +76,7 @@ impl Resharders {
             let has_ranges = self.search(&mut sizes, |range| {
                 running.entry(range).or_insert_with(|| tasks.spawn(self.clone().drive(range)));
             });
-            sleep(SEARCH_PAUSE).await;
+            sleep(SEARCH_INTERVAL_MIN).await;
             tokio::select! {
                 changed = applied.changed() => if changed.is_err() { return },
                 Ok(()) = elected.changed(), if has_ranges => {}
@@ -102,7 +102,7 @@ impl Resharders {
                 };
                 replica.throttle().follow(&catalog, sharded, can_reshard, clock::now().wall_ms);
                 if sizes.is_due(clock::monotonic(), sharded, replica.group, size) {
-                    replica.tell_apply(ApplyInput::MeasurementDue);
+                    replica.send_to_apply(ApplyInput::MeasurementDue);
                 }
             }
         }
@@ -111,7 +111,7 @@ impl Resharders {
 
     fn led(&self, range: GroupId) -> Option<Arc<ReplicaShared>> {
         let replica = self.catalog.registry.get(range)?.shared.clone();
-        (replica.leads() && replica.failure().is_none()).then_some(replica)
+        (replica.is_leader() && replica.failure().is_none()).then_some(replica)
     }
 
     fn with_facts<T>(
@@ -122,7 +122,7 @@ impl Resharders {
     ) -> T {
         let config = self.config.current();
         let narrow = |value| u32::try_from(value).unwrap_or(u32::MAX);
-        let pace = Pace {
+        let move_rate = Pace {
             slice_bytes: narrow(config.resharding_slice_bytes),
             time_percent: if replica.throttle().is_active() {
                 100
@@ -133,9 +133,9 @@ impl Resharders {
         decide(&Facts {
             catalog,
             group: replica.group,
-            applied: &replica.point(),
+            applied: &replica.applied_point(),
             wall_ms: clock::now().wall_ms,
-            pace,
+            pace: move_rate,
         })
     }
 
@@ -154,8 +154,8 @@ impl Resharders {
             let deadline = Deadline::after(STEP_TIMEOUT);
             let outcome = match step {
                 Step::Done => return,
-                Step::Wait(pause) => {
-                    sleep(pause).await;
+                Step::Wait(delay) => {
+                    sleep(delay).await;
                     continue;
                 }
                 Step::Refresh => self.refresh(range, deadline).await,
@@ -163,8 +163,8 @@ impl Resharders {
                 Step::Inherit(Inheritance { target, freeze_after_traps, priorities }) => {
                     let priorities =
                         priorities.into_iter().map(|(node, priority)| (node.0, priority)).collect();
-                    let ask = Ask::Inherit(v1::Inheritance { freeze_after_traps, priorities });
-                    self.call(target, ask, deadline).await.map(|_| StepOutcome::Done)
+                    let operation = Ask::Inherit(v1::Inheritance { freeze_after_traps, priorities });
+                    self.call(target, operation, deadline).await.map(|_| StepOutcome::Done)
                 }
                 Step::Change(change) => self.change(change, deadline).await,
             };
@@ -186,9 +186,9 @@ impl Resharders {
         order: Option<RangeOrder>,
         deadline: Deadline,
     ) -> Result<StepOutcome, RequestError> {
-        let before = self.led(range).and_then(|replica| replica.point().range.clone()).unwrap_or_default();
-        let ask = order.as_ref().map_or(Ask::Barrier(true), |order| Ask::Order(order.into()));
-        let Some(state) = self.call(range, ask, deadline).await?.state else {
+        let before = self.led(range).and_then(|replica| replica.applied_point().range.clone()).unwrap_or_default();
+        let operation = order.as_ref().map_or(Ask::Barrier(true), |order| Ask::Order(order.into()));
+        let Some(state) = self.call(range, operation, deadline).await?.state else {
             return Ok(StepOutcome::Failed);
         };
         match (order, &before.outgoing) {

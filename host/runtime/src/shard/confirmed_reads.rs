@@ -22,8 +22,8 @@ impl ConfirmedReads {
                 tickets.into_iter().for_each(|ticket| ticket.refuse(Refusal::NoLocalReplica));
                 continue;
             };
-            if let Some(asked) = tickets.iter().filter_map(|ticket| ticket.asked).max() {
-                replica.shared.note_confirmed(asked, index);
+            if let Some(requested_at) = tickets.iter().filter_map(|ticket| ticket.asked).max() {
+                replica.shared.record_confirmed_read(requested_at, index);
             }
             replica.read(index, tickets);
         }

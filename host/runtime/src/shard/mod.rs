@@ -1,6 +1,6 @@
 //! Runs the Raft workers' threads, and the thread that writes their logs.
 
-mod commit_time;
+mod commit_latency;
 mod confirmed_reads;
 pub(crate) mod log_writer;
 mod outbound;

@@ -1,7 +1,7 @@
 //! Drives a Raft worker, on its own thread or, while that sleeps, inline on a thread that delivers input. A
 //! step only computes and dispatches effects, and never blocks.
 
-use super::{Outbound, commit_time::CommitTime, confirmed_reads::ConfirmedReads, log_writer::LogWork};
+use super::{Outbound, commit_latency::CommitLatencySampler, confirmed_reads::ConfirmedReads, log_writer::LogWork};
 use crate::{
     NodeConfig, clock,
     cluster::log_clocks,
@@ -9,7 +9,7 @@ use crate::{
     counters::Metrics,
     health::StorageHealth,
     inbox::{ReplicaRemoval, RaftWorkerCall, RaftInbox},
-    replicas::{Caller, Registry, raft_failed},
+    replicas::{Caller, Registry, raft_failure_message},
     thread_priority::take_short_turns,
     waiters::Waiters,
 };
@@ -54,7 +54,7 @@ struct Stepped {
     thread: ShardThread,
     inputs: Vec<Input>,
     effects: Vec<Effect>,
-    commits: CommitTime,
+    commits: CommitLatencySampler,
     next_tick: Duration,
     /// When the worker's own thread wakes at the latest.
     wakes_at: Duration,
@@ -73,7 +73,7 @@ impl ShardThread {
             thread: self,
             inputs: Vec::new(),
             effects: Vec::new(),
-            commits: CommitTime::default(),
+            commits: CommitLatencySampler::default(),
             next_tick: clock::monotonic() + tick,
             wakes_at: Duration::ZERO,
             suspended: clock::suspended(),
@@ -145,13 +145,13 @@ impl ShardThread {
                 self.metrics.record_role(role);
                 let change = RoleChange { role, term, leader };
                 if let Some(replica) = self.registry.get(group) {
-                    replica.shared.set_lead(change);
+                    replica.shared.set_raft_role(change);
                     replica.apply(ApplyInput::Role(change));
                     if role == Role::Leader {
                         self.leading.send_replace(());
                     }
                 } else if let Some(witness) = self.registry.witness(group) {
-                    witness.set_lead(change);
+                    witness.set_raft_role(change);
                 }
             }
             Effect::SetLogTime { group, time_ms, at } => {
@@ -174,8 +174,8 @@ impl ShardThread {
                 self.clocks.send_replace(report);
             }
             Effect::ReplicaFailed { group, cause } => match self.registry.witness(group) {
-                Some(witness) => witness.fail(raft_failed(&cause)),
-                None => self.apply(group, ApplyInput::Failed(raft_failed(&cause))),
+                Some(witness) => witness.fail(raft_failure_message(&cause)),
+                None => self.apply(group, ApplyInput::Failed(raft_failure_message(&cause))),
             },
         }
     }
@@ -266,9 +266,9 @@ impl Stepped {
                 "a consensus thread is unresponsive; peers will take over this node's idle groups"
             );
         }
-        let leads = |group| thread.registry.get(group).is_some_and(|replica| replica.shared.leads());
+        let leads = |group| thread.registry.get(group).is_some_and(|replica| replica.shared.is_leader());
         if thread.metrics.measures_requests
-            && let Some(took) = self.commits.watch(effects, now.monotonic, leads)
+            && let Some(took) = self.commits.observe(effects, now.monotonic, leads)
         {
             thread.metrics.commit_latency.record(took);
         }

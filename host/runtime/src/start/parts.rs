@@ -169,7 +169,7 @@ impl SharedHandles {
             cluster: cluster.clone(),
             registry: registry.clone(),
             control: control.clone(),
-            folder: directory.clone(),
+            directory: directory.clone(),
             health: health.clone(),
         });
         let audit_log = Arc::new(AuditLog::new(directory.clone(), self.metrics.clone()));

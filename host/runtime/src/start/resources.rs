@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn auto_follows_the_machine_within_the_range_of_each_key() {
+    fn auto_values_scale_with_machine_within_key_ranges() {
         assert_eq!(sizes(true, 8, Some(4096), Some(40_000)), [8, 8, 512, 2048, 2000]);
         assert_eq!(sizes(true, 1, Some(32), Some(100)), [2, 2, 8, 64, 256]);
         assert_eq!(sizes(true, 512, Some(1 << 24), Some(1 << 30)), [256, 256, 1 << 20, 1 << 20, 16_384]);
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_stay_without_auto_or_without_a_known_capacity() {
+    fn defaults_stay_without_auto_or_known_capacity() {
         assert_eq!(sizes(false, 8, Some(4096), Some(40_000)), [2, 2, 128, 0, 1024]);
         assert_eq!(sizes(true, 8, None, None), [8, 8, 128, 0, 1024]);
     }

@@ -35,8 +35,8 @@ pub struct Watches {
 pub struct Watch {
     source: Source,
     /// Messages that precede those of the source, such as the opening ones.
-    first: Vec<WatchMessage>,
-    has_progress: bool,
+    buffered: Vec<WatchMessage>,
+    sends_progress: bool,
     /// The routing key to filter by. The filter comes after the source, so that cursors do not depend on it.
     key: Option<Bytes>,
     /// Whether the routing key filter has skipped an event since the last progress message.
@@ -61,7 +61,7 @@ impl Watches {
         &self,
         group: GroupId,
         spec: &WatchSpec,
-        gathering: Duration,
+        batch_delay: Duration,
         deadline: Deadline,
     ) -> Result<Watch, RequestError> {
         let (requests, router) = (&self.requests, &self.requests.router);
@@ -74,17 +74,17 @@ impl Watches {
         let (mut is_current, mut _recording) = (false, None);
         loop {
             let replica = router.replica(group)?.shared.clone();
-            let point = replica.point();
+            let point = replica.applied_point();
             let opening = spec.open(&point, is_current);
             // Fail if the replica was reopened in the meantime, because the read barrier does not cover the
             // new one.
             changes.has_changed().map_err(|_| watch_ended(group))?;
-            match opening.map_err(|refusal| router.retention_refused(group, refusal))? {
+            match opening.map_err(|refusal| router.retention_error(group, refusal))? {
                 Opening::Confirm => {}
-                Opening::Live { last } => return self.open_live(group, spec, last, gathering),
+                Opening::Live { last } => return self.open_live(group, spec, last, batch_delay),
                 Opening::Retained { reader, mut first } => {
                     let mut source =
-                        RetainedSource::new(&replica, reader, changes, gathering, self.background.clone());
+                        RetainedSource::new(&replica, reader, changes, batch_delay, self.background.clone());
                     // Read the first page from this state, because a newer one may have dropped the oldest
                     // events.
                     first.append(&mut source.read(&point)?);
@@ -107,7 +107,7 @@ impl Watches {
         group: GroupId,
         spec: &WatchSpec,
         last: Option<EventId>,
-        gathering: Duration,
+        batch_delay: Duration,
     ) -> Result<Watch, RequestError> {
         let (recent, events) = match last {
             Some(last) => {
@@ -118,7 +118,7 @@ impl Watches {
             }
             None => (Some(Vec::new()), self.requests.watch(group)?),
         };
-        Ok(Watch::live(group, spec, last, recent, events.with_buffering(gathering)))
+        Ok(Watch::live(group, spec, last, recent, events.with_buffering(batch_delay)))
     }
 }
 
@@ -137,11 +137,11 @@ impl Watch {
         Self::new(Source::Live(LiveSource { group, reader, events }), first, spec)
     }
 
-    fn new(source: Source, first: Vec<WatchMessage>, spec: &WatchSpec) -> Self {
+    fn new(source: Source, buffered: Vec<WatchMessage>, spec: &WatchSpec) -> Self {
         Self {
             source,
-            first,
-            has_progress: spec.progress,
+            buffered,
+            sends_progress: spec.progress,
             key: spec.key.clone(),
             has_skipped: false,
             name: None,
@@ -149,16 +149,16 @@ impl Watch {
     }
 
     /// Makes the watch end with `GROUP_NOT_FOUND` if `name` is deleted, so that the client does not try to resume.
-    pub(crate) fn named(self, name: &GroupName, cluster: &Arc<Cluster>) -> Self {
+    pub(crate) fn with_name(self, name: &GroupName, cluster: &Arc<Cluster>) -> Self {
         Self { name: Some((name.clone(), cluster.clone())), ..self }
     }
 
     /// Returns the next messages that the replica has already applied, or none once the watch has caught up.
-    async fn applied(&mut self) -> Result<Vec<WatchMessage>, RequestError> {
+    async fn next_applied(&mut self) -> Result<Vec<WatchMessage>, RequestError> {
         match &mut self.source {
-            Source::Live(source) if self.first.is_empty() => source.ready(Vec::new()),
-            Source::Retained(source) if self.first.is_empty() => source.next_applied().await,
-            _ => Ok(mem::take(&mut self.first)),
+            Source::Live(source) if self.buffered.is_empty() => source.ready(Vec::new()),
+            Source::Retained(source) if self.buffered.is_empty() => source.next_applied().await,
+            _ => Ok(mem::take(&mut self.buffered)),
         }
     }
 
@@ -177,7 +177,7 @@ impl Watch {
 
     async fn next_matching(&mut self) -> Result<Vec<WatchMessage>, RequestError> {
         let silent_since = Instant::now();
-        let mut messages = mem::take(&mut self.first);
+        let mut messages = mem::take(&mut self.buffered);
         loop {
             if let Some(key) = &self.key {
                 let count = messages.len();
@@ -192,7 +192,7 @@ impl Watch {
             }
             let due = silent_since
                 + if self.has_skipped { SKIP_PROGRESS_INTERVAL } else { self.source.progress_interval() };
-            messages = if !self.has_progress {
+            messages = if !self.sends_progress {
                 self.source.next().await?
             } else if Instant::now() < due
                 && let Ok(next) = timeout_at(due, self.source.next()).await

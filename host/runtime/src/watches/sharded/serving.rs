@@ -103,7 +103,7 @@ impl Watches {
             WatchSpec { start, topics, key: None, progress: true, is_strict: open.strict && !is_early };
         let mut watch = self.open(range, &spec, Duration::from_micros(open.gathering_us), deadline).await?;
         if is_early && !is_unused(&*self.applied_point(range)?) {
-            watch.first.insert(1, WatchMessage::Missed { count: 0 });
+            watch.buffered.insert(1, WatchMessage::Missed { count: 0 });
         }
         Ok(watch)
     }
@@ -122,7 +122,7 @@ impl Watches {
     }
 
     fn applied_point(&self, range: GroupId) -> Result<Arc<AppliedPoint>, RequestError> {
-        Ok(self.requests.router.replica(range)?.shared.point())
+        Ok(self.requests.router.replica(range)?.shared.applied_point())
     }
 }
 
@@ -140,7 +140,7 @@ impl Feed {
                 self.confirmed_round = round;
             }
             if self.completed_round < self.confirmed_round {
-                let messages = self.watch.applied().await?;
+                let messages = self.watch.next_applied().await?;
                 if messages.is_empty() {
                     self.completed_round = self.confirmed_round;
                 }
@@ -162,7 +162,7 @@ impl Feed {
             bytes >= PAGE_BYTES_MAX
         });
         if let Some(last) = last {
-            self.watch.first = messages.split_off(last + 1);
+            self.watch.buffered = messages.split_off(last + 1);
         }
         Ok(Reply::Page(v1::FeedPage {
             messages: messages.into_iter().map(wire::encode_message).collect(),

@@ -6,40 +6,40 @@ use std::time::Duration;
 
 /// A sample is abandoned if its entry is not committed in this time, because its group has then lost its
 /// quorum or changed its leader.
-const PATIENCE: Duration = Duration::from_secs(10);
+const SAMPLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The entry that is being sampled, if any: its group, its index, and when it was passed to the log writer.
 #[derive(Debug, Default)]
-pub(super) struct CommitTime(Option<(GroupId, u64, Duration)>);
+pub(super) struct CommitLatencySampler(Option<(GroupId, u64, Duration)>);
 
-impl CommitTime {
+impl CommitLatencySampler {
     /// Scans the effects of one step. Returns the latency of the sampled entry if it has now been committed.
-    pub(super) fn watch(
+    pub(super) fn observe(
         &mut self,
         effects: &[Effect],
         now: Duration,
-        leads: impl Fn(GroupId) -> bool,
+        is_leader: impl Fn(GroupId) -> bool,
     ) -> Option<Duration> {
         let Some((group, index, since)) = self.0 else {
             let mut written = effects.iter().filter_map(|effect| match effect {
                 Effect::Persist(persist) => Some((persist.group, persist.entries.last()?.index, now)),
                 _ => None,
             });
-            self.0 = written.next().filter(|(group, ..)| leads(*group));
+            self.0 = written.next().filter(|(group, ..)| is_leader(*group));
             return None;
         };
-        let is_it = |effect: &Effect| match effect {
-            Effect::Apply { group: of, entries } => {
-                *of == group && entries.last().is_some_and(|(entry, _)| entry.index >= index)
+        let applies_sampled_entry = |effect: &Effect| match effect {
+            Effect::Apply { group: applied_group, entries } => {
+                *applied_group == group && entries.last().is_some_and(|(entry, _)| entry.index >= index)
             }
             _ => false,
         };
-        let took = now.saturating_sub(since);
-        let is_committed = effects.iter().any(is_it);
-        if is_committed || took >= PATIENCE {
+        let latency = now.saturating_sub(since);
+        let is_committed = effects.iter().any(applies_sampled_entry);
+        if is_committed || latency >= SAMPLE_TIMEOUT {
             self.0 = None;
         }
-        is_committed.then_some(took)
+        is_committed.then_some(latency)
     }
 }
 
@@ -65,24 +65,24 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_of_a_group_that_is_led_is_measured_until_it_is_committed() {
-        let mut commits = CommitTime::default();
-        assert_eq!(commits.watch(&[written(5)], seconds(1), |_| false), None);
-        assert_eq!(commits.watch(&[committed(GROUP, 5)], seconds(2), |_| true), None, "this node was not the leader");
-        assert_eq!(commits.watch(&[written(6), written(7)], seconds(3), |_| true), None);
+    fn leader_entry_is_measured_until_commit() {
+        let mut sampler = CommitLatencySampler::default();
+        assert_eq!(sampler.observe(&[written(5)], seconds(1), |_| false), None);
+        assert_eq!(sampler.observe(&[committed(GROUP, 5)], seconds(2), |_| true), None, "this node was not the leader");
+        assert_eq!(sampler.observe(&[written(6), written(7)], seconds(3), |_| true), None);
         assert_eq!(
-            commits.watch(&[committed(GroupId(8), 9), committed(GROUP, 5)], seconds(4), |_| true),
+            sampler.observe(&[committed(GroupId(8), 9), committed(GROUP, 5)], seconds(4), |_| true),
             None
         );
-        assert_eq!(commits.watch(&[committed(GROUP, 6)], seconds(5), |_| true), Some(seconds(2)));
+        assert_eq!(sampler.observe(&[committed(GROUP, 6)], seconds(5), |_| true), Some(seconds(2)));
     }
 
     #[test]
-    fn what_no_majority_takes_is_measured_no_further() {
-        let mut commits = CommitTime::default();
-        commits.watch(&[written(5)], seconds(1), |_| true);
-        assert_eq!(commits.watch(&[], seconds(11), |_| true), None);
-        commits.watch(&[written(6)], seconds(12), |_| true);
-        assert_eq!(commits.watch(&[committed(GROUP, 6)], seconds(13), |_| true), Some(seconds(1)));
+    fn uncommitted_sample_is_abandoned_after_timeout() {
+        let mut sampler = CommitLatencySampler::default();
+        sampler.observe(&[written(5)], seconds(1), |_| true);
+        assert_eq!(sampler.observe(&[], seconds(11), |_| true), None);
+        sampler.observe(&[written(6)], seconds(12), |_| true);
+        assert_eq!(sampler.observe(&[committed(GROUP, 6)], seconds(13), |_| true), Some(seconds(1)));
     }
 }
