@@ -72,7 +72,7 @@ impl Api {
     {
         Box::pin(async move {
             let mut span =
-                self.node.traces.serve(|| Asked::ACT.method().to_owned(), trace::of_call(request.metadata()));
+                self.node.traces.start_server_span(|| Asked::ACT.method().to_owned(), trace::of_call(request.metadata()));
             let context = span.as_ref().map(|span| span.context().clone());
             let answered = in_trace(context, self.answer_in_trace(request, work)).await;
             if let (Some(span), Err(status)) = (&mut span, &answered) {

@@ -21,7 +21,7 @@ pub(crate) struct ControllerHandle {
     wakeup: Notify,
 }
 
-crate::thread_safety::threads_share!(ControllerHandle { controller, advanced_groups, wakeup });
+crate::thread_safety::impl_send_sync!(ControllerHandle { controller, advanced_groups, wakeup });
 
 impl ControllerHandle {
     pub(crate) fn new(controller: Controller) -> Self {

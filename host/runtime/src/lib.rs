@@ -52,7 +52,7 @@ mod requests;
 mod resharding;
 mod authorization;
 mod routing;
-mod shard;
+mod raft_worker;
 mod snapshot_source;
 mod start;
 #[cfg(test)]
@@ -94,7 +94,7 @@ pub use requests::{BatchedCommand, BatchedOutcome, Batches, Requests};
 pub use authorization::{PendingAuditRecord, AuditLog, Authorizer, AnonymousClient, Tenants, TokenSpec};
 pub use routing::{Destination, Routing};
 pub use start::{RunningNode, StartError};
-pub use thread_priority::drive_in_short_turns;
+pub use thread_priority::configure_tokio_workers;
 pub use traces::{Span, Traces, current_trace, in_trace};
 pub use versions::{Verification, Versions};
 pub use view::{

@@ -72,7 +72,7 @@ pub struct Node {
     pub quotas: Arc<TenantQuotas>,
 }
 
-crate::thread_safety::threads_share!(Node {
+crate::thread_safety::impl_send_sync!(Node {
     config,
     reloader,
     requests,

@@ -62,7 +62,7 @@ pub struct Reloader {
     targets: ReloadTargets,
 }
 
-crate::thread_safety::threads_share!(Reloader { source, targets });
+crate::thread_safety::impl_send_sync!(Reloader { source, targets });
 
 /// The parts that keep their own copy of a limit. All others read [`LiveConfig`].
 pub(crate) struct ReloadTargets {

@@ -11,13 +11,13 @@ pub(crate) enum Priority {
     Lowest,
     /// About a quarter of a core that is shared with one normal thread.
     Lower,
-    Usual,
+    Normal,
 }
 
 impl Priority {
     fn niceness(self) -> i32 {
         match self {
-            Self::Usual => 0,
+            Self::Normal => 0,
             Self::Lower => 5,
             Self::Lowest => 19,
         }
@@ -25,38 +25,38 @@ impl Priority {
 }
 
 thread_local! {
-    static TAKES_SHORT_TURNS: Cell<bool> = const { Cell::new(false) };
+    static USES_SHORT_SLICES: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Whether the calling thread has called [`use_short_slices`].
-pub(crate) fn takes_short_turns() -> bool {
-    TAKES_SHORT_TURNS.get()
+pub(crate) fn uses_short_slices() -> bool {
+    USES_SHORT_SLICES.get()
 }
 
 /// Lowers a thread's priority, and sets the matching time slice. On Linux, `None` means the calling thread.
 /// Failures are ignored.
-pub(crate) fn lower_priority(thread: Option<Pid>, to: Priority) {
+pub(crate) fn lower_priority(thread: Option<Pid>, priority: Priority) {
     if let Ok(niceness) = getpriority_process(thread) {
-        let _ = setpriority_process(thread, niceness.saturating_add(to.niceness()));
+        let _ = setpriority_process(thread, niceness.saturating_add(priority.niceness()));
     }
-    turns::set(thread, if to == Priority::Lowest { turns::LONG_NS } else { turns::USUAL_NS });
+    time_slice::set(thread, if priority == Priority::Lowest { time_slice::LONG_NS } else { time_slice::DEFAULT_NS });
 }
 
 /// Lowers the calling thread's priority. Does nothing on systems without per-thread priorities.
-pub(crate) fn lower_own_priority(to: Priority) {
+pub(crate) fn lower_own_priority(priority: Priority) {
     if cfg!(target_os = "linux") {
-        lower_priority(None, to);
+        lower_priority(None, priority);
     }
 }
 
 /// The number of cores that lowest-priority work may use: all but one. Such work shares allocator and
 /// database locks with other threads, which stall if a lock holder is starved of CPU (priority inversion).
-pub(crate) fn cores_of_lowest_priority() -> usize {
+pub(crate) fn lowest_priority_cores() -> usize {
     available_parallelism().map_or(1, usize::from).saturating_sub(1).max(1)
 }
 
 /// Configures a thread pool for compiling plugins, with one thread per core.
-pub(crate) fn compilers(priority: Priority) -> ThreadPoolBuilder {
+pub(crate) fn compiler_pool(priority: Priority) -> ThreadPoolBuilder {
     ThreadPoolBuilder::new()
         .thread_name(|_| "compile".to_owned())
         .start_handler(move |_| lower_own_priority(priority))
@@ -68,40 +68,40 @@ pub(crate) fn compilers(priority: Priority) -> ThreadPoolBuilder {
 /// A command passes between threads about a dozen times across the cluster. With all cores busy, each handoff
 /// would otherwise wait for another thread's slice to end. This has no effect before Linux 6.12, or on other
 /// systems.
-pub(crate) fn take_short_turns() {
-    TAKES_SHORT_TURNS.set(true);
-    take_short_turns_at_first();
+pub(crate) fn use_short_slices() {
+    USES_SHORT_SLICES.set(true);
+    use_short_slices_until_lowered();
 }
 
 /// Like `use_short_slices`, for a thread that may be [deprioritized](lower_priority) at any time.
 /// `uses_short_slices` stays false, so the thread does not run work inline that would make other threads wait
 /// for its locks.
-pub(crate) fn take_short_turns_at_first() {
-    turns::set(None, turns::SHORT_NS);
+pub(crate) fn use_short_slices_until_lowered() {
+    time_slice::set(None, time_slice::SHORT_NS);
 }
 
 /// Configures a tokio runtime with one worker thread per two cores (at least two, if there are two cores),
 /// each with a short time slice. Consensus, the log and plugins have their own threads, and surplus idle
 /// workers would be woken needlessly whenever a task wakes. Threads of the blocking pool keep the default
 /// slice.
-pub fn drive_in_short_turns(runtime: &mut tokio::runtime::Builder) {
+pub fn configure_tokio_workers(runtime: &mut tokio::runtime::Builder) {
     let cores = available_parallelism().map_or(1, usize::from);
     // Only worker threads park. Start order cannot identify them, because a blocking thread may start first.
     runtime.worker_threads(cores.div_ceil(2).max(2).min(cores)).on_thread_park(|| {
-        if !takes_short_turns() {
-            take_short_turns();
+        if !uses_short_slices() {
+            use_short_slices();
         }
     });
 }
 
 #[cfg(target_os = "linux")]
-mod turns {
+mod time_slice {
     use rustix::process::{Pid, getpriority_process};
 
     /// A short time slice, in nanoseconds. The minimum that Linux accepts is 0.1 ms.
     pub(super) const SHORT_NS: u64 = 500_000;
     /// Selects the system's default time slice, typically a few milliseconds.
-    pub(super) const USUAL_NS: u64 = 0;
+    pub(super) const DEFAULT_NS: u64 = 0;
     /// Longer than any other thread's slice, so that even the kernel's disk I/O threads preempt this thread
     /// as soon as they wake. With only a low priority, a thread can keep its core until the next tick, up to
     /// 4 ms.
@@ -134,11 +134,11 @@ mod turns {
 }
 
 #[cfg(not(target_os = "linux"))]
-mod turns {
+mod time_slice {
     use rustix::process::Pid;
 
     pub(super) const SHORT_NS: u64 = 0;
-    pub(super) const USUAL_NS: u64 = 0;
+    pub(super) const DEFAULT_NS: u64 = 0;
     pub(super) const LONG_NS: u64 = 0;
 
     pub(super) fn set(_: Option<Pid>, _: u64) {}
@@ -150,49 +150,49 @@ mod tests {
     use std::{fs, thread};
 
     /// The calling thread's time slice in nanoseconds, or `None` if the kernel does not report it.
-    fn turn() -> Option<u64> {
-        let told = fs::read_to_string("/proc/thread-self/sched").ok()?;
-        let line = told.lines().find(|line| line.starts_with("se.slice "))?;
+    fn current_slice_ns() -> Option<u64> {
+        let stats = fs::read_to_string("/proc/thread-self/sched").ok()?;
+        let line = stats.lines().find(|line| line.starts_with("se.slice "))?;
         line.rsplit(' ').next()?.parse().ok()
     }
 
     /// Whether the kernel supports per-thread time slices (Linux 6.12 or later).
-    fn may_choose() -> bool {
+    fn supports_custom_slices() -> bool {
         let release = fs::read_to_string("/proc/sys/kernel/osrelease").expect("the kernel version is readable");
         let mut numbers = release.split(['.', '-']).map_while(|number| number.parse::<u32>().ok());
         (numbers.next(), numbers.next()) >= (Some(6), Some(12))
     }
 
     #[test]
-    fn drivers_take_short_turns_and_threads_that_may_block_do_not_however_early_they_start() {
+    fn only_tokio_workers_use_short_slices() {
         for _ in 0..50 {
             let mut builder = tokio::runtime::Builder::new_multi_thread();
-            drive_in_short_turns(&mut builder);
+            configure_tokio_workers(&mut builder);
             let runtime = builder.build().expect("threads");
-            let blocking = [(); 4].map(|()| runtime.spawn_blocking(takes_short_turns));
-            assert!(blocking.into_iter().all(|takes| !runtime.block_on(takes).expect("no panic")));
-            let is_taken =
-                |_| runtime.block_on(runtime.spawn(async { takes_short_turns() })).expect("no panic");
-            assert!((0..1_000_000).any(is_taken));
+            let blocking = [(); 4].map(|()| runtime.spawn_blocking(uses_short_slices));
+            assert!(blocking.into_iter().all(|task| !runtime.block_on(task).expect("no panic")));
+            let has_short_slice =
+                |_| runtime.block_on(runtime.spawn(async { uses_short_slices() })).expect("no panic");
+            assert!((0..1_000_000).any(has_short_slice));
         }
     }
 
     #[test]
-    fn a_thread_takes_short_turns_until_it_gives_way_and_those_that_it_starts_do_not() {
-        let Some(usual) = turn().filter(|_| may_choose()) else {
+    fn short_slice_is_not_inherited_and_ends_when_deprioritized() {
+        let Some(default_slice) = current_slice_ns().filter(|_| supports_custom_slices()) else {
             return quorate_skip::say_skipped("short time slices", "they need Linux 6.12 or later");
         };
-        let (short, started, lowered, lowest) = thread::spawn(|| {
-            take_short_turns();
-            let (short, started) = (turn(), thread::spawn(turn).join().expect("no panic"));
+        let (short, spawned, lowered, lowest) = thread::spawn(|| {
+            use_short_slices();
+            let (short, spawned) = (current_slice_ns(), thread::spawn(current_slice_ns).join().expect("no panic"));
             lower_priority(None, Priority::Lower);
-            let lowered = turn();
+            let lowered = current_slice_ns();
             lower_priority(None, Priority::Lowest);
-            (short, started, lowered, turn())
+            (short, spawned, lowered, current_slice_ns())
         })
         .join()
         .expect("no panic");
-        assert_eq!([short, started, lowered], [Some(turns::SHORT_NS), Some(usual), Some(usual)]);
-        assert!(lowest > Some(usual), "the lowest priority must have the longest slice: {lowest:?}");
+        assert_eq!([short, spawned, lowered], [Some(time_slice::SHORT_NS), Some(default_slice), Some(default_slice)]);
+        assert!(lowest > Some(default_slice), "the lowest priority must have the longest slice: {lowest:?}");
     }
 }

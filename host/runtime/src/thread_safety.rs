@@ -5,7 +5,7 @@
 ///
 /// Otherwise the compiler infers both traits again for each of the API's hundred or so calls, and traverses
 /// all of the node's types each time. That would account for most of the API's compile time.
-macro_rules! threads_share {
+macro_rules! impl_send_sync {
     ($type:ident { $($field:ident),+ $(,)? }) => {
         // SAFETY: the check below compiles only if every field is listed, and is `Send` and `Sync`.
         #[allow(unsafe_code)]
@@ -22,4 +22,4 @@ macro_rules! threads_share {
     };
 }
 
-pub(crate) use threads_share;
+pub(crate) use impl_send_sync;

@@ -112,7 +112,7 @@ pub(crate) struct Waiters {
     pending: Mutex<Pending>,
 }
 
-crate::thread_safety::threads_share!(Waiters { next, pending });
+crate::thread_safety::impl_send_sync!(Waiters { next, pending });
 
 impl Waiters {
     fn lock(&self) -> MutexGuard<'_, Pending> {

@@ -185,7 +185,7 @@ impl BatchStream {
 
     /// Starts a span for one request, if the request belongs to a trace.
     fn begin(&self, act: Act, traceparent: &str, tracestate: &str) -> Option<Span> {
-        self.node.traces.serve(|| act.method().to_owned(), TraceContext::read(traceparent, tracestate))
+        self.node.traces.start_server_span(|| act.method().to_owned(), TraceContext::read(traceparent, tracestate))
     }
 
     fn allowed(&self, timeout_ms: u32) -> Duration {

@@ -174,7 +174,7 @@ impl Http {
             return None;
         }
         let name = || format!("{} {}", resource.method(), resource.path());
-        let span = self.node.traces.serve(name, trace::of_request(&parts.headers))?;
+        let span = self.node.traces.start_server_span(name, trace::of_request(&parts.headers))?;
         trace::write(span.context(), &mut parts.headers);
         Some(span)
     }

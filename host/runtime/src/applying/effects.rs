@@ -191,7 +191,7 @@ impl ApplyWorker {
                 self.shared.meter.charge_commands(commands);
             }
         }
-        let mut spans = self.handles.traces.apply(&applied.requests, self.trace_start);
+        let mut spans = self.handles.traces.start_apply_spans(&applied.requests, self.trace_start);
         for span in spans.iter_mut().flatten() {
             span.note("quorate.group", &self.shared.info.name);
             span.note("quorate.index", applied.result.index);

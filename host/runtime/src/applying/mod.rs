@@ -131,7 +131,7 @@ impl ApplyWorker {
             let cost = record_load(self.shared.meter.load(), entries.iter().map(|(entry, _)| &entry.body));
             self.shared.activity.add_replication(cost);
             self.apply_start = self.handles.metrics.start_timer();
-            if self.handles.traces.is_following() {
+            if self.handles.traces.has_traced_requests() {
                 self.trace_start = SystemTime::now();
             }
         }

@@ -41,7 +41,7 @@ pub struct Authorizer {
     pub audit_log: Arc<AuditLog>,
 }
 
-crate::thread_safety::threads_share!(Authorizer {
+crate::thread_safety::impl_send_sync!(Authorizer {
     cluster,
     catalog,
     directory,

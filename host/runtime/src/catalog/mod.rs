@@ -29,7 +29,7 @@ pub(crate) struct Catalog {
     pub(crate) stopping: CancellationToken,
 }
 
-crate::thread_safety::threads_share!(Catalog { cluster, requests, registry, stopping });
+crate::thread_safety::impl_send_sync!(Catalog { cluster, requests, registry, stopping });
 
 impl Catalog {
     /// Looks up a group by name. If the local catalog lacks it, catches up with the leader and looks again.

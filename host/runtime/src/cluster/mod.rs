@@ -61,7 +61,7 @@ pub(crate) struct Cluster {
     pub(crate) join_state: watch::Sender<JoinState>,
 }
 
-crate::thread_safety::threads_share!(Cluster {
+crate::thread_safety::impl_send_sync!(Cluster {
     config,
     catalog,
     peers,

@@ -70,7 +70,7 @@ pub(crate) struct RaftInbox {
     queue_delay: Arc<DurationHistogram>,
 }
 
-crate::thread_safety::threads_share!(RaftInbox { partition, queues, requests_max, queue_delay });
+crate::thread_safety::impl_send_sync!(RaftInbox { partition, queues, requests_max, queue_delay });
 
 impl RaftInbox {
     pub(crate) fn new(partition: Partition, requests_max: usize, measures_delay: bool) -> Self {

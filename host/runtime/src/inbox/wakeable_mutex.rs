@@ -1,7 +1,7 @@
 //! A mutex with one consumer thread that sleeps until producers add work. A producer can also run the work
 //! inline instead of waking the consumer.
 
-use crate::thread_priority::takes_short_turns;
+use crate::thread_priority::uses_short_slices;
 use std::{
     ops::{Deref, DerefMut},
     sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError},
@@ -80,7 +80,7 @@ impl<T> WakeableMutex<T> {
         if !locked.is_sleeping || locked.is_running_inline {
             return;
         }
-        let Some(inline_step) = self.inline_step.get().filter(|_| takes_short_turns()) else {
+        let Some(inline_step) = self.inline_step.get().filter(|_| uses_short_slices()) else {
             return self.wake(locked);
         };
         locked.is_running_inline = true;

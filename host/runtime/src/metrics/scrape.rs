@@ -47,7 +47,7 @@ pub struct NodeMetrics {
     pub(crate) views: Arc<ReplicaViews>,
 }
 
-crate::thread_safety::threads_share!(NodeMetrics {
+crate::thread_safety::impl_send_sync!(NodeMetrics {
     engine,
     cluster,
     registry,
@@ -114,7 +114,7 @@ impl NodeMetrics {
             ("majority", &metrics.commit_latency),
             ("apply", &metrics.apply_latency),
         ];
-        let (exported, lost) = traces.told();
+        let (exported, lost) = traces.export_counts();
         let queues = [
             ("inbox", inbox.count()),
             ("apply", self.workers.apply.queued_mailboxes()),

@@ -44,7 +44,7 @@ pub struct Placement {
     stats: Mutex<PlacementStats>,
 }
 
-crate::thread_safety::threads_share!(Placement {
+crate::thread_safety::impl_send_sync!(Placement {
     reports,
     catalog,
     background,

@@ -33,7 +33,7 @@ pub struct PublishedPlugins {
     pub(crate) tasks: TaskTracker,
 }
 
-crate::thread_safety::threads_share!(PublishedPlugins { cluster, catalog, exchange, validator, health, tasks });
+crate::thread_safety::impl_send_sync!(PublishedPlugins { cluster, catalog, exchange, validator, health, tasks });
 
 impl PublishedPlugins {
     /// Validates a plugin, stores it on a majority of the nodes, and publishes it. Uploading the same bytes

@@ -7,7 +7,7 @@ use crate::{
     blocking::run_blocking,
     clock,
     meters::Meters,
-    thread_priority::{Priority, compilers, cores_of_lowest_priority},
+    thread_priority::{Priority, compiler_pool, lowest_priority_cores},
 };
 use bytes::Bytes;
 use quorate_machine::{CheckedPlugin, Engine};
@@ -65,8 +65,8 @@ impl UploadValidator {
             if meter.load().gives_way() { Some(self.throttled.clone().lock_owned().await) } else { None };
         run_blocking(move || {
             let (engine, threads) = match throttled.as_deref() {
-                Some(engine) => (engine, compilers(Priority::Lowest).num_threads(cores_of_lowest_priority())),
-                None => (&normal, compilers(Priority::Lower)),
+                Some(engine) => (engine, compiler_pool(Priority::Lowest).num_threads(lowest_priority_cores())),
+                None => (&normal, compiler_pool(Priority::Lower)),
             };
             let threads = threads
                 .build()
@@ -110,6 +110,6 @@ mod tests {
             decide_who_gives_way(&[(busy.load(), 1), (&quiet, 1)], Duration::ZERO);
         }
         let lower = vec![(niceness() + 5).min(19); rayon::current_num_threads()];
-        assert_eq!(seen, [lower.clone(), lower, vec![19; cores_of_lowest_priority()]]);
+        assert_eq!(seen, [lower.clone(), lower, vec![19; lowest_priority_cores()]]);
     }
 }

@@ -139,7 +139,7 @@ impl ThreadSlots {
     /// Ends the turn of a thread whose total CPU time is `cpu_time`. Returns the time still to be charged to
     /// the tenant, in nanoseconds, and the thread's priority, which it cannot raise again.
     pub(super) fn end_turn(&mut self, slot: usize, cpu_time: Duration) -> (u64, Priority) {
-        let Some(thread) = &mut self.threads[slot] else { return (0, Priority::Usual) };
+        let Some(thread) = &mut self.threads[slot] else { return (0, Priority::Normal) };
         thread.record_cpu_time(cpu_time);
         let Some(mut turn) = thread.turn.take() else { return (0, thread.priority) };
         self.long_turn_count -= usize::from(turn.is_long);

@@ -17,7 +17,7 @@ pub(crate) use workers::Workers;
 use crate::{
     clock,
     counters::CpuAccount,
-    thread_priority::{Priority, lower_priority, take_short_turns_at_first},
+    thread_priority::{Priority, lower_priority, use_short_slices_until_lowered},
 };
 use long_turns::{MonitorSignal, ThreadSlots, current_thread_id};
 use quorate_node::quotas::Load;
@@ -148,8 +148,8 @@ impl PoolShared {
     /// Runs mailboxes until the pool stops, or this thread is no longer needed.
     fn run_thread(&self) {
         let thread = current_thread_id();
-        if self.priority == Priority::Usual {
-            take_short_turns_at_first();
+        if self.priority == Priority::Normal {
+            use_short_slices_until_lowered();
         } else if thread.is_some() {
             lower_priority(thread, self.priority);
         }

@@ -2,7 +2,7 @@
 //! cannot raise its priority again.
 
 use super::{Mailbox, Pool, Worker, mailbox::JobRunner};
-use crate::thread_priority::{Priority, cores_of_lowest_priority};
+use crate::thread_priority::{Priority, lowest_priority_cores};
 use quorate_node::quotas::Load;
 use std::{collections::BTreeMap, io, sync::Arc};
 
@@ -20,7 +20,7 @@ impl Pools {
             normal: Pool::start(name, tenant_turns_max, priority)?,
             throttled: Pool::start(
                 &format!("{name}-low"),
-                tenant_turns_max.min(cores_of_lowest_priority()),
+                tenant_turns_max.min(lowest_priority_cores()),
                 Priority::Lowest,
             )?,
         })

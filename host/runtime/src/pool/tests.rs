@@ -4,7 +4,7 @@ use super::{
     mailbox::{JobRunner, TIME_SLICE},
     *,
 };
-use crate::thread_priority::takes_short_turns;
+use crate::thread_priority::uses_short_slices;
 use std::{sync::mpsc, time::Duration};
 
 impl Pool {
@@ -37,7 +37,7 @@ impl Worker for Collector {
 
 #[test]
 fn mailbox_runs_in_order_with_many_threads() {
-    let pool = Pool::start("test", 4, Priority::Usual).expect("threads");
+    let pool = Pool::start("test", 4, Priority::Normal).expect("threads");
     let (seen, order) = mpsc::channel();
     let mailbox = pool.mailbox("acme", Collector { seen });
     for number in 100..1100 {
@@ -51,7 +51,7 @@ fn mailbox_runs_in_order_with_many_threads() {
 
 #[test]
 fn most_recently_active_thread_is_woken_first() {
-    let pool = Pool::start("test", 4, Priority::Usual).expect("threads");
+    let pool = Pool::start("test", 4, Priority::Normal).expect("threads");
     let (sender, receiver) = mpsc::channel();
     let worker = |()| {
         while lock(&pool.shared.state).sleeping.len() < pool.shared.base_thread_count() {
@@ -78,7 +78,7 @@ fn queued_work_uses_capacity_by_weight() {
         fn process(&mut self, _: usize) {}
         fn on_panic(&mut self, _: String) {}
     }
-    let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
+    let pool = Pool::start("test", 1, Priority::Normal).expect("threads");
     pool.stop();
     let mailbox = pool.mailbox("acme", WeightedWorker);
     assert_eq!([9, 2, 1].map(|work| mailbox.try_push(work, 10)), [Ok(()), Ok(()), Err(1)]);
@@ -88,7 +88,7 @@ fn queued_work_uses_capacity_by_weight() {
 
 #[test]
 fn tenants_without_mailboxes_are_removed() {
-    let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
+    let pool = Pool::start("test", 1, Priority::Normal).expect("threads");
     let (seen, _order) = mpsc::channel();
     let kept = pool.mailbox("kept", Collector { seen: seen.clone() });
     drop(pool.mailbox("gone", Collector { seen }));
@@ -122,7 +122,7 @@ fn tenant_weight_applies_from_its_first_mailbox() {
 fn thread_about_to_sleep_misses_no_wakeup() {
     /// A lost wakeup would leave the work queued forever.
     const TIMEOUT: Duration = Duration::from_secs(60);
-    let pool = Pool::start("test", 2, Priority::Usual).expect("threads");
+    let pool = Pool::start("test", 2, Priority::Normal).expect("threads");
     let (seen, done) = mpsc::channel();
     let mailboxes = [(); 3].map(|()| pool.mailbox("acme", Collector { seen: seen.clone() }));
     for number in 100..3_100 {
@@ -136,9 +136,9 @@ fn thread_about_to_sleep_misses_no_wakeup() {
 
 #[test]
 fn pool_threads_never_run_raft_steps_inline() {
-    let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
+    let pool = Pool::start("test", 1, Priority::Normal).expect("threads");
     let (sender, may_step_inline) = mpsc::channel();
-    pool.spawn("acme", move || sender.send(takes_short_turns()).expect("the receiver is alive"));
+    pool.spawn("acme", move || sender.send(uses_short_slices()).expect("the receiver is alive"));
     assert_eq!(may_step_inline.recv(), Ok(false));
     pool.stop();
 }
@@ -157,7 +157,7 @@ fn mailbox_is_dropped_outside_the_pool_lock() {
             self.0.queued_mailboxes();
         }
     }
-    let pool = Arc::new(Pool::start("test", 1, Priority::Usual).expect("threads"));
+    let pool = Arc::new(Pool::start("test", 1, Priority::Normal).expect("threads"));
     for _ in 0..100 {
         pool.mailbox("acme", LocksOnDrop(pool.clone())).push(());
     }
@@ -166,7 +166,7 @@ fn mailbox_is_dropped_outside_the_pool_lock() {
 
 #[test]
 fn worker_is_notified_of_panic_and_mailbox_continues() {
-    let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
+    let pool = Pool::start("test", 1, Priority::Normal).expect("threads");
     let (seen, order) = mpsc::channel();
     let mailbox = pool.mailbox("acme", Collector { seen });
     for number in [12, 13, 14] {
@@ -192,7 +192,7 @@ fn turn_ends_after_time_slice_and_when_mailbox_is_empty() {
         }
         fn on_panic(&mut self, _: String) {}
     }
-    let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
+    let pool = Pool::start("test", 1, Priority::Normal).expect("threads");
     let (sender, seen) = mpsc::channel();
     let mailbox = pool.mailbox("acme", TurnRecorder(sender));
     mailbox.push(1);
@@ -216,7 +216,7 @@ fn full_mailbox_returns_the_work() {
         }
         fn on_panic(&mut self, _: String) {}
     }
-    let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
+    let pool = Pool::start("test", 1, Priority::Normal).expect("threads");
     let (release, blocked) = mpsc::channel();
     let mailbox = pool.mailbox("acme", Blocked(blocked));
     mailbox.push(1);
@@ -248,7 +248,7 @@ impl Worker for BlockingWorker {
 #[test]
 fn other_tenant_finds_a_thread_during_long_turns() {
     const TIMEOUT: Duration = Duration::from_secs(60);
-    let pool = Pool::start("test", 2, Priority::Usual).expect("threads");
+    let pool = Pool::start("test", 2, Priority::Normal).expect("threads");
     let ((started, starts), (release, released)) = (mpsc::channel(), mpsc::channel());
     let released = Arc::new(Mutex::new(released));
     let blocking_worker = || BlockingWorker { started: started.clone(), released: released.clone() };
@@ -272,7 +272,7 @@ fn long_turn_blocks_no_other_tenant_during_shutdown() {
     const TIMEOUT: Duration = Duration::from_secs(60);
     const JOB_DURATION: Duration = Duration::from_millis(20);
     const JOBS: usize = 9;
-    let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
+    let pool = Pool::start("test", 1, Priority::Normal).expect("threads");
     let ((started, starts), (release, released)) = (mpsc::channel(), mpsc::channel());
     let released = Arc::new(Mutex::new(released));
     let blocking_worker = || BlockingWorker { started: started.clone(), released: released.clone() };
@@ -311,7 +311,7 @@ fn throttled_tenant_runs_on_low_priority_threads() {
         fn on_panic(&mut self, _: String) {}
     }
     let (pools, busy, quiet) =
-        (Pools::start("test", 1, Priority::Usual).expect("threads"), Arc::<Load>::default(), Load::default());
+        (Pools::start("test", 1, Priority::Normal).expect("threads"), Arc::<Load>::default(), Load::default());
     let ((sender, names), (release, released)) = (mpsc::channel(), mpsc::channel());
     let mailbox = pools.mailbox("busy", &busy, ThreadNameReporter(sender, released));
     (0..3).for_each(|_| mailbox.push(()));
@@ -331,7 +331,7 @@ fn throttled_tenant_runs_on_low_priority_threads() {
 fn queued_work_moves_to_low_priority_pool_when_throttled() {
     use quorate_node::quotas::decide_who_gives_way;
     let (pools, busy, quiet) =
-        (Pools::start("test", 1, Priority::Usual).expect("threads"), Arc::<Load>::default(), Load::default());
+        (Pools::start("test", 1, Priority::Normal).expect("threads"), Arc::<Load>::default(), Load::default());
     let ((sender, names), (release, released)) = (mpsc::channel(), mpsc::channel::<()>());
     let report_thread = move || sender.send(thread::current().name().map(str::to_owned)).expect("the receiver is alive");
     let first = report_thread.clone();
@@ -355,7 +355,7 @@ fn long_turn_is_charged_and_throttled_while_running() {
     use quorate_node::quotas::decide_who_gives_way;
     use std::sync::atomic::{AtomicBool, Ordering};
     const TIMEOUT: Duration = Duration::from_secs(60);
-    let pools = Pools::start("test", 1, Priority::Usual).expect("threads");
+    let pools = Pools::start("test", 1, Priority::Normal).expect("threads");
     let (busy, quiet, is_lowest) = (Arc::<Load>::default(), Load::default(), Arc::<AtomicBool>::default());
     let (seen, started) = (is_lowest.clone(), Instant::now());
     pools.spawn("busy", &busy, move || {

@@ -18,13 +18,13 @@ pub(crate) struct Workers {
     pub(crate) write: Pools,
 }
 
-crate::thread_safety::threads_share!(Workers { apply, observe, write });
+crate::thread_safety::impl_send_sync!(Workers { apply, observe, write });
 
 impl Workers {
     pub(crate) fn start(config: &NodeConfig) -> io::Result<Self> {
         Ok(Self {
-            apply: Pools::start("apply", config.apply_threads, Priority::Usual)?,
-            observe: Pools::start("observe", config.observer_threads, Priority::Usual)?,
+            apply: Pools::start("apply", config.apply_threads, Priority::Normal)?,
+            observe: Pools::start("observe", config.observer_threads, Priority::Normal)?,
             write: Pools::start("write", SNAPSHOT_WRITES_MAX, Priority::Lower)?,
         })
     }

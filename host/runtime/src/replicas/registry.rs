@@ -19,7 +19,7 @@ pub(crate) struct Registry {
     inserted: Notify,
 }
 
-crate::thread_safety::threads_share!(Registry { replicas, witnesses, active, inserted });
+crate::thread_safety::impl_send_sync!(Registry { replicas, witnesses, active, inserted });
 
 impl Registry {
     fn read(&self) -> RwLockReadGuard<'_, BTreeMap<GroupId, Arc<LocalReplica>>> {

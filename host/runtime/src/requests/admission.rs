@@ -5,7 +5,7 @@ use crate::{
     Deadline, RequestError, clock,
     counters::GroupCounters,
     replicas::{LocalReplica, ReplicaShared},
-    traces::{Followed, Span, current_trace},
+    traces::{TracedRequestGuard, Span, current_trace},
     view::Submitted,
     waiters::{Waiter, Waiting, answered},
 };
@@ -40,7 +40,7 @@ pub(super) struct PendingCommand {
     pub(super) deadline: Instant,
     pub(super) span: Option<Span>,
     /// Keeps the command's trace registered until the command is answered or abandoned.
-    trace_guard: Option<Followed>,
+    trace_guard: Option<TracedRequestGuard>,
 }
 
 impl Requests {
@@ -105,7 +105,7 @@ impl Requests {
         let first = registration.request();
         for (request, command) in (first.0..).map(RequestId).zip(&mut pending) {
             let context = command.span.as_ref().map(Span::context).or(trace).cloned();
-            command.trace_guard = traces.follow(request, context);
+            command.trace_guard = traces.register_request(request, context);
         }
         // Session keep-alives arrive singly, and have their own capacity in the inbox.
         let is_keep_alive = matches!(&accepted[..], [command] if command.is_sign_of_life());

@@ -49,7 +49,7 @@ pub struct Requests {
     stopping: CancellationToken,
 }
 
-crate::thread_safety::threads_share!(Requests {
+crate::thread_safety::impl_send_sync!(Requests {
     router,
     inbox,
     waiters,

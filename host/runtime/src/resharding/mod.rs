@@ -41,7 +41,7 @@ pub(crate) struct Resharders {
     pub(crate) counters: ReshardingCounters,
 }
 
-crate::thread_safety::threads_share!(Resharders { catalog, config, obstacles, leaders, counters });
+crate::thread_safety::impl_send_sync!(Resharders { catalog, config, obstacles, leaders, counters });
 
 /// Counts the resharding work that this node has done as the leader of source ranges.
 #[derive(Default)]

@@ -23,13 +23,13 @@ use crate::{
     plugins::PluginLoader,
     pool::Workers,
     replicas::run_schedule,
-    shard::{Outbound, ShardThread, log_writer},
-    thread_priority::{Priority, compilers},
+    raft_worker::{Outbound, RaftThread, log_writer},
+    thread_priority::{Priority, compiler_pool},
     traces::{Exporter, Traces},
 };
 use disk::open_directory;
 use machine::Machine;
-use open_files::OpenFiles;
+use open_files::FileBudget;
 use parts::Parts;
 use quorate_consensus::{Partition, RaftWorker};
 use quorate_machine::{Engine, EngineError};
@@ -182,10 +182,10 @@ impl RunningNode {
         }
         config.initial_nodes.iter().try_for_each(|(_, address)| check_address(address))?;
         // This fails harmlessly if another node in this process has already built the global pool.
-        let _ = compilers(Priority::Lower).build_global();
+        let _ = compiler_pool(Priority::Lower).build_global();
         let machine = Machine::detect(config.compiled_directory.as_ref().unwrap_or(&config.data_directory));
         resources::resolve(&mut config, machine);
-        let files = OpenFiles::raise();
+        let files = FileBudget::raise_limit();
         let directory = Arc::new(open_directory(&mut config, files.table_files_max)?);
         let security = directory.security()?;
         let certificates = load_certificates(&config)?;
@@ -335,8 +335,8 @@ fn start_threads(shared: &SharedHandles, raft_workers: Vec<RaftWorker>) -> io::R
         shared.metrics.clone(),
         registry.clone(),
     )?;
-    let thread = |(index, raft_worker)| ShardThread {
-        shard: raft_worker,
+    let thread = |(index, raft_worker)| RaftThread {
+        raft_worker,
         index,
         tick: config.heartbeat_interval,
         config: shared.live_config.subscribe(),
@@ -344,7 +344,7 @@ fn start_threads(shared: &SharedHandles, raft_workers: Vec<RaftWorker>) -> io::R
         waiters: shared.waiters.clone(),
         health: shared.health.clone(),
         metrics: shared.metrics.clone(),
-        leading: shared.elected.clone(),
+        elected: shared.elected.clone(),
         clocks: cluster.clocks.clone(),
         registry: registry.clone(),
         log: log.clone(),
@@ -357,7 +357,7 @@ fn start_threads(shared: &SharedHandles, raft_workers: Vec<RaftWorker>) -> io::R
         },
     };
     let threads: io::Result<Vec<_>> =
-        raft_workers.into_iter().enumerate().map(thread).map(ShardThread::start).collect();
+        raft_workers.into_iter().enumerate().map(thread).map(RaftThread::start).collect();
     Ok((threads.inspect_err(|_| shared.inbox.stop())?, log_writer))
 }
 

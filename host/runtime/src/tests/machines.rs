@@ -10,14 +10,14 @@ use bytes::Bytes;
 ///
 /// A reply is the count, as 8 little-endian bytes. A query returns the count and the leadership count.
 pub(super) fn counter() -> Bytes {
-    component(COUNTER_IMPORTS, COUNTER_LOWERED, COUNTER_MAIN, COUNTER_WITH, COUNTER_EXPORTS)
+    component(COUNTER_IMPORTS, COUNTER_LOWERED, COUNTER_MAIN, COUNTER_INSTANCE_ARGS, COUNTER_EXPORTS)
 }
 
 /// Returns a store machine that stores each command under its first byte, and replies with the previous
 /// value. An empty command is rejected after a write, which must be discarded. A query returns the value
 /// under its first byte.
-pub(super) fn shelf() -> Bytes {
-    component(SHELF_IMPORTS, SHELF_LOWERED, SHELF_MAIN, SHELF_WITH, "")
+pub(super) fn key_value_store() -> Bytes {
+    component(STORE_IMPORTS, STORE_LOWERED, STORE_MAIN, STORE_INSTANCE_ARGS, "")
 }
 
 fn component(imports: &str, lowered: &str, main: &str, with: &str, exports: &str) -> Bytes {
@@ -73,7 +73,7 @@ const COUNTER_LOWERED: &str = r#"
     (core func $read (canon lower (func $stream "read") (memory $libc "memory") (realloc (func $libc "realloc"))))
 "#;
 
-const COUNTER_WITH: &str = r#"
+const COUNTER_INSTANCE_ARGS: &str = r#"
     (with "host" (instance (export "emit" (func $emit)) (export "propose" (func $propose))
         (export "write" (func $write)) (export "read" (func $read))))
 "#;
@@ -137,23 +137,23 @@ const COUNTER_EXPORTS: &str = r#"
     (export "quorate:machine/lifecycle@0.1.0" (instance $lifecycle))
 "#;
 
-const SHELF_IMPORTS: &str = r#"
+const STORE_IMPORTS: &str = r#"
     (import "quorate:machine/store@0.1.0" (instance $store
         (export "get" (func (param "key" (list u8)) (result (option (list u8)))))
         (export "put" (func (param "key" (list u8)) (param "value" (list u8))))))
 "#;
 
-const SHELF_LOWERED: &str = r#"
+const STORE_LOWERED: &str = r#"
     (core func $get (canon lower (func $store "get") (memory $libc "memory") (realloc (func $libc "realloc"))))
     (core func $put (canon lower (func $store "put") (memory $libc "memory")))
 "#;
 
-const SHELF_WITH: &str = r#"
+const STORE_INSTANCE_ARGS: &str = r#"
     (with "store" (instance (export "get" (func $get)) (export "put" (func $put))))
 "#;
 
 /// `get` writes an option at address 48: a presence byte, a pointer and a length.
-const SHELF_MAIN: &str = r#"
+const STORE_MAIN: &str = r#"
     (import "store" "get" (func $get (param i32 i32 i32)))
     (import "store" "put" (func $put (param i32 i32 i32 i32)))
     (data (i32.const 100) "x")

@@ -2,9 +2,9 @@
 
 use super::{
     cluster::{
-        Cluster, PATIENCE, allowed, command, count, counted, create, name, reference, reply, soon, until,
+        Cluster, TEST_TIMEOUT, allowed, command, count, query_counter, create_request, name, reference, reply, test_deadline, wait_until,
     },
-    machines::{counter, shelf},
+    machines::{counter, key_value_store},
 };
 use crate::{Consistency, CreateGroup, Deadline, NodeConfig, ReplicaState, RequestError};
 use bytes::Bytes;
@@ -20,21 +20,21 @@ use tokio::{
 #[tokio::test(flavor = "multi_thread")]
 async fn command_returns_reply_rejection_or_trap() {
     let mut cluster = Cluster::start(1).await;
-    let group = cluster.group("acme/counter", counter()).await;
+    let group = cluster.create_group("acme/counter", counter()).await;
     assert_eq!((group.kind, group.members.len()), (MachineKind::Memory, 1));
     let node = cluster.node(1);
-    let first = node.requests.submit(group.id, command("a"), soon()).await.expect("an answer");
+    let first = node.requests.submit(group.id, command("a"), test_deadline()).await.expect("an answer");
     assert_eq!(count(first.outcome), 1);
     assert!(first.position.index > 1 && first.position.time_ms > 0 && first.fuel > 0, "{:?}", first.position);
-    let rejected = node.requests.submit(group.id, Bytes::new(), soon()).await.expect("an answer");
+    let rejected = node.requests.submit(group.id, Bytes::new(), test_deadline()).await.expect("an answer");
     assert_eq!(rejected.outcome, Outcome::Rejection(Bytes::new()));
-    let trapped = node.requests.submit(group.id, command("t"), soon()).await.expect("an answer");
+    let trapped = node.requests.submit(group.id, command("t"), test_deadline()).await.expect("an answer");
     assert!(matches!(trapped.outcome, Outcome::Trapped(trap) if trap.kind == TrapKind::Instruction));
-    let second = node.requests.submit(group.id, command("b"), soon()).await.expect("an answer");
+    let second = node.requests.submit(group.id, command("b"), test_deadline()).await.expect("an answer");
     assert_eq!(count(second.outcome), 2, "the trap did not change the state");
     assert!(second.position > first.position);
     for consistency in [Consistency::Linearizable, Consistency::Local] {
-        assert_eq!(counted(&node, group.id, consistency).await.0, 2);
+        assert_eq!(query_counter(&node, group.id, consistency).await.0, 2);
     }
     cluster.stop_all().await;
 }
@@ -42,19 +42,19 @@ async fn command_returns_reply_rejection_or_trap() {
 #[tokio::test(flavor = "multi_thread")]
 async fn store_survives_restart_without_rejected_writes() {
     let mut cluster = Cluster::start(1).await;
-    let group = cluster.group("acme/shelf", shelf()).await;
+    let group = cluster.create_group("acme/shelf", key_value_store()).await;
     let node = cluster.node(1);
     let put =
-        async |text| node.requests.submit(group.id, command(text), soon()).await.expect("an answer").outcome;
+        async |text| node.requests.submit(group.id, command(text), test_deadline()).await.expect("an answer").outcome;
     assert_eq!(reply(put("a1").await), Bytes::new());
     assert_eq!(reply(put("a2").await), command("a1"));
     assert_eq!(put("").await, Outcome::Rejection(Bytes::new()));
     drop(node);
     cluster.stop(1).await;
-    cluster.run(1).await;
+    cluster.start_node(1).await;
     let node = cluster.node(1);
     assert_eq!(reply(cluster.submit(group.id, "a3").await.outcome), command("a2"));
-    let get = |key| node.requests.query(group.id, command(key), None, Consistency::Linearizable, soon());
+    let get = |key| node.requests.query(group.id, command(key), None, Consistency::Linearizable, test_deadline());
     assert_eq!(reply(get("a").await.expect("an answer").outcome), command("a3"));
     assert_eq!(
         reply(get("x").await.expect("an answer").outcome),
@@ -68,16 +68,16 @@ async fn store_survives_restart_without_rejected_writes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn buffered_store_writes_are_flushed_when_idle() {
     let mut cluster = Cluster::start(1).await;
-    let group = cluster.group("acme/shelf", shelf()).await.id;
+    let group = cluster.create_group("acme/shelf", key_value_store()).await.id;
     let state = cluster.registry(1).get(group).expect("the replica exists").shared.state.clone();
     let written = || state.flush().expect("the disk works").expect("a point").index;
-    let applied = until("a commit is buffered", || async {
+    let applied = wait_until("a commit is buffered", || async {
         cluster.submit(group, "a1").await;
         let applied = cluster.submit(group, "a2").await.position.index;
         (written() < applied).then_some(applied)
     })
     .await;
-    until("the commit is written", || async { (written() >= applied).then_some(()) }).await;
+    wait_until("the commit is written", || async { (written() >= applied).then_some(()) }).await;
     drop(state);
     cluster.stop_all().await;
 }
@@ -85,18 +85,18 @@ async fn buffered_store_writes_are_flushed_when_idle() {
 #[tokio::test(flavor = "multi_thread")]
 async fn memory_machine_recovers_from_log_and_snapshot() {
     let mut cluster = Cluster::start(1).await;
-    let group = cluster.group("acme/counter", counter()).await.id;
+    let group = cluster.create_group("acme/counter", counter()).await.id;
     for expected in 1..=5 {
         assert_eq!(count(cluster.submit(group, "a").await.outcome), expected);
     }
     cluster.stop(1).await;
-    cluster.run(1).await;
+    cluster.start_node(1).await;
     assert_eq!(count(cluster.submit(group, "a").await.outcome), 6);
-    let taken = cluster.node(1).requests.snapshot(group, soon()).await.expect("a snapshot");
+    let taken = cluster.node(1).requests.snapshot(group, test_deadline()).await.expect("a snapshot");
     assert!(taken.bytes > 0);
     assert_eq!(count(cluster.submit(group, "a").await.outcome), 7);
     cluster.stop(1).await;
-    cluster.run(1).await;
+    cluster.start_node(1).await;
     assert_eq!(count(cluster.submit(group, "a").await.outcome), 8);
     let replica = cluster.replica(1, group).await.expect("the replica");
     assert_eq!(replica.snapshot_index, taken.index);
@@ -106,27 +106,27 @@ async fn memory_machine_recovers_from_log_and_snapshot() {
 #[tokio::test(flavor = "multi_thread")]
 async fn checkpoint_mode_changes_while_group_runs() {
     let mut cluster = Cluster::start(1).await;
-    let group = cluster.group("acme/counter", counter()).await.id;
+    let group = cluster.create_group("acme/counter", counter()).await.id;
     let node = cluster.node(1);
     let mut expected = 0;
     for mode in [CheckpointMode::Inline, CheckpointMode::Background, CheckpointMode::Inline] {
         let changed =
-            node.groups.set_checkpoints(&name("acme/counter"), mode, soon()).await.expect("the mode is set");
+            node.groups.set_checkpoints(&name("acme/counter"), mode, test_deadline()).await.expect("the mode is set");
         assert_eq!(changed.checkpoints, mode);
-        until("the replica knows", || async { (cluster.checkpoint_mode(1, group) == mode).then_some(()) })
+        wait_until("the replica knows", || async { (cluster.checkpoint_mode(1, group) == mode).then_some(()) })
             .await;
         expected += 1;
         assert_eq!(count(cluster.submit(group, "a").await.outcome), expected);
-        node.requests.snapshot(group, soon()).await.expect("a snapshot");
-        let in_background = cluster.was_saved_in_the_background(1, group);
+        node.requests.snapshot(group, test_deadline()).await.expect("a snapshot");
+        let in_background = cluster.was_saved_in_background(1, group);
         assert_eq!(in_background, mode == CheckpointMode::Background, "{mode}");
     }
-    let shelf = cluster.group("acme/shelf", shelf()).await;
-    let refused = node.groups.set_checkpoints(&shelf.name, CheckpointMode::Background, soon()).await;
+    let shelf = cluster.create_group("acme/shelf", key_value_store()).await;
+    let refused = node.groups.set_checkpoints(&shelf.name, CheckpointMode::Background, test_deadline()).await;
     assert!(matches!(refused, Err(RequestError::InvalidArgument { .. })), "{refused:?}");
     drop(node);
     cluster.stop(1).await;
-    cluster.run(1).await;
+    cluster.start_node(1).await;
     assert_eq!(count(cluster.submit(group, "a").await.outcome), expected + 1);
     cluster.stop_all().await;
 }
@@ -134,7 +134,7 @@ async fn checkpoint_mode_changes_while_group_runs() {
 #[tokio::test(flavor = "multi_thread")]
 async fn watcher_receives_command_events() {
     let mut cluster = Cluster::start(1).await;
-    let group = cluster.group("acme/counter", counter()).await.id;
+    let group = cluster.create_group("acme/counter", counter()).await.id;
     let mut events = cluster.node(1).requests.watch(group).expect("the replica is here");
     cluster.submit(group, "a").await;
     let emitted = cluster.submit(group, "e").await;
@@ -147,18 +147,18 @@ async fn watcher_receives_command_events() {
 #[tokio::test(flavor = "multi_thread")]
 async fn watches_end_when_replica_or_node_fails() {
     let mut cluster = Cluster::start(1).await;
-    let stopped_group = cluster.group("acme/counter", counter()).await.id;
-    let other_group = cluster.group("acme/shelf", shelf()).await.id;
+    let stopped_group = cluster.create_group("acme/counter", counter()).await.id;
+    let other_group = cluster.create_group("acme/shelf", key_value_store()).await.id;
     let node = cluster.node(1);
     let [mut stopped_watch, mut other_watch] =
         [stopped_group, other_group].map(|group| node.requests.watch(group).expect("the replica is here"));
     drop(node);
     cluster.stop_replica(1, stopped_group);
-    let end = timeout(PATIENCE, stopped_watch.recv()).await.expect("the watch ends");
+    let end = timeout(TEST_TIMEOUT, stopped_watch.recv()).await.expect("the watch ends");
     assert!(matches!(end, Err(RecvError::Closed)), "{end:?}");
     assert!(matches!(other_watch.try_recv(), Err(TryRecvError::Empty)));
     cluster.receiver(1).handle_rejection(NodeId(2), Admission::OtherFolder);
-    let end = timeout(PATIENCE, other_watch.recv()).await.expect("the watch ends");
+    let end = timeout(TEST_TIMEOUT, other_watch.recv()).await.expect("the watch ends");
     assert!(matches!(end, Err(RecvError::Closed)), "{end:?}");
     cluster.stop_all().await;
 }
@@ -166,13 +166,13 @@ async fn watches_end_when_replica_or_node_fails() {
 #[tokio::test(flavor = "multi_thread")]
 async fn proposal_from_leader_start_callback_is_applied() {
     let mut cluster = Cluster::start(1).await;
-    let group = cluster.group("acme/counter", counter()).await.id;
+    let group = cluster.create_group("acme/counter", counter()).await.id;
     let node = cluster.node(1);
     let has_led = |times: u64| {
         let node = node.clone();
-        async move { (counted(&node, group, Consistency::Local).await.1 == times).then_some(()) }
+        async move { (query_counter(&node, group, Consistency::Local).await.1 == times).then_some(()) }
     };
-    until("the plugin's proposal is applied", || has_led(1)).await;
+    wait_until("the plugin's proposal is applied", || has_led(1)).await;
     let replica = cluster.replica(1, group).await.expect("the replica");
     assert_eq!(replica.leaders_seen.len(), 1, "{:?}", replica.leaders_seen);
     drop(node);
@@ -182,16 +182,16 @@ async fn proposal_from_leader_start_callback_is_applied() {
 #[tokio::test(flavor = "multi_thread")]
 async fn plugin_over_tenant_quota_is_not_stored() {
     let mut cluster = Cluster::start(1).await;
-    cluster.group("acme/counter", counter()).await;
+    cluster.create_group("acme/counter", counter()).await;
     let (node, acme) = (cluster.node(1), "acme".parse::<TenantName>().expect("a name"));
     let quotas = Some(Quotas { plugin_bytes_max: Some(1), ..Quotas::default() });
     let limit = AccessChange::ChangeTenant { name: acme.clone(), shares_plugins: None, paused: None, quotas };
     for change in [AccessChange::CreateTenant { name: acme }, limit] {
-        node.tenants.change(change, soon()).await.expect("the tenant is changed");
+        node.tenants.change(change, test_deadline()).await.expect("the tenant is changed");
     }
-    let refused = node.plugins.upload(reference("acme/shelf@1"), shelf(), soon()).await;
+    let refused = node.plugins.upload(reference("acme/shelf@1"), key_value_store(), test_deadline()).await;
     assert!(matches!(refused, Err(RequestError::QuotaExceeded { .. })), "{refused:?}");
-    let stored = node.plugins.exchange.get(PluginDigest::of(&shelf())).await;
+    let stored = node.plugins.exchange.get(PluginDigest::of(&key_value_store())).await;
     assert!(matches!(stored, Ok(None)), "the bytes would stay on disk for hours");
     drop(node);
     cluster.stop_all().await;
@@ -200,51 +200,51 @@ async fn plugin_over_tenant_quota_is_not_stored() {
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_requests_return_their_error_reasons() {
     let mut cluster = Cluster::start(1).await;
-    let group = cluster.group("acme/shelf", shelf()).await.id;
+    let group = cluster.create_group("acme/shelf", key_value_store()).await.id;
     let node = cluster.node(1);
     let missing = GroupId(99);
     let reason = |error: RequestError| error.reason();
-    let submit = node.requests.submit(missing, command("a"), soon()).await.map_err(reason);
+    let submit = node.requests.submit(missing, command("a"), test_deadline()).await.map_err(reason);
     assert_eq!(submit, Err("GROUP_NOT_FOUND"));
     let query =
-        node.requests.query(missing, command("a"), None, Consistency::Local, soon()).await.map_err(reason);
+        node.requests.query(missing, command("a"), None, Consistency::Local, test_deadline()).await.map_err(reason);
     assert_eq!(query, Err("GROUP_NOT_FOUND"));
     assert_eq!(
-        node.routing.resolve(&allowed("acme/none"), soon()).await.map(drop).map_err(reason),
+        node.routing.resolve(&allowed("acme/none"), test_deadline()).await.map(drop).map_err(reason),
         Err("GROUP_NOT_FOUND")
     );
     assert_eq!(
-        node.groups.delete(&name("acme/none"), true, soon()).await.map_err(reason),
+        node.groups.delete(&name("acme/none"), true, test_deadline()).await.map_err(reason),
         Err("GROUP_NOT_FOUND")
     );
-    let catalog = node.requests.submit(GroupId::CATALOG, command("a"), soon()).await.map_err(reason);
+    let catalog = node.requests.submit(GroupId::CATALOG, command("a"), test_deadline()).await.map_err(reason);
     assert_eq!(catalog, Err("GROUP_NOT_FOUND"), "the catalog is not for clients");
 
-    let unknown = create("acme/other", &reference("acme/none@1"));
-    assert_eq!(node.groups.create(unknown, soon()).await.map_err(reason), Err("PLUGIN_NOT_FOUND"));
-    let again = create("acme/shelf", &reference("acme/shelf@1"));
-    let created = node.groups.create(again.clone(), soon()).await;
+    let unknown = create_request("acme/other", &reference("acme/none@1"));
+    assert_eq!(node.groups.create(unknown, test_deadline()).await.map_err(reason), Err("PLUGIN_NOT_FOUND"));
+    let again = create_request("acme/shelf", &reference("acme/shelf@1"));
+    let created = node.groups.create(again.clone(), test_deadline()).await;
     assert_eq!(
         created.map(|created| created.id).map_err(reason),
         Ok(group),
         "repeating the same request returns the same group"
     );
     let taken = CreateGroup { freeze_after_traps: 7, ..again };
-    assert_eq!(node.groups.create(taken, soon()).await.map_err(reason), Err("NAME_TAKEN"));
-    let mut five = create("acme/five", &reference("acme/shelf@1"));
+    assert_eq!(node.groups.create(taken, test_deadline()).await.map_err(reason), Err("NAME_TAKEN"));
+    let mut five = create_request("acme/five", &reference("acme/shelf@1"));
     five.replicas = Some(5);
-    assert_eq!(node.groups.create(five, soon()).await.map_err(reason), Err("NOT_ENOUGH_NODES"));
-    let mut elsewhere = create("acme/elsewhere", &reference("acme/shelf@1"));
+    assert_eq!(node.groups.create(five, test_deadline()).await.map_err(reason), Err("NOT_ENOUGH_NODES"));
+    let mut elsewhere = create_request("acme/elsewhere", &reference("acme/shelf@1"));
     elsewhere.nodes = vec![NodeId(9)];
-    assert_eq!(node.groups.create(elsewhere, soon()).await.map_err(reason), Err("NODE_NOT_FOUND"));
-    let mut limited = create("acme/limited", &reference("acme/shelf@1"));
+    assert_eq!(node.groups.create(elsewhere, test_deadline()).await.map_err(reason), Err("NODE_NOT_FOUND"));
+    let mut limited = create_request("acme/limited", &reference("acme/shelf@1"));
     limited.limits = GroupLimits { command_bytes_max: 4, ..GroupLimits::default() };
-    let limited = node.groups.create(limited, soon()).await.expect("a group").id;
+    let limited = node.groups.create(limited, test_deadline()).await.expect("a group").id;
     assert_eq!(
-        node.requests.submit(limited, command("12345"), soon()).await.map_err(reason),
+        node.requests.submit(limited, command("12345"), test_deadline()).await.map_err(reason),
         Err("COMMAND_TOO_LARGE")
     );
-    node.requests.submit(limited, command("1234"), soon()).await.expect("a command at the size limit is accepted");
+    node.requests.submit(limited, command("1234"), test_deadline()).await.expect("a command at the size limit is accepted");
     let expired =
         node.requests.submit(group, command("a"), Deadline::after(Duration::ZERO)).await.map_err(reason);
     assert_eq!(expired, Err("DEADLINE_EXCEEDED"));
@@ -256,14 +256,14 @@ async fn invalid_requests_return_their_error_reasons() {
 async fn upload_refuses_invalid_plugins_and_taken_versions() {
     let mut cluster = Cluster::start(1).await;
     let node = cluster.node(1);
-    let upload = |bytes| node.plugins.upload(reference("acme/a@1"), bytes, soon());
+    let upload = |bytes| node.plugins.upload(reference("acme/a@1"), bytes, test_deadline());
     let reason = |error: RequestError| error.reason();
     assert_eq!(upload(command("not wasm")).await.map_err(reason), Err("PLUGIN_NOT_WASM"));
     let module = wat::parse_str("(module)").expect("a module").into();
     assert_eq!(upload(module).await.map_err(reason), Err("PLUGIN_CORE_MODULE"));
     let first = upload(counter()).await.expect("published");
     assert_eq!(upload(counter()).await.expect("uploading the same bytes again succeeds"), first);
-    assert_eq!(upload(shelf()).await.map_err(reason), Err("VERSION_TAKEN"));
+    assert_eq!(upload(key_value_store()).await.map_err(reason), Err("VERSION_TAKEN"));
     assert_eq!(node.plugins.list(), [first]);
     drop(node);
     cluster.stop_all().await;
@@ -272,24 +272,24 @@ async fn upload_refuses_invalid_plugins_and_taken_versions() {
 #[tokio::test(flavor = "multi_thread")]
 async fn deleted_group_leaves_disk_and_frees_its_name() {
     let mut cluster = Cluster::start(1).await;
-    let first = cluster.group("acme/counter", counter()).await.id;
+    let first = cluster.create_group("acme/counter", counter()).await.id;
     cluster.submit(first, "a").await;
     let node = cluster.node(1);
     assert_eq!(
-        node.groups.delete(&name("acme/counter"), true, soon()).await.expect("deleted"),
+        node.groups.delete(&name("acme/counter"), true, test_deadline()).await.expect("deleted"),
         (first, None)
     );
-    until("the replica is removed", || async { cluster.replica(1, first).await.is_none().then_some(()) })
+    wait_until("the replica is removed", || async { cluster.replica(1, first).await.is_none().then_some(()) })
         .await;
-    let gone = node.requests.submit(first, command("a"), soon()).await.map_err(|error| error.reason());
+    let gone = node.requests.submit(first, command("a"), test_deadline()).await.map_err(|error| error.reason());
     assert_eq!(gone, Err("GROUP_NOT_FOUND"));
-    let again = create("acme/counter", &reference("acme/counter@1"));
-    let second = node.groups.create(again, soon()).await.expect("created").id;
+    let again = create_request("acme/counter", &reference("acme/counter@1"));
+    let second = node.groups.create(again, test_deadline()).await.expect("created").id;
     assert!(second > first);
     assert_eq!(count(cluster.submit(second, "a").await.outcome), 1, "the new group starts with an empty state");
     drop(node);
     cluster.stop(1).await;
-    cluster.run(1).await;
+    cluster.start_node(1).await;
     cluster.submit(second, "a").await;
     assert!(cluster.replica(1, first).await.is_none(), "the deleted replica must not reappear");
     cluster.stop_all().await;
@@ -298,11 +298,11 @@ async fn deleted_group_leaves_disk_and_frees_its_name() {
 #[tokio::test(flavor = "multi_thread")]
 async fn restarted_node_reports_replicas_as_running() {
     let mut cluster = Cluster::start(1).await;
-    let group = cluster.group("acme/counter", counter()).await.id;
+    let group = cluster.create_group("acme/counter", counter()).await.id;
     cluster.stop(1).await;
-    cluster.run(1).await;
+    cluster.start_node(1).await;
     // The log's end and the applied index are sampled at different moments.
-    until("the replica runs with its log", || async {
+    wait_until("the replica runs with its log", || async {
         let replica = cluster.replica(1, group).await?;
         (replica.state == ReplicaState::Running && replica.log_last >= replica.applied).then_some(())
     })
@@ -313,9 +313,9 @@ async fn restarted_node_reports_replicas_as_running() {
 #[tokio::test(flavor = "multi_thread")]
 async fn compiled_code_is_reused_unless_damaged() {
     let mut cluster = Cluster::start(1).await;
-    let group = cluster.group("acme/counter", counter()).await.id;
+    let group = cluster.create_group("acme/counter", counter()).await.id;
     cluster.submit(group, "a").await;
-    let directory = cluster.data(1).join("compiled");
+    let directory = cluster.data_directory(1).join("compiled");
     let code = || {
         let mut files = fs::read_dir(&directory).expect("a directory").map(|entry| entry.expect("an entry").path());
         let file = files.next().expect("the upload was compiled");
@@ -325,7 +325,7 @@ async fn compiled_code_is_reused_unless_damaged() {
     let file = code();
     let written = fs::metadata(&file).expect("a file").modified().expect("a time");
     cluster.stop(1).await;
-    cluster.run(1).await;
+    cluster.start_node(1).await;
     assert_eq!(count(cluster.submit(group, "a").await.outcome), 2);
     assert_eq!(
         fs::metadata(code()).expect("a file").modified().expect("a time"),
@@ -338,7 +338,7 @@ async fn compiled_code_is_reused_unless_damaged() {
     let middle = damaged.len() / 2;
     damaged[middle] ^= 1;
     fs::write(&file, damaged).expect("writable");
-    cluster.run(1).await;
+    cluster.start_node(1).await;
     assert_eq!(count(cluster.submit(group, "a").await.outcome), 3);
     let recompiled_bytes = fs::metadata(code()).expect("a file").len();
     assert_eq!(recompiled_bytes, u64::try_from(intact.len()).expect("a size"));
@@ -349,35 +349,35 @@ async fn compiled_code_is_reused_unless_damaged() {
 async fn hibernating_group_releases_instances_and_keeps_state() {
     let configure = |config: &mut NodeConfig| config.hibernate_after = Some(Duration::from_millis(400));
     let mut cluster = Cluster::start_with(1, configure).await;
-    let group = cluster.group("acme/counter", counter()).await.id;
+    let group = cluster.create_group("acme/counter", counter()).await.id;
     for round in 0..3 {
         for step in 1..=5 {
             assert_eq!(count(cluster.submit(group, "a").await.outcome), round * 5 + step);
         }
         let node = cluster.node(1);
         assert_eq!(
-            counted(&node, group, Consistency::Local).await.0,
+            query_counter(&node, group, Consistency::Local).await.0,
             round * 5 + 5,
             "the query starts an observer instance"
         );
         drop(node);
-        until("no instance lives", || async { (cluster.instances(1) == 0).then_some(()) }).await;
+        wait_until("no instance lives", || async { (cluster.instances(1) == 0).then_some(()) }).await;
         let replica = cluster.replica(1, group).await.expect("the replica");
         assert!(replica.asleep, "{replica:?}");
     }
     cluster.stop(1).await;
-    cluster.run(1).await;
+    cluster.start_node(1).await;
     let node = cluster.node(1);
     // The last entries are applied again only once the replica leads, so until then a local query may be
     // stale.
-    until("the count is the same as before the restart", || async {
+    wait_until("the count is the same as before the restart", || async {
         let answered =
-            node.requests.query(group, Bytes::new(), None, Consistency::Local, soon()).await.ok()?;
+            node.requests.query(group, Bytes::new(), None, Consistency::Local, test_deadline()).await.ok()?;
         (count(answered.outcome) == 15).then_some(())
     })
     .await;
     drop(node);
-    until("no instance lives", || async { (cluster.instances(1) == 0).then_some(()) }).await;
+    wait_until("no instance lives", || async { (cluster.instances(1) == 0).then_some(()) }).await;
     cluster.stop_all().await;
 }
 

@@ -1,7 +1,7 @@
 //! Tests of the placement driver with real measurements, peer calls and transfers.
 
 use super::{
-    cluster::{Cluster, counted, create, soon, until},
+    cluster::{Cluster, query_counter, create_request, test_deadline, wait_until},
     machines::counter,
 };
 use crate::{Consistency, CreateGroup, NodeConfig, metrics::SampleValue};
@@ -22,23 +22,23 @@ fn zoned(config: &mut NodeConfig) {
 
 /// Waits until the driver's facts, on fresh reports, satisfy a condition.
 async fn wait_for_facts(cluster: &Cluster, condition: &str, is_satisfied: impl Fn(&ClusterFacts) -> bool) -> ClusterFacts {
-    until(condition, || async {
+    wait_until(condition, || async {
         let node = cluster.node(cluster.leader(GroupId::CATALOG).await);
-        node.placement.inspect(soon(), |inspection| inspection.facts.clone()).await.ok().filter(&is_satisfied)
+        node.placement.inspect(test_deadline(), |inspection| inspection.facts.clone()).await.ok().filter(&is_satisfied)
     })
     .await
 }
 
 async fn labelled(cluster: &Cluster) {
     let count = |facts: &ClusterFacts| facts.nodes.iter().filter(|node| !node.labels.is_empty()).count();
-    wait_for_facts(cluster, "all nodes have labels", |facts| count(facts) == cluster.running().len()).await;
-    until("node 1 has the current catalog", || async { cluster.node(1).placement.current(soon()).await.ok() }).await;
+    wait_for_facts(cluster, "all nodes have labels", |facts| count(facts) == cluster.running_nodes().len()).await;
+    wait_until("node 1 has the current catalog", || async { cluster.node(1).placement.current(test_deadline()).await.ok() }).await;
 }
 
 /// The sum over all nodes of the series with this label value.
 async fn metric(cluster: &Cluster, name: &str, label: &str) -> u64 {
     let mut sum = 0;
-    for node_number in cluster.running() {
+    for node_number in cluster.running_nodes() {
         let families = cluster.node(node_number).write_metrics(|families| families).await.expect("metrics");
         let family = families.into_iter().find(|family| family.name == name).expect("a metric");
         for sample in family.samples.iter().filter(|sample| sample.labels[0].1 == label) {
@@ -56,13 +56,13 @@ async fn reports_carry_real_measurements_and_wake_no_group() {
         config.hibernate_after = Some(Duration::from_secs(1));
     })
     .await;
-    let written = cluster.group("acme/written", counter()).await.id;
-    let read = cluster.group("acme/read", counter()).await.id;
-    let facts = until("each group shows its kind of load", || async {
+    let written = cluster.create_group("acme/written", counter()).await.id;
+    let read = cluster.create_group("acme/read", counter()).await.id;
+    let facts = wait_until("each group shows its kind of load", || async {
         let reader = cluster.node(cluster.leader(read).await);
         for _ in 0..5 {
             cluster.submit(written, "a").await;
-            counted(&reader, read, Consistency::Linearizable).await;
+            query_counter(&reader, read, Consistency::Linearizable).await;
         }
         let facts = wait_for_facts(&cluster, "both groups are known", |facts| facts.groups.len() == 2).await;
         let (written, read) = (&facts.groups[0], &facts.groups[1]);
@@ -76,7 +76,7 @@ async fn reports_carry_real_measurements_and_wake_no_group() {
         assert!(disk.used_bytes > 0 && disk.capacity_bytes <= CAPACITY_BYTES, "{disk:?}");
     }
 
-    until("the group hibernates although surveys continue", || async {
+    wait_until("the group hibernates although surveys continue", || async {
         wait_for_facts(&cluster, "all nodes can lead", |facts| facts.nodes.iter().all(|node| node.can_lead))
             .await;
         cluster.replica(cluster.leader(read).await, read).await?.asleep.then_some(())
@@ -98,10 +98,10 @@ async fn concurrent_creations_spread_evenly_and_over_zones() {
     })
     .await;
     labelled(&cluster).await;
-    let plugin = cluster.group("acme/first", counter()).await.plugin;
+    let plugin = cluster.create_group("acme/first", counter()).await.plugin;
     let node = cluster.node(1);
     let creations =
-        (0..11).map(|node_number| node.groups.create(create(&format!("acme/g{node_number}"), &plugin), soon()));
+        (0..11).map(|node_number| node.groups.create(create_request(&format!("acme/g{node_number}"), &plugin), test_deadline()));
     let mut first_members = BTreeSet::new();
     for group in join_all(creations).await {
         let group = group.expect("created");
@@ -113,12 +113,12 @@ async fn concurrent_creations_spread_evenly_and_over_zones() {
 
     let placement =
         GroupPlacement { lead: Some("zone=none".parse().expect("a label")), ..Default::default() };
-    let named = CreateGroup { nodes: vec![NodeId(1)], placement, ..create("acme/named", &plugin) };
-    let group = node.groups.create(named.clone(), soon()).await.expect("created");
+    let named = CreateGroup { nodes: vec![NodeId(1)], placement, ..create_request("acme/named", &plugin) };
+    let group = node.groups.create(named.clone(), test_deadline()).await.expect("created");
     assert!(group.placement.is_pinned && node.placement.warnings(&group).len() == 1);
-    assert_eq!(node.groups.create(named.clone(), soon()).await.expect("a retry").id, group.id);
+    assert_eq!(node.groups.create(named.clone(), test_deadline()).await.expect("a retry").id, group.id);
     let other = CreateGroup { placement: GroupPlacement::default(), ..named };
-    assert_eq!(node.groups.create(other, soon()).await.expect_err("the request differs").reason(), "NAME_TAKEN");
+    assert_eq!(node.groups.create(other, test_deadline()).await.expect_err("the request differs").reason(), "NAME_TAKEN");
     cluster.stop_all().await;
 }
 
@@ -130,19 +130,19 @@ async fn leader_follows_reloaded_label_and_next_driver_repairs_group() {
     })
     .await;
     labelled(&cluster).await;
-    let plugin = cluster.group("acme/first", counter()).await.plugin;
+    let plugin = cluster.create_group("acme/first", counter()).await.plugin;
     let placement =
         GroupPlacement { lead: Some("tier=fast".parse().expect("a label")), ..Default::default() };
-    let request = CreateGroup { placement, ..create("acme/led", &plugin) };
+    let request = CreateGroup { placement, ..create_request("acme/led", &plugin) };
     let node = cluster.node(1);
     let group =
-        until("the group is created", || async { node.groups.create(request.clone(), soon()).await.ok() }).await.id;
+        wait_until("the group is created", || async { node.groups.create(request.clone(), test_deadline()).await.ok() }).await.id;
     let quick = PlacementChange::EditSettings(PlacementSettingsEdit {
         dead_after_ms: Some(2_000),
         warm_up_ms: Some(0),
         ..Default::default()
     });
-    until("the settings apply", || async { node.placement.change(quick.clone(), soon()).await.ok() }).await;
+    wait_until("the settings apply", || async { node.placement.change(quick.clone(), test_deadline()).await.ok() }).await;
 
     // Every group has a replica on nodes 3 and 4.
     let leader = cluster.leader(group).await;
@@ -164,7 +164,7 @@ async fn leader_follows_reloaded_label_and_next_driver_repairs_group() {
     })
     .await;
     assert!(metric(&cluster, "quorate_placement_decisions_total", "repair").await > 0);
-    until("one node exports the dead node", || async {
+    wait_until("one node exports the dead node", || async {
         (metric(&cluster, "quorate_placement_nodes", "dead").await == 1).then_some(())
     })
     .await;

@@ -1,8 +1,8 @@
 //! Tests of received snapshots that Raft does not need.
 
 use super::{
-    cluster::{Cluster, soon, until},
-    machines::shelf,
+    cluster::{Cluster, test_deadline, wait_until},
+    machines::key_value_store,
 };
 use crate::peers::InboundHandle;
 use quorate_consensus::{RaftMessage, RaftMessageType};
@@ -13,19 +13,19 @@ use quorate_types::NodeId;
 #[tokio::test(flavor = "multi_thread")]
 async fn obsolete_received_snapshot_is_deleted() {
     let mut cluster = Cluster::start(3).await;
-    let group = cluster.group("acme/shelf", shelf()).await.id;
+    let group = cluster.create_group("acme/shelf", key_value_store()).await.id;
     for _ in 0..5 {
         cluster.submit(group, "a1").await;
     }
     cluster.converge(group).await;
-    let (leader, taken) = until("the leader takes a snapshot", || async {
+    let (leader, taken) = wait_until("the leader takes a snapshot", || async {
         let leader = cluster.leader(group).await;
-        let taken = cluster.node(leader).requests.snapshot(group, soon()).await.ok()?;
+        let taken = cluster.node(leader).requests.snapshot(group, test_deadline()).await.ok()?;
         Some((leader, taken.index))
     })
     .await;
     let sender = cluster.registry(leader).get(group).expect("the leader's replica");
-    let follower = cluster.running().into_iter().find(|node_number| *node_number != leader).expect("a follower");
+    let follower = cluster.running_nodes().into_iter().find(|node_number| *node_number != leader).expect("a follower");
     let replica = cluster.registry(follower).get(group).expect("the follower's replica");
 
     // Simulate a snapshot that arrived while the follower caught up from the log.
@@ -55,7 +55,7 @@ async fn obsolete_received_snapshot_is_deleted() {
     inbound.connect(cluster.receiver(follower));
     inbound.receive(node_id(leader), Lane::Append, vec![message]);
 
-    until("the snapshot is gone", || async { snapshots.list().is_empty().then_some(()) }).await;
+    wait_until("the snapshot is gone", || async { snapshots.list().is_empty().then_some(()) }).await;
     cluster.submit(group, "a2").await;
     cluster.converge(group).await;
     drop((sender, replica, file, snapshots));

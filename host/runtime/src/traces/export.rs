@@ -25,42 +25,42 @@ use tonic::{
 };
 
 /// The capacity of the span queue. Further spans are dropped.
-const WAITING_MAX: usize = 8_192;
+const QUEUED_SPANS_MAX: usize = 8_192;
 /// The maximum number of spans in a batch, and how long a partial batch waits for more.
-const TOGETHER_MAX: usize = 512;
-const GATHER: Duration = Duration::from_millis(500);
+const BATCH_SPANS_MAX: usize = 512;
+const BATCH_DELAY: Duration = Duration::from_millis(500);
 /// The timeout for connecting to the collector, and for each export request.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the final flush may delay the node's shutdown.
-const LAST_TIMEOUT: Duration = Duration::from_millis(500);
+const SHUTDOWN_FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 /// Longer messages from the collector are truncated in the log.
 const MESSAGE_BYTES_MAX: usize = 1_024;
 /// The minimum interval between warnings.
-const TELL_INTERVAL: Duration = Duration::from_secs(60);
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
-struct Told {
-    taken: AtomicU64,
+struct ExportCounters {
+    exported: AtomicU64,
     lost: AtomicU64,
 }
 
 /// The sending end of the exporter's span queue.
-pub(crate) struct Outgoing {
+pub(crate) struct SpanSender {
     spans: mpsc::Sender<Span>,
-    told: Arc<Told>,
+    counters: Arc<ExportCounters>,
 }
 
-impl Outgoing {
+impl SpanSender {
     /// Queues a span, or drops it if the queue is full.
     pub(super) fn send(&self, span: Span) {
         if self.spans.try_send(span).is_err() {
-            self.told.lost.fetch_add(1, Ordering::Relaxed);
+            self.counters.lost.fetch_add(1, Ordering::Relaxed);
         }
     }
 
     /// Returns the numbers of exported and of dropped spans.
-    pub(super) fn told(&self) -> (u64, u64) {
-        (self.told.taken.load(Ordering::Relaxed), self.told.lost.load(Ordering::Relaxed))
+    pub(super) fn counters(&self) -> (u64, u64) {
+        (self.counters.exported.load(Ordering::Relaxed), self.counters.lost.load(Ordering::Relaxed))
     }
 }
 
@@ -68,13 +68,13 @@ impl Outgoing {
 pub(crate) struct Exporter {
     collector: TraceServiceClient<Channel>,
     address: String,
-    process: Resource,
+    resource: Resource,
     spans: mpsc::Receiver<Span>,
     /// The spans to export next.
-    together: Vec<Span>,
-    told: Arc<Told>,
+    batch: Vec<Span>,
+    counters: Arc<ExportCounters>,
     /// When the last warning was logged.
-    complained: Option<Instant>,
+    last_warning: Option<Instant>,
 }
 
 impl Exporter {
@@ -83,7 +83,7 @@ impl Exporter {
     pub(crate) fn new(
         config: &NodeConfig,
         address: &str,
-    ) -> Result<(Outgoing, Self), tonic::transport::Error> {
+    ) -> Result<(SpanSender, Self), tonic::transport::Error> {
         let endpoint = Endpoint::from_shared(address.to_owned())?;
         let channel = endpoint.connect_timeout(EXPORT_TIMEOUT).timeout(EXPORT_TIMEOUT).connect_lazy();
         let attributes = vec![
@@ -92,53 +92,53 @@ impl Exporter {
             known("service.instance.id", config.node.to_string()),
             known("service.version", env!("CARGO_PKG_VERSION")),
         ];
-        let (sender, spans) = mpsc::channel(WAITING_MAX);
-        let told = Arc::<Told>::default();
+        let (sender, spans) = mpsc::channel(QUEUED_SPANS_MAX);
+        let counters = Arc::<ExportCounters>::default();
         let exporter = Self {
             collector: TraceServiceClient::new(channel),
             address: address.to_owned(),
-            process: Resource { attributes },
+            resource: Resource { attributes },
             spans,
-            together: Vec::new(),
-            told: told.clone(),
-            complained: None,
+            batch: Vec::new(),
+            counters: counters.clone(),
+            last_warning: None,
         };
-        Ok((Outgoing { spans: sender, told }, exporter))
+        Ok((SpanSender { spans: sender, counters }, exporter))
     }
 
     /// Exports spans until the node stops, and then makes one attempt to flush the queue.
     pub(crate) async fn run(mut self, stopping: CancellationToken) {
-        while stopping.run_until_cancelled(self.gather()).await == Some(true) {
+        while stopping.run_until_cancelled(self.collect_batch()).await == Some(true) {
             stopping.run_until_cancelled(self.deliver()).await;
         }
-        let rest = async {
-            self.take_more();
-            while !self.together.is_empty() && self.export().await.is_ok() {
-                self.take_more();
+        let flush = async {
+            self.fill_batch();
+            while !self.batch.is_empty() && self.export().await.is_ok() {
+                self.fill_batch();
             }
         };
         // A slow collector must not block shutdown.
-        let _ = timeout(LAST_TIMEOUT, rest).await;
+        let _ = timeout(SHUTDOWN_FLUSH_TIMEOUT, flush).await;
     }
 
     /// Waits for spans and collects them into the batch. Returns `false` once the queue is closed and empty.
     /// This method is cancellation safe.
-    async fn gather(&mut self) -> bool {
-        if self.together.is_empty() && self.spans.recv_many(&mut self.together, TOGETHER_MAX).await == 0 {
+    async fn collect_batch(&mut self) -> bool {
+        if self.batch.is_empty() && self.spans.recv_many(&mut self.batch, BATCH_SPANS_MAX).await == 0 {
             return false;
         }
-        if self.together.len() < TOGETHER_MAX {
-            sleep(GATHER).await;
-            self.take_more();
+        if self.batch.len() < BATCH_SPANS_MAX {
+            sleep(BATCH_DELAY).await;
+            self.fill_batch();
         }
         true
     }
 
-    fn take_more(&mut self) {
-        while self.together.len() < TOGETHER_MAX
+    fn fill_batch(&mut self) {
+        while self.batch.len() < BATCH_SPANS_MAX
             && let Ok(span) = self.spans.try_recv()
         {
-            self.together.push(span);
+            self.batch.push(span);
         }
     }
 
@@ -147,13 +147,13 @@ impl Exporter {
         let mut attempt = 1;
         while let Err(status) = self.export().await {
             let backoff = Backoff::after(&status, attempt, getrandom::u32().unwrap_or(0));
-            if !backoff.retries {
-                self.told.lost.fetch_add(self.together.len() as u64, Ordering::Relaxed);
-                self.together.clear();
+            if !backoff.should_retry {
+                self.counters.lost.fetch_add(self.batch.len() as u64, Ordering::Relaxed);
+                self.batch.clear();
             }
-            self.complain(&format!("trace export failed with {:?}", status.code()), status.message());
+            self.log_warning(&format!("trace export failed with {:?}", status.code()), status.message());
             sleep(backoff.delay).await;
-            if !backoff.retries {
+            if !backoff.should_retry {
                 return;
             }
             attempt += 1;
@@ -161,31 +161,31 @@ impl Exporter {
     }
 
     async fn export(&mut self) -> Result<(), Status> {
-        let spans = self.together.clone();
+        let spans = self.batch.clone();
         let count = u64::try_from(spans.len()).unwrap_or(u64::MAX);
         let scope_spans = vec![ScopeSpans { spans }];
-        let resource_spans = vec![ResourceSpans { resource: Some(self.process.clone()), scope_spans }];
+        let resource_spans = vec![ResourceSpans { resource: Some(self.resource.clone()), scope_spans }];
         let request = ExportTraceServiceRequest { resource_spans };
-        let answer = self.collector.export(request).await?.into_inner();
+        let response = self.collector.export(request).await?.into_inner();
         // OTLP forbids retrying a partial success.
-        self.together.clear();
-        let partial = answer.partial_success.unwrap_or_default();
-        let refused = u64::try_from(partial.rejected_spans).unwrap_or(0).min(count);
-        self.told.taken.fetch_add(count - refused, Ordering::Relaxed);
-        self.told.lost.fetch_add(refused, Ordering::Relaxed);
-        if refused > 0 || !partial.error_message.is_empty() {
-            self.complain(
-                &format!("the trace collector rejected {refused} of {count} spans"),
+        self.batch.clear();
+        let partial = response.partial_success.unwrap_or_default();
+        let rejected = u64::try_from(partial.rejected_spans).unwrap_or(0).min(count);
+        self.counters.exported.fetch_add(count - rejected, Ordering::Relaxed);
+        self.counters.lost.fetch_add(rejected, Ordering::Relaxed);
+        if rejected > 0 || !partial.error_message.is_empty() {
+            self.log_warning(
+                &format!("the trace collector rejected {rejected} of {count} spans"),
                 &partial.error_message,
             );
         }
         Ok(())
     }
 
-    fn complain(&mut self, event: &str, why: &str) {
-        if self.complained.is_none_or(|last| last.elapsed() >= TELL_INTERVAL) {
-            self.complained = Some(Instant::now());
-            let lost = self.told.lost.load(Ordering::Relaxed);
+    fn log_warning(&mut self, event: &str, why: &str) {
+        if self.last_warning.is_none_or(|last| last.elapsed() >= WARNING_INTERVAL) {
+            self.last_warning = Some(Instant::now());
+            let lost = self.counters.lost.load(Ordering::Relaxed);
             let why = &why[..why.floor_char_boundary(MESSAGE_BYTES_MAX)];
             tracing::warn!(collector = self.address, lost, why, "{event}");
         }

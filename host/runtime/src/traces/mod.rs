@@ -4,22 +4,22 @@
 //! the Raft log.
 
 mod export;
-mod followed;
+mod traced_requests;
 mod retry;
-mod share;
+mod sampler;
 mod span;
 
 pub use span::Span;
 
 pub(crate) use export::Exporter;
-pub(crate) use followed::Followed;
+pub(crate) use traced_requests::TracedRequestGuard;
 
-use export::Outgoing;
-use followed::FollowedRequests;
+use export::SpanSender;
+use traced_requests::TracedRequests;
 use quorate_consensus::RequestId;
 use quorate_proto::traces::SpanKind;
 use quorate_types::TraceContext;
-use share::Share;
+use sampler::Sampler;
 use std::{sync::Arc, time::SystemTime};
 
 tokio::task_local! {
@@ -40,77 +40,77 @@ pub fn current_trace() -> Option<TraceContext> {
 /// The node's distributed tracing state: sampling, traced requests and the export queue.
 pub struct Traces {
     /// The queue to the exporter, or `None` if spans are not recorded.
-    outgoing: Option<Outgoing>,
+    sender: Option<SpanSender>,
     /// Selects which requests without a trace context start a new trace.
-    share: Share,
-    followed: FollowedRequests,
+    sampler: Sampler,
+    traced: TracedRequests,
 }
 
 impl Traces {
-    pub(crate) fn new(outgoing: Option<Outgoing>, begun_per_million: u32) -> Self {
+    pub(crate) fn new(sender: Option<SpanSender>, samples_per_million: u32) -> Self {
         Self {
-            outgoing,
-            share: Share::of_a_million(begun_per_million),
-            followed: FollowedRequests::default(),
+            sender,
+            sampler: Sampler::per_million(samples_per_million),
+            traced: TracedRequests::default(),
         }
     }
 
     /// Starts the server span of a client request, whose trace context is `parent`. Returns `None` if the
     /// request has no context and is not sampled.
-    pub fn serve(
+    pub fn start_server_span(
         self: &Arc<Self>,
         name: impl FnOnce() -> String,
         parent: Option<TraceContext>,
     ) -> Option<Span> {
-        self.begin(name, SpanKind::Server, parent, SystemTime::now)
+        self.start_span(name, SpanKind::Server, parent, SystemTime::now)
     }
 
-    fn begin(
+    fn start_span(
         self: &Arc<Self>,
         name: impl FnOnce() -> String,
         kind: SpanKind,
         parent: Option<TraceContext>,
-        since: impl FnOnce() -> SystemTime,
+        start_time: impl FnOnce() -> SystemTime,
     ) -> Option<Span> {
-        let is_recorded = self.outgoing.is_some();
+        let is_recorded = self.sender.is_some();
         let (context, parent) = match parent {
             Some(parent) if is_recorded && parent.is_sampled() => {
                 (parent.at(span::drawn()?), Some(parent.span()))
             }
             // Propagate the context unchanged.
             Some(parent) => return Some(Span::unrecorded(self.clone(), parent)),
-            None if is_recorded && self.share.is_next() => (span::first()?, None),
+            None if is_recorded && self.sampler.should_sample() => (span::first()?, None),
             None => return None,
         };
-        Some(Span::begin(self.clone(), context, parent, name(), kind, since()))
+        Some(Span::begin(self.clone(), context, parent, name(), kind, start_time()))
     }
 
     /// Associates a proposed request with its trace until the returned guard is dropped, normally when the
     /// request is answered.
-    pub(crate) fn follow(
+    pub(crate) fn register_request(
         self: &Arc<Self>,
         request: RequestId,
         context: Option<TraceContext>,
-    ) -> Option<Followed> {
-        Some(Followed::begin(self.clone(), request, context?))
+    ) -> Option<TracedRequestGuard> {
+        Some(TracedRequestGuard::register(self.clone(), request, context?))
     }
 
     /// Whether any in-flight request is traced.
-    pub(crate) fn is_following(&self) -> bool {
-        !self.followed.is_empty()
+    pub(crate) fn has_traced_requests(&self) -> bool {
+        !self.traced.is_empty()
     }
 
     /// Starts an `apply` span for each traced request, in the order of `requests`. Returns an empty vector if
     /// no request on this node is traced.
-    pub(crate) fn apply(self: &Arc<Self>, requests: &[RequestId], since: SystemTime) -> Vec<Option<Span>> {
+    pub(crate) fn start_apply_spans(self: &Arc<Self>, requests: &[RequestId], start_time: SystemTime) -> Vec<Option<Span>> {
         let apply = |context: Option<TraceContext>| {
-            self.begin(|| "apply".to_owned(), SpanKind::Internal, Some(context?), || since)
+            self.start_span(|| "apply".to_owned(), SpanKind::Internal, Some(context?), || start_time)
         };
-        self.followed.contexts(requests).into_iter().map(apply).collect()
+        self.traced.contexts(requests).into_iter().map(apply).collect()
     }
 
     /// Returns the numbers of exported and of dropped spans.
-    pub(crate) fn told(&self) -> (u64, u64) {
-        self.outgoing.as_ref().map(Outgoing::told).unwrap_or_default()
+    pub(crate) fn export_counts(&self) -> (u64, u64) {
+        self.sender.as_ref().map(SpanSender::counters).unwrap_or_default()
     }
 }

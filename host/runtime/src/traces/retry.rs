@@ -14,7 +14,7 @@ const THROTTLE_MAX: Duration = Duration::from_secs(300);
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Backoff {
     /// Whether to send the same batch again.
-    pub(super) retries: bool,
+    pub(super) should_retry: bool,
     /// The delay before the next export, whether it is a retry or a new batch.
     pub(super) delay: Duration,
 }
@@ -34,11 +34,11 @@ impl Backoff {
             // tonic reports a broken connection under various codes. The collector's own answers have no source.
             _ => status.source().is_some(),
         };
-        let retries = is_retryable && attempt < ATTEMPTS_MAX;
-        let backoff = if retries { BACKOFF_INITIAL * (1 << (attempt - 1)) } else { BACKOFF_INITIAL };
+        let should_retry = is_retryable && attempt < ATTEMPTS_MAX;
+        let backoff = if should_retry { BACKOFF_INITIAL * (1 << (attempt - 1)) } else { BACKOFF_INITIAL };
         let requested = throttle.and_then(|info| info.retry_delay).unwrap_or_default();
         let delay = backoff.max(requested.min(THROTTLE_MAX));
-        Self { retries, delay: delay + delay * (random % 250) / 1_000 }
+        Self { should_retry, delay: delay + delay * (random % 250) / 1_000 }
     }
 }
 
@@ -53,7 +53,7 @@ mod tests {
             let details = ErrorDetails::with_retry_info(Some(Duration::from_secs(seconds)));
             Status::with_error_details(Code::ResourceExhausted, "", details)
         };
-        for (status, attempt, retries, seconds) in [
+        for (status, attempt, should_retry, seconds) in [
             (Status::unavailable(""), 1, true, 1),
             (Status::unavailable(""), 5, true, 16),
             (Status::unavailable(""), 6, false, 1),
@@ -64,7 +64,7 @@ mod tests {
             (throttled(30), 6, false, 30),
             (throttled(86_400), 1, true, 300),
         ] {
-            let expected = Backoff { retries, delay: Duration::from_secs(seconds) };
+            let expected = Backoff { should_retry, delay: Duration::from_secs(seconds) };
             assert_eq!(Backoff::after(&status, attempt, 0), expected, "{status:?}, attempt {attempt}");
         }
     }

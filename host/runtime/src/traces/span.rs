@@ -98,7 +98,7 @@ impl Span {
 
 impl Drop for Span {
     fn drop(&mut self) {
-        if let (Some(mut recorded), Some(outgoing)) = (self.recorded.take(), &self.traces.outgoing) {
+        if let (Some(mut recorded), Some(outgoing)) = (self.recorded.take(), &self.traces.sender) {
             recorded.end_time_unix_nano = nanoseconds(SystemTime::now());
             outgoing.send(*recorded);
         }

@@ -138,7 +138,7 @@ fn run(arguments: Arguments, output: Output, log_of: LogOf) -> Result<Exit, Fail
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     let patience = match arguments.command {
         Command::Serve(_) | Command::Dev(_) => {
-            quorate_runtime::drive_in_short_turns(&mut builder);
+            quorate_runtime::configure_tokio_workers(&mut builder);
             // Wait for the tasks, because a database that is still open when the process exits could be left
             // partly written.
             if log_of == LogOf::PluginDevelopment { DEVELOPMENT_END_TIMEOUT } else { NODE_END_TIMEOUT }

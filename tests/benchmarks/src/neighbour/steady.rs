@@ -2,7 +2,7 @@
 
 use crate::{figures::percentile, process::stolen_time};
 use quorate_client::{Client, ClientConfig};
-use quorate_runtime::drive_in_short_turns;
+use quorate_runtime::configure_tokio_workers;
 use std::time::{Duration, Instant};
 use tokio::{
     runtime::{Builder, Runtime},
@@ -57,7 +57,7 @@ pub(super) struct SteadyTenant {
 impl SteadyTenant {
     pub(super) async fn start(addresses: Vec<String>) -> Self {
         let mut builder = Builder::new_multi_thread();
-        drive_in_short_turns(&mut builder);
+        configure_tokio_workers(&mut builder);
         let runtime = builder.enable_all().build().expect("the runtime starts");
         let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
         let connecting = runtime.spawn(Client::connect_with(addresses, config));

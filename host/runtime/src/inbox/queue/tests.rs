@@ -3,7 +3,7 @@
 use super::*;
 use crate::{
     inbox::{ReplicaRemoval, RaftInbox},
-    thread_priority::take_short_turns,
+    thread_priority::use_short_slices,
 };
 use quorate_consensus::{Command, Partition, ReadMode, Request, RequestId};
 use quorate_types::{GroupId, NodeId, ReplicaId};
@@ -116,7 +116,7 @@ fn sender_with_short_time_slices_steps_sleeping_worker_inline() {
             thread::yield_now();
         }
         let send_request = || {
-            take_short_turns();
+            use_short_slices();
             inbox.push_request(TENANT, read(1))
         };
         assert_eq!(scope.spawn(send_request).join().expect("no panic"), Ok(()));

@@ -12,13 +12,13 @@ use std::{
 };
 
 #[derive(Default)]
-pub(super) struct FollowedRequests {
+pub(super) struct TracedRequests {
     contexts: Mutex<BTreeMap<RequestId, TraceContext>>,
     /// The number of entries in `contexts`, so that readers can skip the lock when it is empty.
     count: AtomicUsize,
 }
 
-impl FollowedRequests {
+impl TracedRequests {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<RequestId, TraceContext>> {
         self.contexts.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -38,22 +38,22 @@ impl FollowedRequests {
 }
 
 /// A guard that associates a request with its trace until it is dropped.
-pub(crate) struct Followed {
+pub(crate) struct TracedRequestGuard {
     traces: Arc<Traces>,
     request: RequestId,
 }
 
-impl Followed {
-    pub(super) fn begin(traces: Arc<Traces>, request: RequestId, context: TraceContext) -> Self {
-        traces.followed.lock().insert(request, context);
-        traces.followed.count.fetch_add(1, Ordering::Relaxed);
+impl TracedRequestGuard {
+    pub(super) fn register(traces: Arc<Traces>, request: RequestId, context: TraceContext) -> Self {
+        traces.traced.lock().insert(request, context);
+        traces.traced.count.fetch_add(1, Ordering::Relaxed);
         Self { traces, request }
     }
 }
 
-impl Drop for Followed {
+impl Drop for TracedRequestGuard {
     fn drop(&mut self) {
-        self.traces.followed.lock().remove(&self.request);
-        self.traces.followed.count.fetch_sub(1, Ordering::Relaxed);
+        self.traces.traced.lock().remove(&self.request);
+        self.traces.traced.count.fetch_sub(1, Ordering::Relaxed);
     }
 }

@@ -10,7 +10,7 @@ use crate::{
     health::StorageHealth,
     inbox::{ReplicaRemoval, RaftWorkerCall, RaftInbox},
     replicas::{Caller, Registry, raft_failure_message},
-    thread_priority::take_short_turns,
+    thread_priority::use_short_slices,
     waiters::Waiters,
 };
 use quorate_consensus::{ClockReport, Effect, Input, Partition, Refusal, Role, RaftWorker};
@@ -30,11 +30,11 @@ use std::{
 use tokio::sync::watch;
 
 /// The capacity to which the input and effect buffers shrink at each tick.
-const EFFECTS_KEPT: usize = 256;
+const BUFFER_CAPACITY: usize = 256;
 
 /// A Raft worker, and the handles that its thread needs.
-pub(crate) struct ShardThread {
-    pub(crate) shard: RaftWorker,
+pub(crate) struct RaftThread {
+    pub(crate) raft_worker: RaftWorker,
     pub(crate) index: usize,
     pub(crate) tick: Duration,
     pub(crate) config: watch::Receiver<Arc<NodeConfig>>,
@@ -42,7 +42,7 @@ pub(crate) struct ShardThread {
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) health: Arc<StorageHealth>,
     pub(crate) metrics: Arc<Metrics>,
-    pub(crate) leading: Arc<watch::Sender<()>>,
+    pub(crate) elected: Arc<watch::Sender<()>>,
     pub(crate) clocks: Arc<watch::Sender<ClockReport>>,
     pub(crate) registry: Arc<Registry>,
     pub(crate) log: mpsc::Sender<Vec<LogWork>>,
@@ -50,11 +50,11 @@ pub(crate) struct ShardThread {
 }
 
 /// A Raft worker with the state that carries over between steps.
-struct Stepped {
-    thread: ShardThread,
+struct StepState {
+    thread: RaftThread,
     inputs: Vec<Input>,
     effects: Vec<Effect>,
-    commits: CommitLatencySampler,
+    commit_latency: CommitLatencySampler,
     next_tick: Duration,
     /// When the worker's own thread wakes at the latest.
     wakes_at: Duration,
@@ -65,48 +65,48 @@ struct Stepped {
     has_panicked: bool,
 }
 
-impl ShardThread {
+impl RaftThread {
     /// Starts the worker's thread, which exits when the inbox is stopped.
     pub(crate) fn start(self) -> io::Result<JoinHandle<()>> {
         let (inbox, index, tick) = (self.inbox.clone(), self.index, self.tick);
-        let shard = Arc::new(Mutex::new(Stepped {
+        let raft_worker = Arc::new(Mutex::new(StepState {
             thread: self,
             inputs: Vec::new(),
             effects: Vec::new(),
-            commits: CommitLatencySampler::default(),
+            commit_latency: CommitLatencySampler::default(),
             next_tick: clock::monotonic() + tick,
             wakes_at: Duration::ZERO,
             suspended: clock::suspended(),
             busy: Duration::ZERO,
             has_panicked: false,
         }));
-        let driven = Arc::downgrade(&shard);
+        let weak_worker = Arc::downgrade(&raft_worker);
         inbox.queue(index).set_inline_step(move || {
-            let Some(shard) = driven.upgrade() else { return false };
+            let Some(raft_worker) = weak_worker.upgrade() else { return false };
             // The worker's own thread holds the lock, having woken for a tick.
-            let Ok(mut shard) = shard.try_lock() else { return false };
+            let Ok(mut raft_worker) = raft_worker.try_lock() else { return false };
             // Leave ticks to the worker's own thread, because they touch all groups, of which there may be
             // thousands.
-            let is_taken = clock::monotonic() < shard.next_tick && shard.go_on();
-            if shard.next_step() < shard.wakes_at {
-                shard.thread.inbox.queue(index).wake_thread();
+            let has_stepped = clock::monotonic() < raft_worker.next_tick && raft_worker.try_step();
+            if raft_worker.next_step_at() < raft_worker.wakes_at {
+                raft_worker.thread.inbox.queue(index).wake_thread();
             }
-            is_taken
+            has_stepped
         });
         thread::Builder::new().name("shard".to_owned()).spawn(move || {
-            take_short_turns();
-            let lock = || shard.lock().unwrap_or_else(PoisonError::into_inner);
+            use_short_slices();
+            let lock = || raft_worker.lock().unwrap_or_else(PoisonError::into_inner);
             loop {
-                let wakes_at = lock().fall_asleep();
+                let wakes_at = lock().prepare_sleep();
                 inbox.queue(index).wait(wakes_at.saturating_sub(clock::monotonic()));
-                if !lock().go_on() {
+                if !lock().try_step() {
                     return;
                 }
             }
         })
     }
 
-    fn carry_out(&self, effect: Effect, writes: &mut Vec<LogWork>, reads: &mut ConfirmedReads) {
+    fn execute(&self, effect: Effect, writes: &mut Vec<LogWork>, reads: &mut ConfirmedReads) {
         match effect {
             Effect::Persist(persist) => writes.push(LogWork::Persist(persist)),
             Effect::Send(message) => self.outbound.send([message]),
@@ -148,7 +148,7 @@ impl ShardThread {
                     replica.shared.set_raft_role(change);
                     replica.apply(ApplyInput::Role(change));
                     if role == Role::Leader {
-                        self.leading.send_replace(());
+                        self.elected.send_replace(());
                     }
                 } else if let Some(witness) = self.registry.witness(group) {
                     witness.set_raft_role(change);
@@ -182,7 +182,7 @@ impl ShardThread {
 
     /// Wakes all appliers after a system suspend. Their sleep clock stood still, so their timers would
     /// otherwise fire late.
-    fn resume(&self, suspended: Duration) {
+    fn resume_after_suspend(&self, suspended: Duration) {
         tracing::warn!(?suspended, "system resumed from suspend");
         for replica in self.registry.all() {
             replica.apply(ApplyInput::Woken(Wake::Timers));
@@ -210,22 +210,22 @@ impl ShardThread {
     }
 }
 
-impl Stepped {
+impl StepState {
     /// Returns when the worker must step next if no input arrives.
-    fn next_step(&self) -> Duration {
-        let tick = self.thread.shard.idle_until().unwrap_or(self.next_tick);
-        self.thread.shard.next_admission().map_or(tick, |admission| admission.min(tick))
+    fn next_step_at(&self) -> Duration {
+        let tick = self.thread.raft_worker.idle_until().unwrap_or(self.next_tick);
+        self.thread.raft_worker.next_admission().map_or(tick, |admission| admission.min(tick))
     }
 
     /// Records and returns the time at which the worker's own thread must wake.
-    fn fall_asleep(&mut self) -> Duration {
-        self.wakes_at = self.next_step();
+    fn prepare_sleep(&mut self) -> Duration {
+        self.wakes_at = self.next_step_at();
         self.wakes_at
     }
 
     /// Steps the worker with the queued inputs, and executes the effects. Returns `false` once the inbox is
     /// stopped and empty, or after a panic.
-    fn go_on(&mut self) -> bool {
+    fn try_step(&mut self) -> bool {
         if self.has_panicked {
             return false;
         }
@@ -246,31 +246,31 @@ impl Stepped {
             return false;
         }
         if let Some(config) = config::changed(&mut thread.config) {
-            thread.shard.set_log_margin(config.log_margin_entries);
+            thread.raft_worker.set_log_margin(config.log_margin_entries);
         }
         let now = clock::now();
         if now.monotonic >= self.next_tick {
             self.next_tick = now.monotonic + thread.tick;
             // Releases the memory of a burst. Doing so in every step would reallocate constantly under load.
-            inputs.shrink_to(EFFECTS_KEPT);
-            effects.shrink_to(EFFECTS_KEPT);
+            inputs.shrink_to(BUFFER_CAPACITY);
+            effects.shrink_to(BUFFER_CAPACITY);
             let before = std::mem::replace(&mut self.suspended, clock::suspended());
             if thread.index == Partition::PRIMARY && self.suspended > before + thread.tick {
-                thread.resume(self.suspended - before);
+                thread.resume_after_suspend(self.suspended - before);
             }
         }
-        let saw_stuck_shard = thread.shard.sees_stuck_raft_worker();
-        thread.shard.step(now, inputs, effects);
-        if thread.shard.sees_stuck_raft_worker() && !saw_stuck_shard {
+        let saw_stuck_raft_worker = thread.raft_worker.sees_stuck_raft_worker();
+        thread.raft_worker.step(now, inputs, effects);
+        if thread.raft_worker.sees_stuck_raft_worker() && !saw_stuck_raft_worker {
             tracing::warn!(
                 "a consensus thread is unresponsive; peers will take over this node's idle groups"
             );
         }
-        let leads = |group| thread.registry.get(group).is_some_and(|replica| replica.shared.is_leader());
+        let is_leader = |group| thread.registry.get(group).is_some_and(|replica| replica.shared.is_leader());
         if thread.metrics.measures_requests
-            && let Some(took) = self.commits.observe(effects, now.monotonic, leads)
+            && let Some(latency) = self.commit_latency.observe(effects, now.monotonic, is_leader)
         {
-            thread.metrics.commit_latency.record(took);
+            thread.metrics.commit_latency.record(latency);
         }
         // Submit writes first, because sending takes a while, and a leader applies nothing before its own
         // disk has it.
@@ -278,7 +278,7 @@ impl Stepped {
         let mut reads = ConfirmedReads::default();
         let mut writes = Vec::new();
         for write in effects.extract_if(.., is_write) {
-            thread.carry_out(write, &mut writes, &mut reads);
+            thread.execute(write, &mut writes, &mut reads);
         }
         // Submit them together, or the log writer would start a sync for the first write alone.
         if !writes.is_empty() {
@@ -292,12 +292,12 @@ impl Stepped {
             _ => None,
         }));
         for effect in effects.drain(..) {
-            thread.carry_out(effect, &mut writes, &mut reads);
+            thread.execute(effect, &mut writes, &mut reads);
         }
         reads.serve(&thread.registry);
         for call in calls {
             match call {
-                RaftWorkerCall::Inspect(inspect) => inspect(&thread.shard, self.busy),
+                RaftWorkerCall::Inspect(inspect) => inspect(&thread.raft_worker, self.busy),
                 RaftWorkerCall::RemoveReplica(ReplicaRemoval { group, replica, done }) => {
                     thread.write(vec![LogWork::Remove { group, replica, who: done }]);
                 }

@@ -27,10 +27,10 @@ use tempfile::TempDir;
 
 const GROUP: GroupId = GroupId(7);
 /// The log position of the snapshot that the other node sends.
-const SENT: LogPoint = LogPoint { index: 8, term: 2 };
+const SNAPSHOT_POINT: LogPoint = LogPoint { index: 8, term: 2 };
 /// How many times a copy of the disk is attempted, if files keep changing during it.
 const ATTEMPTS_MAX: u32 = 1_000;
-const BOTH: [MachineKind; 2] = [MachineKind::Memory, MachineKind::Store];
+const MACHINE_KINDS: [MachineKind; 2] = [MachineKind::Memory, MachineKind::Store];
 
 fn members() -> Vec<Member> {
     let member =
@@ -55,7 +55,7 @@ fn spec(kind: MachineKind) -> ReplicaSpec {
 /// Returns the entry at an index. Commands add 1 in the first term, and 10 in later terms. The entry at the
 /// snapshot's position is a checkpoint.
 fn entry(index: u64, term: u64) -> CommittedEntry {
-    let body = if (LogPoint { index, term }) == SENT {
+    let body = if (LogPoint { index, term }) == SNAPSHOT_POINT {
         EntryBody::Checkpoint { time_ms: 5 }
     } else {
         let command = if term == 1 { "add a 1" } else { "add a 10" };
@@ -71,9 +71,9 @@ struct Recovered {
     inputs: Vec<Input>,
 }
 
-fn recover(folder: &DataFolder, kind: MachineKind) -> Result<Recovered, OpenError> {
+fn recover(directory: &DataFolder, kind: MachineKind) -> Result<Recovered, OpenError> {
     let (_, stores, opened) =
-        open_stored(folder, spec(kind), CheckpointPolicy::default(), Arc::new(NoLogSink))?;
+        open_stored(directory, spec(kind), CheckpointPolicy::default(), Arc::new(NoLogSink))?;
     let OpenedReplica { replica, inputs, .. } = opened;
     Ok(Recovered { stores, replica, inputs })
 }
@@ -88,7 +88,7 @@ impl Disk {
     /// Creates a disk with a replica whose log has entries at the given `(index, term)` positions.
     fn with_log(kind: MachineKind, log: &[(u64, u64)]) -> (Self, DataFolder) {
         let disk = Self { root: TempDir::new().expect("a temporary directory"), kind };
-        let folder = disk.open();
+        let directory = disk.open();
         let mut batch = RaftBatch::new();
         batch.create(NewReplica::bootstrap(GROUP, ReplicaId(1), members()));
         let stored = log.iter().map(|(index, term)| {
@@ -96,8 +96,8 @@ impl Disk {
             LogEntry { index: *index, term: *term, data: entry.body.encode() }
         });
         batch.append(GROUP, stored.collect());
-        folder.raft().write(batch).expect("written");
-        (disk, folder)
+        directory.raft().write(batch).expect("written");
+        (disk, directory)
     }
 
     fn open(&self) -> DataFolder {
@@ -106,13 +106,13 @@ impl Disk {
     }
 
     /// Returns a copy of the disk as killing the process now would leave it.
-    fn crash(&self) -> Self {
+    fn crash_copy(&self) -> Self {
         // RocksDB removes files in the background, so a copy is consistent only if the listing did not change
         // during it.
         for _ in 0..ATTEMPTS_MAX {
             let before = listing(self.root.path()).ok();
             let copy = Self { root: TempDir::new().expect("a temporary directory"), kind: self.kind };
-            if copy_folder(self.root.path(), copy.root.path()).is_ok()
+            if copy_directory(self.root.path(), copy.root.path()).is_ok()
                 && before.is_some()
                 && listing(self.root.path()).ok() == before
             {
@@ -128,30 +128,30 @@ impl Disk {
 
     /// Recovers the replica, and checks that Raft accepts it. Returns its applied index and the value of key
     /// `a`.
-    fn comes_back(&self) -> (u64, String) {
+    fn recovered_state(&self) -> (u64, String) {
         let Recovered { replica, inputs, .. } = self.recover().expect("the replica opens");
         let applied = replica.applied().clone();
         let point = replica.read_point().expect("no fault");
-        let got = replica.observer().query(&point, &Bytes::from_static(b"get a")).expect("no fault").outcome;
-        let Outcome::Reply(reply) = got else { panic!("expected a reply, got {got:?}") };
-        taken_up(inputs, applied.index);
+        let outcome = replica.observer().query(&point, &Bytes::from_static(b"get a")).expect("no fault").outcome;
+        let Outcome::Reply(reply) = outcome else { panic!("expected a reply, got {outcome:?}") };
+        assert_raft_accepts(inputs, applied.index);
         (applied.index, String::from_utf8(reply.to_vec()).expect("text"))
     }
 }
 
-fn taken_up(mut inputs: Vec<Input>, applied: u64) {
-    let mut shard = RaftWorker::new(RaftWorkerConfig::new(NodeId(1), 1)).expect("the configuration is valid");
+fn assert_raft_accepts(mut inputs: Vec<Input>, applied: u64) {
+    let mut raft_worker = RaftWorker::new(RaftWorkerConfig::new(NodeId(1), 1)).expect("the configuration is valid");
     let mut effects = Vec::new();
-    shard.step(Now::default(), &mut inputs, &mut effects);
-    let wrong = |effect: &Effect| matches!(effect, Effect::ReplicaFailed { .. } | Effect::Restore { .. });
-    assert!(!effects.iter().any(wrong), "{effects:?}");
-    assert_eq!(shard.status(GROUP).expect("the replica is open").applied, applied);
+    raft_worker.step(Now::default(), &mut inputs, &mut effects);
+    let is_unexpected = |effect: &Effect| matches!(effect, Effect::ReplicaFailed { .. } | Effect::Restore { .. });
+    assert!(!effects.iter().any(is_unexpected), "{effects:?}");
+    assert_eq!(raft_worker.status(GROUP).expect("the replica is open").applied, applied);
 }
 
 /// Lists every file below a directory with its size, sorted. May fail while files are being removed.
-fn listing(folder: &Path) -> io::Result<Vec<(PathBuf, u64)>> {
+fn listing(directory: &Path) -> io::Result<Vec<(PathBuf, u64)>> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(directory)? {
         let (path, metadata) = entry.and_then(|entry| Ok((entry.path(), entry.metadata()?)))?;
         if metadata.is_dir() {
             found.extend(listing(&path)?);
@@ -163,13 +163,13 @@ fn listing(folder: &Path) -> io::Result<Vec<(PathBuf, u64)>> {
     Ok(found)
 }
 
-fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
+fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         let target = to.join(entry.file_name());
         if entry.file_type()?.is_dir() {
-            copy_folder(&entry.path(), &target)?;
+            copy_directory(&entry.path(), &target)?;
         } else {
             fs::copy(entry.path(), target)?;
         }
@@ -178,8 +178,8 @@ fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 /// Applies `entries`. If `snapshot` is set, a store machine then takes a snapshot.
-fn apply(folder: &DataFolder, kind: MachineKind, entries: &[(u64, u64)], snapshot: bool) -> Recovered {
-    let mut recovered = recover(folder, kind).expect("the replica opens");
+fn apply(directory: &DataFolder, kind: MachineKind, entries: &[(u64, u64)], snapshot: bool) -> Recovered {
+    let mut recovered = recover(directory, kind).expect("the replica opens");
     for (index, term) in entries {
         recovered.stores.history.committed(*index);
         recovered.replica.apply(&entry(*index, *term)).expect("no fault");
@@ -194,88 +194,88 @@ fn apply(folder: &DataFolder, kind: MachineKind, entries: &[(u64, u64)], snapsho
 /// Creates the disk of another node, which has the committed entries and a snapshot.
 fn sender(kind: MachineKind) -> (Disk, DataFolder) {
     let log: Vec<_> = (2..=8).map(|index| (index, if index <= 5 { 1 } else { 2 })).collect();
-    let (disk, folder) = Disk::with_log(kind, &log);
-    drop(apply(&folder, kind, &log, true));
-    (disk, folder)
+    let (disk, directory) = Disk::with_log(kind, &log);
+    drop(apply(&directory, kind, &log, true));
+    (disk, directory)
 }
 
-fn begin_to_receive(to: &DataFolder, from: &DataFolder) -> IncomingSnapshot {
-    let file = from.snapshots(GROUP).expect("snapshots").send(SENT.index).expect("the snapshot");
+fn start_receiving(to: &DataFolder, from: &DataFolder) -> IncomingSnapshot {
+    let file = from.snapshots(GROUP).expect("snapshots").send(SNAPSHOT_POINT.index).expect("the snapshot");
     let snapshots = to.snapshots(GROUP).expect("snapshots");
     snapshots.receive(&file.manifest(), file.total_bytes()).expect("the snapshot is accepted")
 }
 
 fn receive_rest(mut incoming: IncomingSnapshot, from: &DataFolder) {
-    let mut file = from.snapshots(GROUP).expect("snapshots").send(SENT.index).expect("the snapshot");
+    let mut file = from.snapshots(GROUP).expect("snapshots").send(SNAPSHOT_POINT.index).expect("the snapshot");
     let bytes = file.read_at(incoming.received_bytes(), usize::MAX).expect("read");
     incoming.write(incoming.received_bytes(), &bytes).expect("written");
     incoming.finish().expect("the snapshot is complete");
 }
 
 /// Resets the log to start after the snapshot, as Raft requests when it accepts a snapshot.
-fn begin_log_behind(folder: &DataFolder) {
+fn reset_log_to_snapshot(directory: &DataFolder) {
     let mut batch = RaftBatch::new();
-    batch.restore(GROUP, SENT, Configuration::new(members()));
-    batch.set_hard_state(GROUP, HardState { term: 2, vote: None, commit: SENT.index });
-    folder.raft().write(batch).expect("written");
+    batch.restore(GROUP, SNAPSHOT_POINT, Configuration::new(members()));
+    batch.set_hard_state(GROUP, HardState { term: 2, vote: None, commit: SNAPSHOT_POINT.index });
+    directory.raft().write(batch).expect("written");
 }
 
 #[test]
-fn a_crash_at_any_step_of_installing_a_snapshot_comes_back_before_or_behind_it() {
-    for kind in BOTH {
+fn crash_during_snapshot_install_recovers_old_or_new_state() {
+    for kind in MACHINE_KINDS {
         let (_sender_disk, sender) = sender(kind);
         let before = if kind == MachineKind::Store { (5, "4".to_owned()) } else { (1, "0".to_owned()) };
-        let behind = (SENT.index, "24".to_owned());
+        let installed = (SNAPSHOT_POINT.index, "24".to_owned());
         // The log either ends at entry 5, before the snapshot, or continues with uncommitted entries of
         // another leader.
         for log_end in [5, 9] {
             let log: Vec<_> = (2..=log_end).map(|index| (index, 1)).collect();
-            let (disk, folder) = Disk::with_log(kind, &log);
-            let mut recovered = apply(&folder, kind, &log[..4], false);
-            assert_eq!(disk.crash().comes_back(), before, "{kind}: before the transfer");
+            let (disk, directory) = Disk::with_log(kind, &log);
+            let mut recovered = apply(&directory, kind, &log[..4], false);
+            assert_eq!(disk.crash_copy().recovered_state(), before, "{kind}: before the transfer");
 
-            let mut incoming = begin_to_receive(&folder, &sender);
-            assert_eq!(disk.crash().comes_back(), before, "{kind}: the transfer has started");
+            let mut incoming = start_receiving(&directory, &sender);
+            assert_eq!(disk.crash_copy().recovered_state(), before, "{kind}: the transfer has started");
             incoming.write(0, &[]).expect("nothing is written");
             receive_rest(incoming, &sender);
-            assert_eq!(disk.crash().comes_back(), before, "{kind}: received, but the log is not reset yet");
+            assert_eq!(disk.crash_copy().recovered_state(), before, "{kind}: received, but the log is not reset yet");
 
-            begin_log_behind(&folder);
-            assert_eq!(disk.crash().comes_back(), behind, "{kind}: the log starts after the snapshot");
+            reset_log_to_snapshot(&directory);
+            assert_eq!(disk.crash_copy().recovered_state(), installed, "{kind}: the log starts after the snapshot");
             if kind == MachineKind::Store {
                 let load = recovered.stores.state.begin_load().expect("begun");
-                assert_eq!(disk.crash().comes_back(), behind, "{kind}: the snapshot is being loaded");
+                assert_eq!(disk.crash_copy().recovered_state(), installed, "{kind}: the snapshot is being loaded");
                 drop(load);
             }
-            recovered.replica.install_snapshot(SENT.index).expect("no fault");
-            let after = disk.crash();
-            assert_eq!(after.comes_back(), behind, "{kind}: the snapshot is loaded");
-            let next = entry(SENT.index + 1, 2);
+            recovered.replica.install_snapshot(SNAPSHOT_POINT.index).expect("no fault");
+            let after = disk.crash_copy();
+            assert_eq!(after.recovered_state(), installed, "{kind}: the snapshot is loaded");
+            let next = entry(SNAPSHOT_POINT.index + 1, 2);
             after.recover().expect("the replica opens").replica.apply(&next).expect("the next entry applies");
         }
     }
 }
 
 #[test]
-fn a_snapshot_that_came_of_what_the_log_holds_is_used() {
-    for kind in BOTH {
+fn received_snapshot_matching_the_log_is_used() {
+    for kind in MACHINE_KINDS {
         let (_sender_disk, sender) = sender(kind);
         let log: Vec<_> = (2..=9).map(|index| (index, if index <= 5 { 1 } else { 2 })).collect();
-        let (disk, folder) = Disk::with_log(kind, &log);
-        drop(apply(&folder, kind, &log[..4], false));
-        receive_rest(begin_to_receive(&folder, &sender), &sender);
-        assert_eq!(disk.crash().comes_back(), (SENT.index, "24".to_owned()), "{kind}");
+        let (disk, directory) = Disk::with_log(kind, &log);
+        drop(apply(&directory, kind, &log[..4], false));
+        receive_rest(start_receiving(&directory, &sender), &sender);
+        assert_eq!(disk.crash_copy().recovered_state(), (SNAPSHOT_POINT.index, "24".to_owned()), "{kind}");
     }
 }
 
 /// Returns the disk of a node that has compacted its log up to its snapshot, after a power failure that lost
 /// all unsynced state.
-fn cut_and_without_state() -> Disk {
-    let (disk, folder) = sender(MachineKind::Store);
+fn compacted_disk_without_state() -> Disk {
+    let (disk, directory) = sender(MachineKind::Store);
     let mut batch = RaftBatch::new();
-    batch.cut(GROUP, SENT, Configuration::new(members()));
-    folder.raft().write(batch).expect("written");
-    let after = disk.crash();
+    batch.cut(GROUP, SNAPSHOT_POINT, Configuration::new(members()));
+    directory.raft().write(batch).expect("written");
+    let after = disk.crash_copy();
     let state = after.root.path().join("data").join("state");
     for file in fs::read_dir(state).expect("a listing") {
         let path = file.expect("an entry").path();
@@ -287,13 +287,13 @@ fn cut_and_without_state() -> Disk {
 }
 
 #[test]
-fn a_state_that_a_power_failure_took_comes_back_from_the_snapshot() {
-    assert_eq!(cut_and_without_state().comes_back(), (SENT.index, "24".to_owned()));
+fn state_lost_in_power_failure_is_restored_from_snapshot() {
+    assert_eq!(compacted_disk_without_state().recovered_state(), (SNAPSHOT_POINT.index, "24".to_owned()));
 }
 
 #[test]
-fn a_state_that_is_lost_with_its_snapshot_is_told_and_nothing_is_made_up() {
-    let disk = cut_and_without_state();
+fn losing_state_and_snapshot_fails_to_open() {
+    let disk = compacted_disk_without_state();
     fs::remove_dir_all(disk.root.path().join("data").join("snapshots").join(GROUP.to_string()))
         .expect("removed");
     let error = disk.recover().err().expect("entries up to 8 are lost");
@@ -302,16 +302,16 @@ fn a_state_that_is_lost_with_its_snapshot_is_told_and_nothing_is_made_up() {
 }
 
 #[test]
-fn a_snapshot_is_not_taken_before_the_state_is_as_durable() {
+fn snapshot_fails_unless_state_is_durable() {
     let log: Vec<_> = (2..=5).map(|index| (index, 1)).collect();
-    let (_disk, folder) = Disk::with_log(MachineKind::Store, &log);
-    let mut recovered = apply(&folder, MachineKind::Store, &log[..2], false);
+    let (_disk, directory) = Disk::with_log(MachineKind::Store, &log);
+    let mut recovered = apply(&directory, MachineKind::Store, &log[..2], false);
     let mut snapshot = || recovered.replica.snapshot().expect("no fault").expect("the state has changed");
     let (first, again) = (snapshot(), snapshot());
     let state = recovered.stores.state.clone();
     assert_eq!(write_durably(first, &state, |_| {}).map(|info| info.header.point.index), Ok(3));
     // Opening the state for another replica makes further syncs of this one fail.
-    folder.state(GROUP, ReplicaId(99)).expect("another replica's state opens");
+    directory.state(GROUP, ReplicaId(99)).expect("another replica's state opens");
     write_durably(again, &state, |_| {}).expect_err("the log must not be compacted");
     assert!(recovered.stores.snapshots.newest().expect("no fault").is_some());
 }

@@ -5,7 +5,7 @@ use crate::{
     health::{StorageFailure, StorageHealth},
     inbox::RaftInbox,
     replicas::Registry,
-    thread_priority::take_short_turns,
+    thread_priority::use_short_slices,
 };
 use quorate_node::{LogTurns, LogWriter, RefusedWrite, WriteOutcome, applying::ApplyInput};
 use quorate_storage::{RaftBatch, RaftStore, StorageError};
@@ -36,7 +36,7 @@ pub(crate) fn start(
     let (sender, receiver) = mpsc::channel();
     let mut writer = LogWriterThread { writer: LogWriter::default(), store, inbox, health, metrics, registry };
     let run = move || {
-        take_short_turns();
+        use_short_slices();
         if catch_unwind(AssertUnwindSafe(|| writer.run(&receiver))).is_err() {
             writer.fail(StorageFailure::Failed("the log writer thread panicked".to_owned()));
         }

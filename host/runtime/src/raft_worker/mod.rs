@@ -7,4 +7,4 @@ mod outbound;
 mod thread;
 
 pub(crate) use outbound::Outbound;
-pub(crate) use thread::ShardThread;
+pub(crate) use thread::RaftThread;

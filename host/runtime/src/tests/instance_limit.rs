@@ -1,8 +1,8 @@
 //! Tests of a node that needs more plugin instances than `plugin_instances_max` allows.
 
 use super::{
-    cluster::{Cluster, command, count, counted, create, name, reference, soon, until},
-    machines::{counter, shelf},
+    cluster::{Cluster, command, count, query_counter, create_request, name, reference, test_deadline, wait_until},
+    machines::{counter, key_value_store},
 };
 use crate::{Consistency, ReplicaState};
 use quorate_catalog::{AccessChange, Quotas};
@@ -14,15 +14,15 @@ const INSTANCES_MAX: u32 = 16;
 /// Each group needs an apply instance and an observer, so together they far exceed `INSTANCES_MAX`.
 const GROUPS: usize = 10;
 
-async fn all_sleep(cluster: &Cluster) {
-    until("no instance lives", || async { (cluster.instances(1) == 0).then_some(()) }).await;
+async fn wait_for_no_instances(cluster: &Cluster) {
+    wait_until("no instance lives", || async { (cluster.instances(1) == 0).then_some(()) }).await;
 }
 
 /// Submits one command to all groups concurrently, and asserts that each replies with `expected`.
-async fn count_everywhere(cluster: &Cluster, groups: &[GroupId], expected: u64) {
+async fn submit_to_all(cluster: &Cluster, groups: &[GroupId], expected: u64) {
     let submits = groups.iter().map(|group| {
         let (node, group) = (cluster.node(1), *group);
-        tokio::spawn(async move { node.requests.submit(group, command("a"), soon()).await })
+        tokio::spawn(async move { node.requests.submit(group, command("a"), test_deadline()).await })
     });
     for submitted in submits.collect::<Vec<_>>() {
         let submitted = submitted.await.expect("no panic").expect("an answer, once an instance is free");
@@ -31,49 +31,49 @@ async fn count_everywhere(cluster: &Cluster, groups: &[GroupId], expected: u64) 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_machine_that_wakes_on_a_full_node_waits_until_another_one_goes() {
+async fn waking_machine_waits_for_a_free_instance() {
     let mut cluster = Cluster::start_with(1, |config| {
         config.plugin_instances_max = INSTANCES_MAX;
         config.hibernate_after = None;
     })
     .await;
     let node = cluster.node(1);
-    let led = |group| {
+    let has_led = |group| {
         let node = node.clone();
-        async move { (counted(&node, group, Consistency::Local).await.1 == 1).then_some(()) }
+        async move { (query_counter(&node, group, Consistency::Local).await.1 == 1).then_some(()) }
     };
-    let sleeper = cluster.group("acme/counter", counter()).await.id;
-    until("its leader is told", || led(sleeper)).await;
-    cluster.rest(1, sleeper);
-    all_sleep(&cluster).await;
+    let hibernating = cluster.create_group("acme/counter", counter()).await.id;
+    wait_until("its leader is told", || has_led(hibernating)).await;
+    cluster.release_instances(1, hibernating);
+    wait_for_no_instances(&cluster).await;
     // At most 14 instances may be long-lived, and each of these groups holds two.
     for number in 1..=7 {
-        let group = create(&format!("acme/counter-{number}"), &reference("acme/counter@1"));
-        let group = node.groups.create(group, soon()).await.expect("the group is created").id;
-        until("its leader is told", || led(group)).await;
-        until("the group holds two instances", || async { (cluster.instances(1) == 2 * number).then_some(()) })
+        let group = create_request(&format!("acme/counter-{number}"), &reference("acme/counter@1"));
+        let group = node.groups.create(group, test_deadline()).await.expect("the group is created").id;
+        wait_until("its leader is told", || has_led(group)).await;
+        wait_until("the group holds two instances", || async { (cluster.instances(1) == 2 * number).then_some(()) })
             .await;
     }
     let waking = {
         let node = node.clone();
-        tokio::spawn(async move { node.requests.submit(sleeper, command("a"), soon()).await })
+        tokio::spawn(async move { node.requests.submit(hibernating, command("a"), test_deadline()).await })
     };
-    until("it says that it waits for room", || async {
-        let replica = cluster.replica(1, sleeper).await?;
-        matches!(&replica.state, ReplicaState::Starting { why } if why.contains("plugin_instances_max"))
+    wait_until("it says that it waits for room", || async {
+        let replica = cluster.replica(1, hibernating).await?;
+        matches!(&replica.state, ReplicaState::Starting { why: reason } if reason.contains("plugin_instances_max"))
             .then_some(())
     })
     .await;
     assert_eq!(
-        counted(&node, sleeper, Consistency::Local).await.0,
+        query_counter(&node, hibernating, Consistency::Local).await.0,
         0,
         "the applied state can still be queried"
     );
-    node.groups.delete(&name("acme/counter-3"), true, soon()).await.expect("the group is deleted");
+    node.groups.delete(&name("acme/counter-3"), true, test_deadline()).await.expect("the group is deleted");
     let submitted = waking.await.expect("no panic").expect("an answer, once an instance is free");
     assert_eq!(count(submitted.outcome), 1);
-    until("the replica runs", || async {
-        cluster.replica(1, sleeper).await.filter(|replica| replica.state == ReplicaState::Running)
+    wait_until("the replica runs", || async {
+        cluster.replica(1, hibernating).await.filter(|replica| replica.state == ReplicaState::Running)
     })
     .await;
 
@@ -86,28 +86,28 @@ async fn a_machine_that_wakes_on_a_full_node_waits_until_another_one_goes() {
         AccessChange::CreateTenant { name: acme() },
         AccessChange::ChangeTenant { name: acme(), shares_plugins: None, paused: None, quotas },
     ] {
-        node.tenants.change(change, soon()).await.expect("the tenant is changed");
+        node.tenants.change(change, test_deadline()).await.expect("the tenant is changed");
     }
-    until("the quota is known", || async {
-        let replica = cluster.registry(1).get(sleeper)?;
+    wait_until("the quota is known", || async {
+        let replica = cluster.registry(1).get(hibernating)?;
         replica.shared.meter.exceeds_memory().then_some(())
     })
     .await;
     // The quota also causes checkpoints, which wake the machine. An attempt counts only if no entry interrupts it.
-    let applied = || cluster.registry(1).get(sleeper).expect("the replica exists").shared.progress().applied.index;
-    until("an attempt is not interrupted", || async {
+    let applied = || cluster.registry(1).get(hibernating).expect("the replica exists").shared.progress().applied.index;
+    wait_until("an attempt is not interrupted", || async {
         let before = applied();
-        let only_others = || async {
+        let only_others_have_instances = || async {
             if applied() == before {
                 (cluster.instances(1) == 2 * 6).then_some(Ok(()))
             } else {
                 Some(Err(()))
             }
         };
-        cluster.rest(1, sleeper);
-        until("the other groups hold two instances each", only_others).await.ok()?;
-        assert_eq!(counted(&node, sleeper, Consistency::Local).await.0, 1, "the query is still answered");
-        until("the instance of the query is gone", only_others).await.ok()
+        cluster.release_instances(1, hibernating);
+        wait_until("the other groups hold two instances each", only_others_have_instances).await.ok()?;
+        assert_eq!(query_counter(&node, hibernating, Consistency::Local).await.0, 1, "the query is still answered");
+        wait_until("the instance of the query is gone", only_others_have_instances).await.ok()
     })
     .await;
     drop(node);
@@ -115,29 +115,29 @@ async fn a_machine_that_wakes_on_a_full_node_waits_until_another_one_goes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn groups_that_find_no_room_wait_for_it_and_then_go_on() {
+async fn groups_take_turns_when_instances_run_out() {
     let mut cluster = Cluster::start_with(1, |config| {
         config.plugin_instances_max = INSTANCES_MAX;
         config.hibernate_after = Some(Duration::from_millis(300));
     })
     .await;
-    let first = cluster.group("acme/counter", counter()).await.id;
+    let first = cluster.create_group("acme/counter", counter()).await.id;
     let node = cluster.node(1);
     let mut groups = vec![first];
     for number in 1..GROUPS {
         let plugin = reference("acme/counter@1");
-        let group = create(&format!("acme/counter-{number}"), &plugin);
-        groups.push(node.groups.create(group, soon()).await.expect("the group is created").id);
+        let group = create_request(&format!("acme/counter-{number}"), &plugin);
+        groups.push(node.groups.create(group, test_deadline()).await.expect("the group is created").id);
     }
-    all_sleep(&cluster).await;
-    count_everywhere(&cluster, &groups, 1).await;
-    all_sleep(&cluster).await;
-    count_everywhere(&cluster, &groups, 2).await;
+    wait_for_no_instances(&cluster).await;
+    submit_to_all(&cluster, &groups, 1).await;
+    wait_for_no_instances(&cluster).await;
+    submit_to_all(&cluster, &groups, 2).await;
     // Queries work too, on both hibernating and active groups.
     for group in &groups {
         let queried = node
             .requests
-            .query(*group, command(""), None, Consistency::Local, soon())
+            .query(*group, command(""), None, Consistency::Local, test_deadline())
             .await
             .expect("an answer");
         assert_eq!(count(queried.outcome), 2);
@@ -145,7 +145,7 @@ async fn groups_that_find_no_room_wait_for_it_and_then_go_on() {
     // After a restart, all groups try to open concurrently.
     drop(node);
     cluster.stop(1).await;
-    cluster.run(1).await;
+    cluster.start_node(1).await;
     for group in &groups {
         assert_eq!(count(cluster.submit(*group, "a").await.outcome), 3);
     }
@@ -156,23 +156,23 @@ async fn groups_that_find_no_room_wait_for_it_and_then_go_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_entry_that_finds_every_place_taken_is_applied_when_one_is_free() {
+async fn entry_is_applied_once_an_instance_slot_is_free() {
     let mut cluster = Cluster::start_with(1, |config| config.plugin_instances_max = INSTANCES_MAX).await;
-    let group = cluster.group("acme/shelf", shelf()).await.id;
+    let group = cluster.create_group("acme/shelf", key_value_store()).await.id;
     assert_eq!(cluster.submit(group, "a1").await.outcome, Outcome::Reply("".into()));
-    all_sleep(&cluster).await;
-    let plugin = cluster.engine(1).compile(&shelf()).expect("the plugin compiles");
+    wait_for_no_instances(&cluster).await;
+    let plugin = cluster.engine(1).compile(&key_value_store()).expect("the plugin compiles");
     let info = GroupInfo { id: group, name: name("acme/shelf") };
     let held: Vec<_> = (0..INSTANCES_MAX)
         .map(|_| plugin.start(&info, &GroupLimits::default()).expect("an instance slot is free"))
         .collect();
     let waiting = {
         let node = cluster.node(1);
-        tokio::spawn(async move { node.requests.submit(group, command("a2"), soon()).await })
+        tokio::spawn(async move { node.requests.submit(group, command("a2"), test_deadline()).await })
     };
-    until("it says that it waits for room", || async {
+    wait_until("it says that it waits for room", || async {
         let replica = cluster.replica(1, group).await?;
-        matches!(&replica.state, ReplicaState::Starting { why } if why.contains("plugin_instances_max"))
+        matches!(&replica.state, ReplicaState::Starting { why: reason } if reason.contains("plugin_instances_max"))
             .then_some(())
     })
     .await;
