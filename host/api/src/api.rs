@@ -76,7 +76,7 @@ impl Api {
             let context = span.as_ref().map(|span| span.context().clone());
             let answered = in_trace(context, self.answer_in_trace(request, work)).await;
             if let (Some(span), Err(status)) = (&mut span, &answered) {
-                span.fail(status.message());
+                span.set_error(status.message());
             }
             answered
         })

@@ -10,7 +10,7 @@ use quorate_replica::{
     shadow::{ShadowDifference, ShadowReport},
 };
 use quorate_runtime::{
-    ClusterVersion, GroupEvent, GroupView, MemberView, NodeView, Queried, ReplicaRole, ReplicaState,
+    ClusterVersion, GroupEvent, GroupView, MemberView, NodeView, QueryResult, ReplicaRole, ReplicaState,
     ReplicaView, RequestError, RetainedEventsView, Submitted, Upgrade, WatchMessage,
 };
 use quorate_types::{
@@ -126,7 +126,7 @@ pub(super) fn opened_session(outcome: Outcome) -> Result<v1::OpenSessionResponse
     }
 }
 
-pub(super) fn queried(queried: Queried, range: Option<GroupId>) -> v1::QueryResponse {
+pub(super) fn queried(queried: QueryResult, range: Option<GroupId>) -> v1::QueryResponse {
     v1::QueryResponse {
         applied: queried.applied,
         outcome: Some(outcome(queried.outcome, queried.fuel)),
@@ -226,13 +226,13 @@ pub(super) fn group(group: &GroupView) -> v1::Group {
         plugin_digest: Bytes::copy_from_slice(group.digest.as_bytes()),
         kind: kind(group.kind).into(),
         members: group.members.iter().map(member).collect(),
-        changes: group.changes,
-        change: group.change.as_ref().map(|change| v1::MembersChange {
-            wanted: change.wanted.iter().map(member).collect(),
-            began_ms: change.began_ms,
+        changes: group.member_changes_requested,
+        change: group.pending_member_change.as_ref().map(|change| v1::MembersChange {
+            wanted: change.target.iter().map(member).collect(),
+            began_ms: change.started_ms,
         }),
         limits: Some((&group.limits).into()),
-        upgrades_asked: group.upgrades_asked,
+        upgrades_asked: group.upgrades_requested,
         alarms: alarms(group),
         node_alarms: group
             .node_alarms
@@ -298,7 +298,7 @@ fn alarms(group: &GroupView) -> Vec<v1::Alarm> {
     let no_snapshot = group.snapshot_failure.iter().map(|failure| v1::Alarm {
         node: failure.node.0,
         replica: failure.replica.0,
-        what: failure.why.clone(),
+        what: failure.reason.clone(),
         raised_ms: failure.since_ms,
         ended_ms: 0,
         kind: v1::AlarmKind::NoSnapshot.into(),
@@ -378,7 +378,7 @@ pub(super) fn replica(replica: ReplicaView, group_name: String) -> v1::ReplicaSt
         log_last: replica.log_last,
         log_bytes: replica.log_bytes,
         log_lines_dropped: replica.log_lines_dropped,
-        evidence: replica.evidence.iter().map(|path| path.display().to_string()).collect(),
+        evidence: replica.evidence_paths.iter().map(|path| path.display().to_string()).collect(),
         snapshot_index: replica.snapshot_index,
         snapshot_bytes: replica.snapshot_bytes,
         digest: replica.digest,
@@ -388,8 +388,8 @@ pub(super) fn replica(replica: ReplicaView, group_name: String) -> v1::ReplicaSt
             .map(|seen| v1::LeaderSeen { term: seen.term, node: seen.node.0 })
             .collect(),
         members: replica.members.iter().map(member_status).collect(),
-        change_waits_for: replica.change_waits_for,
-        asleep: replica.asleep,
+        change_waits_for: replica.member_change_blocker,
+        asleep: replica.is_hibernating,
         sessions: replica.sessions,
         sessions_reply_bytes: replica.sessions_reply_bytes,
         retained_events: replica.retained_events.map(retained_events),
@@ -404,7 +404,7 @@ pub(super) fn replica(replica: ReplicaView, group_name: String) -> v1::ReplicaSt
             .unwrap_or_default(),
         execution: replica.plugin.map_or(0, |code| code.execution.number()),
         state_version: replica.state_version,
-        upgrade_waits_for: replica.upgrade_waits_for,
+        upgrade_waits_for: replica.upgrade_blocker,
         freeze_after_traps: replica.poison.freeze_after,
         traps_in_a_row: replica.poison.traps_in_a_row,
         frozen_at: replica.poison.frozen_at.unwrap_or_default(),

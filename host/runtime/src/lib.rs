@@ -98,8 +98,8 @@ pub use thread_priority::configure_tokio_workers;
 pub use traces::{Span, Traces, current_trace, in_trace};
 pub use versions::{Verification, Versions};
 pub use view::{
-    Consistency, CreateGroup, GroupRecovered, GroupView, LeadershipMoved, MemberView, MembersChangeView,
-    NodeStatus, NodeView, Queried, ReplicaRole, ReplicaState, ReplicaView, RetainedEventsView, Sharding,
+    Consistency, CreateGroup, RecoveryResult, GroupView, LeadershipTransferResult, MemberView, MembersChangeView,
+    NodeStatus, NodeView, QueryResult, ReplicaRole, ReplicaState, ReplicaView, RetainedEventsView, Sharding,
     SnapshotFailureView, SnapshotTaken, Submitted, TermOfLeader,
 };
 pub use watches::{ShardedConsumer, ShardedConsumers, Watch, Watches, watch_ended};

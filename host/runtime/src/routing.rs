@@ -4,7 +4,7 @@ use crate::{
     Deadline, RequestError,
     catalog::Catalog,
     requests::BatchedCommand,
-    view::{Consistency, Queried, Submitted},
+    view::{Consistency, QueryResult, Submitted},
     watches::{Watch, Watches},
 };
 use bytes::Bytes;
@@ -185,7 +185,7 @@ impl Routing {
         caller: Option<&Caller>,
         consistency: Consistency,
         deadline: Deadline,
-    ) -> Result<(Queried, Option<GroupId>), RequestError> {
+    ) -> Result<(QueryResult, Option<GroupId>), RequestError> {
         loop {
             let (group, is_sharded) = match self.resolve(name, deadline).await? {
                 Destination::Group(group) => (group, false),

@@ -22,7 +22,7 @@ use std::{path::PathBuf, sync::Arc, time::SystemTime};
 
 /// The result of a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Queried {
+pub struct QueryResult {
     /// The applied index of the state that the query read.
     pub applied: u64,
     /// The plugin's reply, rejection or trap.
@@ -66,16 +66,16 @@ pub struct Sharding {
     pub partitioning: Partitioning,
     /// The positions in the key space at which the second and later ranges start. They ascend, and none is
     /// empty.
-    pub borders: Vec<Bytes>,
+    pub boundaries: Vec<Bytes>,
     pub policy: RangePolicy,
 }
 
 impl Sharding {
     /// Returns the boundaries that divide the hash space into `ranges` equal ranges.
     #[must_use]
-    pub fn hashed_borders(ranges: u32) -> Vec<Bytes> {
-        let border = |place| ((u128::from(place) << u64::BITS) / u128::from(ranges)).to_be_bytes();
-        (1..ranges).map(|place| Bytes::copy_from_slice(&border(place)[size_of::<u64>()..])).collect()
+    pub fn hashed_boundaries(ranges: u32) -> Vec<Bytes> {
+        let boundary = |index| ((u128::from(index) << u64::BITS) / u128::from(ranges)).to_be_bytes();
+        (1..ranges).map(|index| Bytes::copy_from_slice(&boundary(index)[size_of::<u64>()..])).collect()
     }
 }
 
@@ -119,11 +119,11 @@ pub struct GroupView {
     /// The group's placement preferences.
     pub placement: GroupPlacement,
     /// The number of membership changes requested so far.
-    pub changes: u64,
+    pub member_changes_requested: u64,
     /// The membership change in progress, if any.
-    pub change: Option<MembersChangeView>,
+    pub pending_member_change: Option<MembersChangeView>,
     /// The number of upgrades requested so far.
-    pub upgrades_asked: u64,
+    pub upgrades_requested: u64,
     /// The most recent upgrades, oldest first.
     pub upgrades: Vec<Upgrade>,
     /// The leader, as far as this node knows.
@@ -141,7 +141,7 @@ pub struct SnapshotFailureView {
     pub node: NodeId,
     pub replica: ReplicaId,
     /// The most recent error. It is the plugin's own message if the plugin caused it.
-    pub why: String,
+    pub reason: String,
     /// The time of the first failure, in milliseconds since the Unix epoch.
     pub since_ms: u64,
 }
@@ -150,9 +150,9 @@ pub struct SnapshotFailureView {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MembersChangeView {
     /// The members after the change.
-    pub wanted: Vec<Member>,
+    pub target: Vec<Member>,
     /// When the change was requested, in milliseconds since the Unix epoch.
-    pub began_ms: u64,
+    pub started_ms: u64,
 }
 
 /// A replica's current Raft role.
@@ -178,7 +178,7 @@ pub struct ReplicaView {
     /// The replica's lifecycle state.
     pub state: ReplicaState,
     /// Whether the replica hibernates: its group is idle, and does no work until a request wakes it.
-    pub asleep: bool,
+    pub is_hibernating: bool,
     pub role: ReplicaRole,
     /// The replica's current Raft term.
     pub term: u64,
@@ -199,7 +199,7 @@ pub struct ReplicaView {
     pub log_lines_dropped: u64,
     /// The directories with diagnostic data of this group's faulty replicas. Set only when a single group is
     /// described.
-    pub evidence: Vec<PathBuf>,
+    pub evidence_paths: Vec<PathBuf>,
     /// The index of the newest snapshot or synced state, or 0 if there is none.
     pub snapshot_index: u64,
     /// The state's size at its last snapshot or measurement, in bytes.
@@ -229,13 +229,13 @@ pub struct ReplicaView {
     pub members: Vec<MemberView>,
     /// What blocks the current membership change. Empty if none is in progress, or this replica is not the
     /// leader.
-    pub change_waits_for: String,
+    pub member_change_blocker: String,
     /// The plugin code in use as of the applied index, or `None` while the replica is not open.
     pub plugin: Option<CodeId>,
     /// The version of the state's format, as declared by the plugin.
     pub state_version: u32,
     /// What blocks the current upgrade. Empty if none is in progress, or this replica is not the leader.
-    pub upgrade_waits_for: String,
+    pub upgrade_blocker: String,
     /// The state of the protection that freezes the group after repeated traps.
     pub poison: Poison,
 }
@@ -258,7 +258,7 @@ pub struct MemberView {
 
 /// The result of a leadership transfer. `from` equals `to` if the target was already the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LeadershipMoved {
+pub struct LeadershipTransferResult {
     /// The previous leader's node.
     pub from: NodeId,
     /// The new leader's node.
@@ -269,7 +269,7 @@ pub struct LeadershipMoved {
 
 /// The result of recovering a group with its surviving replicas after quorum loss.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupRecovered {
+pub struct RecoveryResult {
     /// The number of recoveries of the group so far.
     pub epoch: u64,
     /// The members after the recovery.

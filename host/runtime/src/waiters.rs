@@ -1,6 +1,6 @@
 //! Tracks this node's pending requests, and delivers each outcome to the task that waits for it.
 
-use crate::{Deadline, RequestError, view::Queried};
+use crate::{Deadline, RequestError, view::QueryResult};
 use bytes::Bytes;
 use quorate_consensus::{Refusal, RequestId};
 use quorate_node::{
@@ -21,12 +21,12 @@ use tokio::{
 };
 
 /// Waits until the deadline for the outcome of a request that may already be in the log.
-pub(crate) async fn answered(
+pub(crate) async fn await_answer(
     deadline: Deadline,
     answer: oneshot::Receiver<Result<Answer, Unanswered>>,
 ) -> Result<Answer, Unanswered> {
     match timeout(deadline.remaining(), answer).await {
-        Ok(Ok(answered)) => answered,
+        Ok(Ok(result)) => result,
         Ok(Err(_)) => Err(Unanswered::SHUT_DOWN),
         Err(_) => Err(Unanswered::LATE),
     }
@@ -42,7 +42,7 @@ pub(crate) enum ReadFailure {
 }
 
 /// A read that waits for the replica's state to be current enough, and then runs its queries, if any.
-pub(crate) struct ReadTicket {
+pub(crate) struct PendingRead {
     /// The queries for the plugin. If empty, the read is only a barrier.
     pub(crate) requests: Vec<Bytes>,
     /// The route of each request; empty if none has one.
@@ -51,16 +51,16 @@ pub(crate) struct ReadTicket {
     pub(crate) caller: Option<quorate_types::Caller>,
     /// When the read was issued, by the monotonic clock. Set only for linearizable reads, which a quorum
     /// confirms.
-    pub(crate) asked: Option<Duration>,
+    pub(crate) issued_at: Option<Duration>,
     pub(crate) trace: Option<TraceContext>,
     /// Receives the results of a prefix of `requests`, which includes at least the first one.
-    pub(crate) reply: oneshot::Sender<Result<Vec<Queried>, ReadFailure>>,
+    pub(crate) reply: oneshot::Sender<Result<Vec<QueryResult>, ReadFailure>>,
     /// Set once the read index is known, so that a timeout can report whether confirming or applying was too
     /// slow.
     pub(crate) is_confirmed: Arc<AtomicBool>,
 }
 
-impl ReadTicket {
+impl PendingRead {
     /// Completes the read with a failure.
     pub(crate) fn fail(self, failure: ReadFailure) {
         // The caller may have stopped waiting.
@@ -78,7 +78,7 @@ pub(crate) enum Waiter {
     /// Waits for the replica's answer once the request is applied.
     Answer(oneshot::Sender<Result<Answer, Unanswered>>),
     /// Waits until a read may be served.
-    Read(ReadTicket),
+    Read(PendingRead),
     /// Waits until another replica has become the leader.
     Transfer(oneshot::Sender<Result<Member, Unanswered>>),
 }
@@ -86,10 +86,10 @@ pub(crate) enum Waiter {
 impl Waiter {
     /// Delivers the answer. It is dropped if the caller has stopped waiting, or expects another kind of
     /// result.
-    fn tell(self, answer: Result<Answer, Unanswered>) {
+    fn complete(self, answer: Result<Answer, Unanswered>) {
         match (self, answer) {
             (Self::Answer(reply), answer) => drop(reply.send(answer)),
-            (Self::Read(ticket), Err(unanswered)) => ticket.fail(ReadFailure::Unanswered(unanswered)),
+            (Self::Read(read), Err(unanswered)) => read.fail(ReadFailure::Unanswered(unanswered)),
             (Self::Transfer(reply), Err(unanswered)) => drop(reply.send(Err(unanswered))),
             (Self::Read(_) | Self::Transfer(_), Ok(_)) => {}
         }
@@ -108,11 +108,11 @@ struct Pending {
 /// The table of this node's unanswered requests.
 #[derive(Default)]
 pub(crate) struct Waiters {
-    next: AtomicU64,
+    next_id: AtomicU64,
     pending: Mutex<Pending>,
 }
 
-crate::thread_safety::impl_send_sync!(Waiters { next, pending });
+crate::thread_safety::impl_send_sync!(Waiters { next_id, pending });
 
 impl Waiters {
     fn lock(&self) -> MutexGuard<'_, Pending> {
@@ -126,28 +126,28 @@ impl Waiters {
     }
 
     /// Allocates a request ID without registering a waiter.
-    pub(crate) fn number(&self) -> RequestId {
-        RequestId(self.next.fetch_add(1, Ordering::Relaxed))
+    pub(crate) fn next_request_id(&self) -> RequestId {
+        RequestId(self.next_id.fetch_add(1, Ordering::Relaxed))
     }
 
     /// Registers `waiter` under a new request ID. Dropping the returned guard unregisters it.
-    pub(crate) fn wait(self: &Arc<Self>, waiter: Waiter) -> Waiting {
-        let request = self.number();
+    pub(crate) fn register(self: &Arc<Self>, waiter: Waiter) -> WaiterGuard {
+        let request = self.next_request_id();
         self.lock().requests.begin(request, waiter);
-        Waiting { waiters: self.clone(), request }
+        WaiterGuard { waiters: self.clone(), request }
     }
 
     /// Registers one channel for `count` requests with consecutive IDs. Dropping the returned guard
     /// unregisters them all.
-    pub(crate) fn wait_for_all(
+    pub(crate) fn register_batch(
         self: &Arc<Self>,
         count: usize,
         reply: mpsc::UnboundedSender<BatchAnswers>,
-    ) -> Waiting {
-        let numbers = u64::try_from(count).unwrap_or(u64::MAX);
-        let request = RequestId(self.next.fetch_add(numbers, Ordering::Relaxed));
+    ) -> WaiterGuard {
+        let id_count = u64::try_from(count).unwrap_or(u64::MAX);
+        let request = RequestId(self.next_id.fetch_add(id_count, Ordering::Relaxed));
         self.lock().batches.begin(request, count, reply);
-        Waiting { waiters: self.clone(), request }
+        WaiterGuard { waiters: self.clone(), request }
     }
 
     /// Delivers the answers of one log entry. Consecutive answers for the same batch channel are sent as one
@@ -156,23 +156,23 @@ impl Waiters {
         if answers.is_empty() {
             return;
         }
-        let (mut alone, mut together) = (Vec::new(), Vec::<(mpsc::UnboundedSender<_>, BatchAnswers)>::new());
+        let (mut singles, mut batched) = (Vec::new(), Vec::<(mpsc::UnboundedSender<_>, BatchAnswers)>::new());
         let mut pending = self.lock();
         for (request, answer) in answers {
-            let came = Came::Answered(answer);
+            let outcome = Came::Answered(answer);
             let Some(reply) = pending.batches.get(request) else {
-                alone.extend(pending.requests.end(request, came));
+                singles.extend(pending.requests.end(request, outcome));
                 continue;
             };
-            match together.last_mut() {
-                Some((same, told)) if same.same_channel(reply) => told.push((request, came.into_answer())),
-                _ => together.push((reply.clone(), vec![(request, came.into_answer())])),
+            match batched.last_mut() {
+                Some((channel, batch)) if channel.same_channel(reply) => batch.push((request, outcome.into_answer())),
+                _ => batched.push((reply.clone(), vec![(request, outcome.into_answer())])),
             }
         }
         // Unlock first: a woken thread may preempt this one, and then needs the lock.
         drop(pending);
-        alone.into_iter().for_each(|(waiter, answer)| waiter.tell(answer));
-        for (reply, answers) in together {
+        singles.into_iter().for_each(|(waiter, answer)| waiter.complete(answer));
+        for (reply, answers) in batched {
             // The caller may have stopped waiting.
             let _ = reply.send(answers);
         }
@@ -180,25 +180,25 @@ impl Waiters {
 
     /// Fails a request that Raft refused.
     pub(crate) fn refuse(&self, request: RequestId, refusal: Refusal) {
-        let came = Came::Refused(refusal);
+        let outcome = Came::Refused(refusal);
         let mut pending = self.lock();
         if let Some(reply) = pending.batches.get(request) {
-            let _ = reply.send(vec![(request, came.into_answer())]);
-        } else if let Some((waiter, answer)) = pending.requests.end(request, came) {
-            waiter.tell(answer);
+            let _ = reply.send(vec![(request, outcome.into_answer())]);
+        } else if let Some((waiter, answer)) = pending.requests.end(request, outcome) {
+            waiter.complete(answer);
         }
     }
 
     /// Removes and returns the read with this request ID, if its caller is still waiting.
-    pub(crate) fn read(&self, request: RequestId) -> Option<ReadTicket> {
+    pub(crate) fn take_read(&self, request: RequestId) -> Option<PendingRead> {
         match self.take(request)? {
-            Waiter::Read(ticket) => Some(ticket),
+            Waiter::Read(read) => Some(read),
             _ => None,
         }
     }
 
     /// Completes a leadership transfer request with the new leader.
-    pub(crate) fn transferred(&self, request: RequestId, leader: Member) {
+    pub(crate) fn complete_transfer(&self, request: RequestId, leader: Member) {
         if let Some(Waiter::Transfer(reply)) = self.take(request) {
             let _ = reply.send(Ok(leader));
         }
@@ -210,19 +210,19 @@ impl Waiters {
 }
 
 /// A guard that keeps a request, or a batch of requests, registered until it is dropped.
-pub(crate) struct Waiting {
+pub(crate) struct WaiterGuard {
     waiters: Arc<Waiters>,
     request: RequestId,
 }
 
-impl Waiting {
+impl WaiterGuard {
     /// The request's ID, or the first ID of a batch.
     pub(crate) fn request(&self) -> RequestId {
         self.request
     }
 }
 
-impl Drop for Waiting {
+impl Drop for WaiterGuard {
     fn drop(&mut self) {
         // Unregister after a cancellation or timeout, so that abandoned requests do not accumulate.
         let mut pending = self.waiters.lock();
@@ -238,23 +238,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_nobody_waits_for_any_more_leaves_nothing_behind() {
+    fn dropping_the_guard_unregisters_the_request() {
         let waiters = Arc::<Waiters>::default();
         let (reply, answer) = oneshot::channel();
-        let waiting = waiters.wait(Waiter::Answer(reply));
-        let request = waiting.request();
-        drop(waiting);
+        let guard = waiters.register(Waiter::Answer(reply));
+        let request = guard.request();
+        drop(guard);
         assert!(waiters.lock().requests.get(request).is_none());
         waiters.refuse(request, Refusal::Witness);
         assert!(answer.blocking_recv().is_err());
     }
 
     #[test]
-    fn a_refusal_reaches_whoever_waits() {
+    fn refusal_is_delivered_to_the_waiter() {
         let waiters = Arc::<Waiters>::default();
         let (reply, answer) = oneshot::channel();
-        let waiting = waiters.wait(Waiter::Answer(reply));
-        waiters.refuse(waiting.request(), Refusal::Witness);
+        let guard = waiters.register(Waiter::Answer(reply));
+        waiters.refuse(guard.request(), Refusal::Witness);
         assert_eq!(answer.blocking_recv(), Ok(Err(Unanswered::Refused(Refusal::Witness))));
     }
 }

@@ -5,7 +5,7 @@ use quorate_proto::{
     batch::MESSAGE_BYTES_MAX,
     v1::{self, batched_answer::Result as Answer, outcome},
 };
-use quorate_runtime::{Queried, Submitted};
+use quorate_runtime::{QueryResult, Submitted};
 use quorate_types::GroupId;
 use std::mem;
 
@@ -20,7 +20,7 @@ pub(super) fn submitted(sequence: u64, outcome: Result<Submitted, ApiError>) -> 
 
 pub(super) fn queried(
     sequence: u64,
-    outcome: Result<(Queried, Option<GroupId>), ApiError>,
+    outcome: Result<(QueryResult, Option<GroupId>), ApiError>,
 ) -> v1::BatchedAnswer {
     answer(sequence, outcome.map(|(queried, range)| Answer::Queried(convert::queried(queried, range))))
 }

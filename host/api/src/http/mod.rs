@@ -162,7 +162,7 @@ impl Http {
         let mut span = self.begin(&resource, parts);
         let answered = self.answer_for(resource, parts, body).await;
         if let (Some(span), Err(refused)) = (&mut span, &answered) {
-            span.fail(&refused.reason());
+            span.set_error(&refused.reason());
         }
         answered
     }

@@ -193,8 +193,8 @@ impl ApplyWorker {
         }
         let mut spans = self.handles.traces.start_apply_spans(&applied.requests, self.trace_start);
         for span in spans.iter_mut().flatten() {
-            span.note("quorate.group", &self.shared.info.name);
-            span.note("quorate.index", applied.result.index);
+            span.set_attribute("quorate.group", &self.shared.info.name);
+            span.set_attribute("quorate.index", applied.result.index);
         }
         let mut deliveries = 0;
         let answers = applied.into_answers(|PluginOutput { position, key, events, logs }| {

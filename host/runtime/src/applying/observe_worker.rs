@@ -7,8 +7,8 @@ use crate::{
     inbox::RaftInbox,
     pool::Worker,
     replicas::{Caller, ReplicaShared},
-    view::Queried,
-    waiters::{ReadFailure, ReadTicket, Waiters},
+    view::QueryResult,
+    waiters::{ReadFailure, PendingRead, Waiters},
 };
 use quorate_consensus::{Command, Input};
 use quorate_node::{ObserveEffect, ObserverDriver, QueryOutcome, applying::ApplyInput};
@@ -28,7 +28,7 @@ const QUERY_BATCH_TIME_MAX: Duration = Duration::from_millis(1);
 /// A task for an observer worker.
 pub(crate) enum ObserveWork {
     /// Run queries against the state at `point`.
-    Query { point: ReadPoint, ticket: ReadTicket },
+    Query { point: ReadPoint, ticket: PendingRead },
     /// Notify the plugin of a lifecycle event of its replica.
     Callback { point: ReadPoint, event: LifecycleEvent },
     /// Run the callbacks whose original state was no longer available, against this newer state.
@@ -64,7 +64,7 @@ impl ObserveWorker {
         Self { observer_index, shared, inbox, waiters, metrics, driver: Some(ObserverDriver::new(observer)) }
     }
 
-    fn query(&mut self, point: &ReadPoint, ticket: ReadTicket) {
+    fn query(&mut self, point: &ReadPoint, ticket: PendingRead) {
         // Skip the queries if the caller has stopped waiting.
         if ticket.reply.is_closed() {
             return;
@@ -110,7 +110,7 @@ impl ObserveWorker {
         }
     }
 
-    fn send_results(&self, applied: u64, calls: Vec<Call>, ticket: ReadTicket) {
+    fn send_results(&self, applied: u64, calls: Vec<Call>, ticket: PendingRead) {
         let (shared, tally) = (&self.shared, CallTally::from_calls(&calls));
         if self.metrics.measures_requests {
             self.metrics.record_calls(CallKind::Query, &tally);
@@ -122,7 +122,7 @@ impl ObserveWorker {
                 shared.log.record_trap(applied, "query", trap);
                 tracing::info!(group = %shared.info.name, %trap, "query trapped");
             }
-            Queried { applied, outcome: call.outcome, fuel: call.fuel }
+            QueryResult { applied, outcome: call.outcome, fuel: call.fuel }
         });
         let results = results.collect();
         // The caller may have stopped waiting.
@@ -164,7 +164,7 @@ impl ObserveWorker {
         self.shared.meter.charge_commands(1);
         let command =
             if self.shared.applied_point().range.is_some() { Command::local(command) } else { Command::new(command) };
-        let propose = Input::command(self.shared.group, self.waiters.number(), command);
+        let propose = Input::command(self.shared.group, self.waiters.next_request_id(), command);
         let name = &self.shared.info.name;
         if self.inbox.push_request(name.tenant(), propose).is_err() {
             tracing::warn!(group = %name, "dropped a plugin's proposal: the node is overloaded");

@@ -1,7 +1,7 @@
 //! Dispatches queries and callbacks to a replica's observer workers.
 
 use super::{ObserveWork, ObserveWorker};
-use crate::{LiveConfig, pool::Mailbox, waiters::ReadTicket};
+use crate::{LiveConfig, pool::Mailbox, waiters::PendingRead};
 use quorate_replica::ReadPoint;
 use std::sync::{
     Arc,
@@ -26,7 +26,7 @@ impl Observers {
 
     /// Distributes queries over the observers, and returns those that find a full queue. No observer is woken before
     /// all are queued, so that each answers its share with one instance.
-    pub(crate) fn query(&self, point: &ReadPoint, tickets: Vec<ReadTicket>) -> Vec<ReadTicket> {
+    pub(crate) fn query(&self, point: &ReadPoint, tickets: Vec<PendingRead>) -> Vec<PendingRead> {
         if self.mailboxes.is_empty() {
             return tickets;
         }

@@ -142,12 +142,12 @@ impl Catalog {
             ),
             members: group.members.clone(),
             placement: group.placement.clone(),
-            changes: group.changes,
-            change: group
+            member_changes_requested: group.changes,
+            pending_member_change: group
                 .change
                 .as_ref()
-                .map(|change| MembersChangeView { wanted: change.wanted.clone(), began_ms: change.began_ms }),
-            upgrades_asked: group.upgrades_asked,
+                .map(|change| MembersChangeView { target: change.wanted.clone(), started_ms: change.began_ms }),
+            upgrades_requested: group.upgrades_asked,
             upgrades: group.upgrades.clone(),
             leader: status.leader_of(group.id, &group.members, reachable).filter(|_| !group.is_sharded()),
             sharded,

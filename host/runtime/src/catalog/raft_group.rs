@@ -57,7 +57,7 @@ impl Catalog {
             limits: GroupLimits::default(),
             checkpoints: CheckpointMode::default(),
             upgrades: Vec::new(),
-            upgrades_asked: 0,
+            upgrades_requested: 0,
             alarms: Vec::new(),
             node_alarms: self.cluster.alarms_of_members(&current.members),
             is_paused: false,
@@ -71,8 +71,8 @@ impl Catalog {
                 is_pinned: state.own_members().is_pinned,
                 ..GroupPlacement::default()
             },
-            changes: state.own_members().changes,
-            change: (!is_settled).then_some(MembersChangeView { wanted, began_ms: 0 }),
+            member_changes_requested: state.own_members().changes,
+            pending_member_change: (!is_settled).then_some(MembersChangeView { target: wanted, started_ms: 0 }),
             leader,
             local: None,
         })

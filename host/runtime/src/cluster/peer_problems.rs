@@ -52,7 +52,7 @@ impl PeerProblems {
             Some(SnapshotFailureView {
                 node: *node,
                 replica: failure.replica,
-                why: failure.why.clone(),
+                reason: failure.why.clone(),
                 since_ms: failure.since_ms,
             })
         })

@@ -65,7 +65,7 @@ impl ControlTask {
 
     /// Sends a request to Raft without waiting for its result.
     fn send_raft_request(&self, group: GroupId, request: Request) {
-        self.inbox.push_feedback([Input::request(group, self.waiters.number(), request)]);
+        self.inbox.push_feedback([Input::request(group, self.waiters.next_request_id(), request)]);
     }
 
     async fn change_catalog(&self, id: ChangeId, change: Change) {
@@ -107,7 +107,7 @@ impl ControlTask {
         replacing: Option<NodeId>,
     ) {
         let (reply, answer) = oneshot::channel();
-        let waiting = self.waiters.wait(Waiter::Answer(reply));
+        let waiting = self.waiters.register(Waiter::Answer(reply));
         let request = Request::ChangeMembers { members, promote_when_caught_up: false, replacing };
         self.inbox.push_feedback([Input::request(group, waiting.request(), request)]);
         let refused = match timeout(REQUEST_TIMEOUT, answer).await {

@@ -53,19 +53,19 @@ impl Groups {
         sharding: &Sharding,
         deadline: Deadline,
     ) -> Result<(NewSharded, Vec<Reservation<'_>>), RequestError> {
-        if sharding.borders.len() >= RANGES_MAX {
+        if sharding.boundaries.len() >= RANGES_MAX {
             let why = format!("a group has at most {RANGES_MAX}");
             return Err(RequestError::InvalidArgument { argument: "the number of ranges", why });
         }
         let (mut ranges, mut reservations) = (Vec::new(), Vec::new());
-        for range_index in 0..=sharding.borders.len() {
+        for range_index in 0..=sharding.boundaries.len() {
             let (mut group, reservation) =
                 self.place(CreateGroup { sharding: None, ..request.clone() }, deadline).await?;
             // The first node becomes the leader, so rotate the named nodes to spread the leaders of the
             // ranges.
             group.nodes.rotate_left(range_index.checked_rem(request.nodes.len()).unwrap_or(0));
-            let start = sharding.borders[..range_index].last().map_or(Bytes::new(), Bytes::clone);
-            let bounds = Some(Bounds { start, end: sharding.borders.get(range_index).cloned() });
+            let start = sharding.boundaries[..range_index].last().map_or(Bytes::new(), Bytes::clone);
+            let bounds = Some(Bounds { start, end: sharding.boundaries.get(range_index).cloned() });
             ranges.push(NewRange { group, bounds, generation: 1, is_manual: range_index > 0 });
             reservations.push(reservation);
         }
@@ -80,5 +80,5 @@ impl Groups {
 fn has_layout(sharded: &ShardedGroup, request: &Sharding) -> bool {
     let manual =
         sharded.ranges.iter().skip(1).filter(|range| range.is_manual).map(|range| &range.bounds.start);
-    (sharded.partitioning, sharded.policy) == (request.partitioning, request.policy) && manual.eq(&request.borders)
+    (sharded.partitioning, sharded.policy) == (request.partitioning, request.policy) && manual.eq(&request.boundaries)
 }

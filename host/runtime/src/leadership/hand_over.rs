@@ -42,7 +42,7 @@ impl Leadership {
             if let Some(to) = successor {
                 let transfer = Input::request(
                     shared.group,
-                    self.waiters.number(),
+                    self.waiters.next_request_id(),
                     Request::TransferLeader { to: Some(to.replica) },
                 );
                 self.inbox.push_feedback([transfer]);

@@ -11,7 +11,7 @@ use crate::{
     inbox::RaftInbox,
     replicas::{LocalReplica, Registry},
     requests::{Requests, Router},
-    view::LeadershipMoved,
+    view::LeadershipTransferResult,
     waiters::{Waiter, Waiters},
 };
 use quorate_consensus::{Input, ReadMode, Refusal, Request};
@@ -51,7 +51,7 @@ impl Leadership {
         name: &GroupName,
         to: Option<NodeId>,
         deadline: Deadline,
-    ) -> Result<LeadershipMoved, RequestError> {
+    ) -> Result<LeadershipTransferResult, RequestError> {
         let group = self.catalog.find_group_id(name, deadline).await?;
         let replica = self.router.leading_replica(group)?;
         self.cluster.reporter().note_manual_transfer(clock::monotonic(), group);
@@ -62,7 +62,7 @@ impl Leadership {
     pub(crate) async fn transfer_for_driver(
         &self,
         transfer: LeaderTransfer,
-    ) -> Result<LeadershipMoved, RequestError> {
+    ) -> Result<LeadershipTransferResult, RequestError> {
         let replica = self.router.leading_replica(transfer.group)?;
         let name = &replica.shared.info.name;
         if replica.shared.raft_role().term != transfer.term {
@@ -79,16 +79,16 @@ impl Leadership {
         name: &GroupName,
         to: Option<NodeId>,
         deadline: Deadline,
-    ) -> Result<LeadershipMoved, RequestError> {
+    ) -> Result<LeadershipTransferResult, RequestError> {
         let group = replica.shared.group;
         let leadership = replica.shared.raft_role();
         let from = self.cluster.node();
         if to == Some(from) {
-            return Ok(LeadershipMoved { from, to: from, term: leadership.term });
+            return Ok(LeadershipTransferResult { from, to: from, term: leadership.term });
         }
         let successor = self.find_successor(group, name, to, deadline).await?;
         let (reply, answer) = oneshot::channel();
-        let waiting = self.waiters.wait(Waiter::Transfer(reply));
+        let waiting = self.waiters.register(Waiter::Transfer(reply));
         self.inbox.push_feedback([Input::request(
             group,
             waiting.request(),
@@ -98,7 +98,7 @@ impl Leadership {
         let answer = timeout(transfer_deadline.remaining(), answer).await;
         let moved = self.observed_transfer(group, replica, leadership.term);
         match (answer, moved) {
-            (Ok(Ok(Ok(leader))), Some(moved)) => Ok(LeadershipMoved { to: leader.node, ..moved }),
+            (Ok(Ok(Ok(leader))), Some(moved)) => Ok(LeadershipTransferResult { to: leader.node, ..moved }),
             // The request named no target, so any new leader counts as success.
             (_, Some(moved)) if to.is_none() => Ok(moved),
             (Ok(Ok(Err(Unanswered::Refused(Refusal::NotTransferred { cause })))), None) => {
@@ -161,16 +161,16 @@ impl Leadership {
     /// Wakes the group with a read whose result is ignored. A hibernating leader does not learn its
     /// followers' progress.
     fn keep_awake(&self, group: GroupId) {
-        let (request, mode) = (self.waiters.number(), ReadMode::Linearizable);
+        let (request, mode) = (self.waiters.next_request_id(), ReadMode::Linearizable);
         self.inbox.push_feedback([Input::request(group, request, Request::Read(mode))]);
     }
 
     /// Returns the new leader, once this node knows that another node leads in a term after `term`.
-    fn observed_transfer(&self, group: GroupId, replica: &LocalReplica, term: u64) -> Option<LeadershipMoved> {
+    fn observed_transfer(&self, group: GroupId, replica: &LocalReplica, term: u64) -> Option<LeadershipTransferResult> {
         // The replica may have been reopened in the meantime.
         let leadership = self.registry.get(group).map_or_else(|| replica.shared.raft_role(), |current| current.shared.raft_role());
         let leader = leadership.leader.filter(|leader| leadership.term > term && leader.node != self.cluster.node())?;
-        Some(LeadershipMoved { from: self.cluster.node(), to: leader.node, term: leadership.term })
+        Some(LeadershipTransferResult { from: self.cluster.node(), to: leader.node, term: leadership.term })
     }
 }
 

@@ -1,7 +1,7 @@
 //! Handles an operator's request to recover a group that has permanently lost a majority of its voters.
 
 use super::Members;
-use crate::{Deadline, RequestError, view::GroupRecovered};
+use crate::{Deadline, RequestError, view::RecoveryResult};
 use quorate_catalog::CatalogState;
 use quorate_consensus::{Configuration, Refusal, Request};
 use quorate_node::{applying::Answer, requests::Unanswered};
@@ -23,7 +23,7 @@ impl Members {
         name: &GroupName,
         survivors: &[NodeId],
         deadline: Deadline,
-    ) -> Result<GroupRecovered, RequestError> {
+    ) -> Result<RecoveryResult, RequestError> {
         let group = self.catalog.find_group_id(name, deadline).await?;
         let refused = |why: String| Err(RequestError::RecoveryRefused { name: name.clone(), why });
         if !survivors.contains(&self.cluster.node()) {
@@ -63,7 +63,7 @@ impl Members {
         };
         tracing::warn!(group = %name, epoch = configuration.epoch, "group recovered with its surviving replicas");
         self.wait_until_recorded(group, configuration.epoch, deadline).await;
-        Ok(GroupRecovered { epoch: configuration.epoch, members: configuration.members })
+        Ok(RecoveryResult { epoch: configuration.epoch, members: configuration.members })
     }
 
     /// Whether the group is a range. A survivor that missed the sharding of its group may also have an

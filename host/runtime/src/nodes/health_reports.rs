@@ -42,7 +42,7 @@ impl HealthReporter {
         let leading = self.registry.filter(|replica| replica.shared.is_leader());
         let snapshots = leading.iter().filter_map(|replica| {
             let failure = replica.shared.progress().snapshot_failure.clone()?;
-            let SnapshotFailureView { replica: replica_id, why: cause, since_ms, .. } = failure;
+            let SnapshotFailureView { replica: replica_id, reason: cause, since_ms, .. } = failure;
             Some(SnapshotFailure { group: replica.shared.group, replica: replica_id, why: cause, since_ms })
         });
         Troubles { failure, snapshots: snapshots.take(SNAPSHOT_FAILURES_MAX).collect() }

@@ -177,7 +177,7 @@ impl Placement {
         let Some(state) = self.state() else { return Vec::new() };
         let candidates = self.catalog.cluster.candidates(&state);
         let nodes = || candidates.iter().map(|candidate| &candidate.node);
-        let members = group.change.as_ref().map_or(&group.members, |change| &change.wanted);
+        let members = group.pending_member_change.as_ref().map_or(&group.members, |change| &change.target);
         let first_range = group.sharded.as_ref().and_then(|sharded| state.group(sharded.ranges[0].group));
         let members = first_range.map_or(&members[..], |range| range.wanted());
         let mut warnings = placement_warnings(nodes(), members, &group.placement);

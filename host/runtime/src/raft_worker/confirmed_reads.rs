@@ -1,16 +1,16 @@
 //! Batches the reads that a quorum confirmed together, so that their replica's threads are woken only once.
 
-use crate::{replicas::Registry, waiters::ReadTicket};
+use crate::{replicas::Registry, waiters::PendingRead};
 use quorate_consensus::Refusal;
 use quorate_types::GroupId;
 use std::{collections::BTreeMap, sync::atomic::Ordering};
 
 /// The reads that one step has confirmed, by group and read index.
 #[derive(Default)]
-pub(super) struct ConfirmedReads(BTreeMap<(GroupId, u64), Vec<ReadTicket>>);
+pub(super) struct ConfirmedReads(BTreeMap<(GroupId, u64), Vec<PendingRead>>);
 
 impl ConfirmedReads {
-    pub(super) fn push(&mut self, group: GroupId, index: u64, ticket: ReadTicket) {
+    pub(super) fn push(&mut self, group: GroupId, index: u64, ticket: PendingRead) {
         ticket.is_confirmed.store(true, Ordering::Relaxed);
         self.0.entry((group, index)).or_default().push(ticket);
     }
@@ -22,7 +22,7 @@ impl ConfirmedReads {
                 tickets.into_iter().for_each(|ticket| ticket.refuse(Refusal::NoLocalReplica));
                 continue;
             };
-            if let Some(requested_at) = tickets.iter().filter_map(|ticket| ticket.asked).max() {
+            if let Some(requested_at) = tickets.iter().filter_map(|ticket| ticket.issued_at).max() {
                 replica.shared.record_confirmed_read(requested_at, index);
             }
             replica.read(index, tickets);

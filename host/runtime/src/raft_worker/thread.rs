@@ -134,12 +134,12 @@ impl RaftThread {
                 self.waiters.refuse(request, reason);
             }
             Effect::ReadReady { group, request, index } => {
-                if let Some(ticket) = self.waiters.read(request) {
+                if let Some(ticket) = self.waiters.take_read(request) {
                     reads.push(group, index, ticket);
                 }
             }
             Effect::LeaderTransferred { request, leader, .. } => {
-                self.waiters.transferred(request, leader);
+                self.waiters.complete_transfer(request, leader);
             }
             Effect::RoleChanged { group, role, term, leader } => {
                 self.metrics.record_role(role);

@@ -3,7 +3,7 @@
 use crate::{
     RequestError,
     view::SnapshotTaken,
-    waiters::{ReadFailure, ReadTicket},
+    waiters::{ReadFailure, PendingRead},
 };
 use quorate_consensus::Refusal;
 use quorate_node::applying::NotServed;
@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 /// A caller that waits for a response from a replica.
 pub(crate) enum Caller {
     /// Waits for the state to be current enough, and optionally for query results.
-    Read(Vec<ReadTicket>),
+    Read(Vec<PendingRead>),
     /// Waits for a snapshot to be taken.
     Snapshot(oneshot::Sender<Result<SnapshotTaken, RequestError>>),
     /// Waits for the state of a store machine, to send it to a peer.

@@ -7,7 +7,7 @@ use crate::{
     clock,
     counters::{ActiveGroups, Activity, GroupCounters},
     view::{ReplicaState, SnapshotFailureView},
-    waiters::ReadTicket,
+    waiters::PendingRead,
 };
 use quorate_consensus::Role;
 use quorate_node::{
@@ -250,7 +250,7 @@ impl ReplicaShared {
         let (node, replica) = (self.node, self.replica);
         let failure = &mut self.progress().snapshot_failure;
         let since_ms = failure.as_ref().map_or_else(|| clock::now().wall_ms, |failure| failure.since_ms);
-        *failure = Some(SnapshotFailureView { node, replica, why: reason, since_ms });
+        *failure = Some(SnapshotFailureView { node, replica, reason, since_ms });
     }
 
     /// Returns the role, term and leader that Raft last reported.
@@ -339,7 +339,7 @@ impl LocalReplica {
     }
 
     /// Queues reads, to be answered once `index` is applied.
-    pub(crate) fn read(&self, index: u64, mut tickets: Vec<ReadTicket>) {
+    pub(crate) fn read(&self, index: u64, mut tickets: Vec<PendingRead>) {
         let barriers: Vec<_> = tickets.extract_if(.., |ticket| ticket.requests.is_empty()).collect();
         for (tickets, runs_query) in [(barriers, false), (tickets, true)] {
             if !tickets.is_empty() {

@@ -86,7 +86,7 @@ impl ReplicaViews {
         let mut view = replica.or_else(witness).or_else(idle)?;
         self.apply_node_failure(&mut view);
         let (log_bytes, evidence_paths) = self.read_disk_info(group.id).await;
-        Some(ReplicaView { log_bytes, evidence: evidence_paths, ..view })
+        Some(ReplicaView { log_bytes, evidence_paths, ..view })
     }
 
     /// Returns the size of a group's log, and the directories to which its replicas' snapshots were moved as
@@ -138,7 +138,7 @@ impl ReplicaViews {
             replica: shared.replica,
             node: self.cluster.node(),
             state,
-            asleep: status.is_some_and(|status| status.is_hibernating),
+            is_hibernating: status.is_some_and(|status| status.is_hibernating),
             role,
             term: raft_role.term,
             leader: raft_role.leader,
@@ -149,7 +149,7 @@ impl ReplicaViews {
             log_last: status.map_or(0, |status| status.last.index),
             log_bytes: None,
             log_lines_dropped: shared.log.dropped(),
-            evidence: Vec::new(),
+            evidence_paths: Vec::new(),
             snapshot_index: progress.durable_index,
             snapshot_bytes: progress.state_bytes.unwrap_or(0),
             digest: Bytes::copy_from_slice(&progress.applied.digest.0),
@@ -169,10 +169,10 @@ impl ReplicaViews {
             timer_next_ms: progress.applied.timers.next_ms(),
             trapped_timers: progress.timer_traps.report(&progress.applied.timers),
             members: status.map(|status| self.member_views(status)).unwrap_or_default(),
-            change_waits_for: change_waits_for.unwrap_or_default(),
+            member_change_blocker: change_waits_for.unwrap_or_default(),
             plugin: Some(progress.plugin),
             state_version: progress.state_version,
-            upgrade_waits_for: upgrade_waits_for.unwrap_or_default(),
+            upgrade_blocker: upgrade_waits_for.unwrap_or_default(),
             poison: progress.applied.poison,
         }
     }
@@ -187,7 +187,7 @@ impl ReplicaViews {
             role: ReplicaRole::Witness,
             term: raft_role.term,
             leader: raft_role.leader,
-            asleep: status.is_some_and(|status| status.is_hibernating),
+            is_hibernating: status.is_some_and(|status| status.is_hibernating),
             commit: status.map_or(0, |status| status.commit),
             log_first: status.map_or(0, |status| status.truncated.index + 1),
             log_last: status.map_or(0, |status| status.last.index),
@@ -216,7 +216,7 @@ fn not_running_view(group: GroupId, replica: ReplicaId, node: NodeId, state: Rep
         replica,
         node,
         state,
-        asleep: false,
+        is_hibernating: false,
         role: ReplicaRole::Follower,
         term: 0,
         leader: None,
@@ -226,7 +226,7 @@ fn not_running_view(group: GroupId, replica: ReplicaId, node: NodeId, state: Rep
         log_last: 0,
         log_bytes: None,
         log_lines_dropped: 0,
-        evidence: Vec::new(),
+        evidence_paths: Vec::new(),
         snapshot_index: 0,
         snapshot_bytes: 0,
         digest: Bytes::new(),
@@ -240,10 +240,10 @@ fn not_running_view(group: GroupId, replica: ReplicaId, node: NodeId, state: Rep
         timer_next_ms: None,
         trapped_timers: Vec::new(),
         members: Vec::new(),
-        change_waits_for: String::new(),
+        member_change_blocker: String::new(),
         plugin: None,
         state_version: 0,
-        upgrade_waits_for: String::new(),
+        upgrade_blocker: String::new(),
         poison: Poison::default(),
     }
 }

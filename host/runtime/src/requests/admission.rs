@@ -7,7 +7,7 @@ use crate::{
     replicas::{LocalReplica, ReplicaShared},
     traces::{TracedRequestGuard, Span, current_trace},
     view::Submitted,
-    waiters::{Waiter, Waiting, answered},
+    waiters::{Waiter, WaiterGuard, await_answer},
 };
 use quorate_consensus::{Command, GroupInput, Input, RequestId};
 use quorate_proto::entry::ConsumerChange;
@@ -31,7 +31,7 @@ pub(super) struct Batch {
     pub(super) started: Option<std::time::Instant>,
     pub(super) counters: Arc<GroupCounters>,
     /// Unregisters the waiters when dropped.
-    pub(super) registration: Waiting,
+    pub(super) registration: WaiterGuard,
 }
 
 pub(super) struct PendingCommand {
@@ -54,12 +54,12 @@ impl Requests {
         let (bytes, deadline) = (command.size(), Instant::now() + call.remaining().min(TIMEOUT_MAX));
         let commands = vec![BatchedCommand { sequence: 0, command, deadline, span: None }];
         let (reply, answer) = oneshot::channel();
-        let wait = |_| self.waiters.wait(Waiter::Answer(reply));
+        let wait = |_| self.waiters.register(Waiter::Answer(reply));
         let (queued, mut refused) = self.enqueue(group, commands, Some(call), current_trace().as_ref(), wait);
         if let Some((_, refusal)) = refused.pop() {
             return refusal;
         }
-        let submitted = self.command_result(group, bytes, answered(call, answer).await)?;
+        let submitted = self.command_result(group, bytes, await_answer(call, answer).await)?;
         if let Some(Batch { started: Some(started), counters, .. }) = queued {
             let latency = started.elapsed();
             self.metrics.command_latency.record(latency);
@@ -80,7 +80,7 @@ impl Requests {
         commands: Vec<BatchedCommand>,
         call: Option<Deadline>,
         trace: Option<&TraceContext>,
-        wait: impl FnOnce(usize) -> Waiting,
+        wait: impl FnOnce(usize) -> WaiterGuard,
     ) -> (Option<Batch>, Vec<BatchedOutcome>) {
         let Self { router, inbox, metrics, traces, .. } = self;
         let replica = match router.replica(group) {

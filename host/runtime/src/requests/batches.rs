@@ -96,7 +96,7 @@ impl Batches {
                 (sequence, Err(RequestError::NotFinalized { feature: levels::feature(&command) }))
             })
             .collect();
-        let wait = |count| self.requests.waiters.wait_for_all(count, self.reply.clone());
+        let wait = |count| self.requests.waiters.register_batch(count, self.reply.clone());
         let (queued, not_admitted) = self.requests.enqueue(group, commands, None, self.trace.as_ref(), wait);
         refused.extend(not_admitted);
         if let Some(batch) = queued {
@@ -170,7 +170,7 @@ impl Batches {
             let outcome = self.requests.command_result(group, command.bytes, answer);
             match (&outcome, latency, command.span) {
                 (Ok(_), Some(latency), _) => self.requests.metrics.command_latency.record(latency),
-                (Err(error), _, Some(mut span)) => span.fail(error.reason()),
+                (Err(error), _, Some(mut span)) => span.set_error(error.reason()),
                 (Ok(_), None, _) | (Err(_), _, None) => {}
             }
             outcomes.push((command.sequence, outcome));

@@ -17,7 +17,7 @@ use crate::{
     replicas::{Caller, EventReceiver, ReplicaShared},
     traces::Traces,
     view::{SnapshotTaken, Submitted},
-    waiters::{Waiter, Waiters, answered},
+    waiters::{Waiter, Waiters, await_answer},
 };
 use quorate_consensus::{Command, Input, ReplicaStatus, Request};
 use quorate_node::{
@@ -146,9 +146,9 @@ impl Requests {
         deadline: Deadline,
     ) -> Result<Answer, Unanswered> {
         let (reply, answer) = oneshot::channel();
-        let waiting = self.waiters.wait(Waiter::Answer(reply));
+        let waiting = self.waiters.register(Waiter::Answer(reply));
         self.inbox.push_feedback([Input::request(group, waiting.request(), request)]);
-        answered(deadline, answer).await
+        await_answer(deadline, answer).await
     }
 
     /// Takes a snapshot of the local replica, which must be the leader. A store machine takes it immediately,

@@ -5,8 +5,8 @@ use super::{Requests, inbox_error, levels::ROUTING_FEATURE, rate_exceeded, refus
 use crate::{
     Deadline, RequestError, clock,
     traces::current_trace,
-    view::{Consistency, Queried},
-    waiters::{ReadFailure, ReadTicket, Waiter, Waiting},
+    view::{Consistency, QueryResult},
+    waiters::{ReadFailure, PendingRead, Waiter, WaiterGuard},
 };
 use bytes::Bytes;
 use quorate_consensus::{Input, ReadMode, Request};
@@ -21,10 +21,10 @@ use tokio::{sync::oneshot, time::timeout};
 
 /// A read attempt in flight.
 struct ReadAttempt {
-    answer: oneshot::Receiver<Result<Vec<Queried>, ReadFailure>>,
+    answer: oneshot::Receiver<Result<Vec<QueryResult>, ReadFailure>>,
     is_confirmed: Arc<AtomicBool>,
     /// Unregisters the waiter when the attempt is dropped. `None` if the read bypassed Raft.
-    _registration: Option<Waiting>,
+    _registration: Option<WaiterGuard>,
 }
 
 impl Requests {
@@ -39,7 +39,7 @@ impl Requests {
         caller: Option<&Caller>,
         consistency: Consistency,
         deadline: Deadline,
-    ) -> Result<Queried, RequestError> {
+    ) -> Result<QueryResult, RequestError> {
         self.routed_query(group, request, None, caller, consistency, deadline).await
     }
 
@@ -52,7 +52,7 @@ impl Requests {
         caller: Option<&Caller>,
         consistency: Consistency,
         deadline: Deadline,
-    ) -> Result<Queried, RequestError> {
+    ) -> Result<QueryResult, RequestError> {
         let results = self.queries(group, &[request], &[route], caller, consistency, deadline).await?.next();
         results
             .ok_or_else(|| RequestError::Internal { why: "a query completed without a result".to_owned() })?
@@ -72,7 +72,7 @@ impl Requests {
         caller: Option<&Caller>,
         consistency: Consistency,
         deadline: Deadline,
-    ) -> Result<impl Iterator<Item = Result<Queried, RequestError>> + use<'_>, RequestError> {
+    ) -> Result<impl Iterator<Item = Result<QueryResult, RequestError>> + use<'_>, RequestError> {
         refuse_catalog(group)?;
         let routes = if routes.iter().any(Option::is_some) { routes } else { &[] };
         if !routes.is_empty() {
@@ -121,7 +121,7 @@ impl Requests {
         caller: Option<&Caller>,
         consistency: Consistency,
         deadline: Deadline,
-    ) -> Result<Vec<Queried>, RequestError> {
+    ) -> Result<Vec<QueryResult>, RequestError> {
         if group.is_catalog() {
             Box::pin(self.router.wait_for_membership(deadline)).await?;
         }
@@ -164,11 +164,11 @@ impl Requests {
         let requested_at = (mode == Some(ReadMode::Linearizable)).then(clock::monotonic);
         let is_confirmed = Arc::new(AtomicBool::new(mode.is_none()));
         let (shared_is_confirmed, trace) = (is_confirmed.clone(), current_trace());
-        let ticket = ReadTicket {
+        let ticket = PendingRead {
             requests,
             routes,
             caller: caller.cloned(),
-            asked: requested_at,
+            issued_at: requested_at,
             trace,
             reply,
             is_confirmed: shared_is_confirmed,
@@ -177,7 +177,7 @@ impl Requests {
             replica.read(0, vec![ticket]);
             return Ok(ReadAttempt { answer, is_confirmed, _registration: None });
         };
-        let registration = self.waiters.wait(Waiter::Read(ticket));
+        let registration = self.waiters.register(Waiter::Read(ticket));
         let read = Input::request(group, registration.request(), Request::Read(mode));
         self.inbox.push_request(replica.shared.info.name.tenant(), read).map_err(inbox_error)?;
         Ok(ReadAttempt { answer, is_confirmed, _registration: Some(registration) })

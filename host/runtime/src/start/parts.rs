@@ -27,7 +27,7 @@ use crate::{
     resharding::Resharders,
     authorization::{AuditLog, Authorizer, Tenants},
     routing::Routing,
-    versions::{Trials, Versions},
+    versions::{VerificationQueue, Versions},
     watches::Watches,
 };
 use std::sync::{Arc, atomic::AtomicBool};
@@ -272,10 +272,10 @@ impl SharedHandles {
                 cluster: cluster.clone(),
                 catalog: catalog.clone(),
                 router: router.clone(),
-                bytes: plugin_exchange.clone(),
+                plugin_bytes: plugin_exchange.clone(),
                 plugins: plugins.clone(),
                 checkpoints: config.checkpoint_policy(),
-                trials: Arc::new(Trials::new()),
+                verifications: Arc::new(VerificationQueue::new()),
                 background: self.background.clone(),
                 stopping: stopping.clone(),
                 tasks: tasks.clone(),

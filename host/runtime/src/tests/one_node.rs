@@ -363,7 +363,7 @@ async fn hibernating_group_releases_instances_and_keeps_state() {
         drop(node);
         wait_until("no instance lives", || async { (cluster.instances(1) == 0).then_some(()) }).await;
         let replica = cluster.replica(1, group).await.expect("the replica");
-        assert!(replica.asleep, "{replica:?}");
+        assert!(replica.is_hibernating, "{replica:?}");
     }
     cluster.stop(1).await;
     cluster.start_node(1).await;

@@ -79,7 +79,7 @@ async fn reports_carry_real_measurements_and_wake_no_group() {
     wait_until("the group hibernates although surveys continue", || async {
         wait_for_facts(&cluster, "all nodes can lead", |facts| facts.nodes.iter().all(|node| node.can_lead))
             .await;
-        cluster.replica(cluster.leader(read).await, read).await?.asleep.then_some(())
+        cluster.replica(cluster.leader(read).await, read).await?.is_hibernating.then_some(())
     })
     .await;
 

@@ -1,7 +1,7 @@
 //! Exports spans to an OTLP collector. Requests never wait for the export: spans that cannot be delivered in
 //! time are dropped and counted.
 
-use super::{retry::Backoff, span::known};
+use super::{retry::Backoff, span::string_attribute};
 use crate::NodeConfig;
 use quorate_proto::traces::{
     ExportTraceServiceRequest, Resource, ResourceSpans, ScopeSpans, Span,
@@ -87,10 +87,10 @@ impl Exporter {
         let endpoint = Endpoint::from_shared(address.to_owned())?;
         let channel = endpoint.connect_timeout(EXPORT_TIMEOUT).timeout(EXPORT_TIMEOUT).connect_lazy();
         let attributes = vec![
-            known("service.name", "quorate"),
-            known("service.namespace", config.cluster.as_str()),
-            known("service.instance.id", config.node.to_string()),
-            known("service.version", env!("CARGO_PKG_VERSION")),
+            string_attribute("service.name", "quorate"),
+            string_attribute("service.namespace", config.cluster.as_str()),
+            string_attribute("service.instance.id", config.node.to_string()),
+            string_attribute("service.version", env!("CARGO_PKG_VERSION")),
         ];
         let (sender, spans) = mpsc::channel(QUEUED_SPANS_MAX);
         let counters = Arc::<ExportCounters>::default();

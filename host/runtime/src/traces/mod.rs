@@ -75,14 +75,14 @@ impl Traces {
         let is_recorded = self.sender.is_some();
         let (context, parent) = match parent {
             Some(parent) if is_recorded && parent.is_sampled() => {
-                (parent.at(span::drawn()?), Some(parent.span()))
+                (parent.at(span::random_id()?), Some(parent.span()))
             }
             // Propagate the context unchanged.
             Some(parent) => return Some(Span::unrecorded(self.clone(), parent)),
-            None if is_recorded && self.sampler.should_sample() => (span::first()?, None),
+            None if is_recorded && self.sampler.should_sample() => (span::new_root_context()?, None),
             None => return None,
         };
-        Some(Span::begin(self.clone(), context, parent, name(), kind, start_time()))
+        Some(Span::start(self.clone(), context, parent, name(), kind, start_time()))
     }
 
     /// Associates a proposed request with its trace until the returned guard is dropped, normally when the

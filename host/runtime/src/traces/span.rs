@@ -26,23 +26,23 @@ impl fmt::Debug for Span {
 
 /// Returns a random nonzero ID, or `None` if the system provides no randomness. The span is then not
 /// recorded.
-pub(super) fn drawn() -> Option<u64> {
+pub(super) fn random_id() -> Option<u64> {
     getrandom::u64().ok().map(|number| number.max(1))
 }
 
 /// Creates the root context of a new trace.
-pub(super) fn first() -> Option<TraceContext> {
-    let trace = u128::from(drawn()?) << u64::BITS | u128::from(drawn()?);
-    Some(TraceContext::first(trace, drawn()?))
+pub(super) fn new_root_context() -> Option<TraceContext> {
+    let trace = u128::from(random_id()?) << u64::BITS | u128::from(random_id()?);
+    Some(TraceContext::first(trace, random_id()?))
 }
 
-fn nanoseconds(time: SystemTime) -> u64 {
-    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_nanos()).unwrap_or(u64::MAX)
+fn unix_nanos(time: SystemTime) -> u64 {
+    let since_epoch = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since_epoch.as_nanos()).unwrap_or(u64::MAX)
 }
 
 /// Builds a string attribute of a span or a resource.
-pub(super) fn known(key: &str, value: impl Into<String>) -> KeyValue {
+pub(super) fn string_attribute(key: &str, value: impl Into<String>) -> KeyValue {
     let value = wire::AnyValue { value: Some(Value::StringValue(value.into())) };
     KeyValue { key: key.to_owned(), value: Some(value) }
 }
@@ -53,13 +53,13 @@ impl Span {
         Self { traces, context, recorded: None }
     }
 
-    pub(super) fn begin(
+    pub(super) fn start(
         traces: Arc<Traces>,
         context: TraceContext,
         parent: Option<u64>,
         name: String,
         kind: SpanKind,
-        since: SystemTime,
+        start_time: SystemTime,
     ) -> Self {
         let id = |span: u64| Bytes::copy_from_slice(&span.to_be_bytes());
         let recorded = wire::Span {
@@ -69,7 +69,7 @@ impl Span {
             parent_span_id: parent.map(id).unwrap_or_default(),
             name,
             kind: kind.into(),
-            start_time_unix_nano: nanoseconds(since),
+            start_time_unix_nano: unix_nanos(start_time),
             ..wire::Span::default()
         };
         Self { traces, context, recorded: Some(Box::new(recorded)) }
@@ -82,16 +82,16 @@ impl Span {
     }
 
     /// Adds an attribute to the span.
-    pub fn note(&mut self, key: &str, value: impl fmt::Display) {
+    pub fn set_attribute(&mut self, key: &str, value: impl fmt::Display) {
         if let Some(recorded) = &mut self.recorded {
-            recorded.attributes.push(known(key, value.to_string()));
+            recorded.attributes.push(string_attribute(key, value.to_string()));
         }
     }
 
     /// Sets the span's status to an error with this message.
-    pub fn fail(&mut self, why: &str) {
+    pub fn set_error(&mut self, message: &str) {
         if let Some(recorded) = &mut self.recorded {
-            recorded.status = Some(Status { message: why.to_owned(), code: StatusCode::Error.into() });
+            recorded.status = Some(Status { message: message.to_owned(), code: StatusCode::Error.into() });
         }
     }
 }
@@ -99,7 +99,7 @@ impl Span {
 impl Drop for Span {
     fn drop(&mut self) {
         if let (Some(mut recorded), Some(outgoing)) = (self.recorded.take(), &self.traces.sender) {
-            recorded.end_time_unix_nano = nanoseconds(SystemTime::now());
+            recorded.end_time_unix_nano = unix_nanos(SystemTime::now());
             outgoing.send(*recorded);
         }
     }

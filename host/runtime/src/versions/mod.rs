@@ -1,10 +1,10 @@
 //! Requests plugin upgrades and reconfigurations of groups through the catalog, and verifies plugin versions
 //! beforehand.
 
-mod trials;
+mod verification_queue;
 mod verify;
 
-pub(crate) use trials::Trials;
+pub(crate) use verification_queue::VerificationQueue;
 pub use verify::Verification;
 
 use crate::{
@@ -27,11 +27,11 @@ pub struct Versions {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) router: Arc<Router>,
-    pub(crate) bytes: Arc<PluginExchange>,
+    pub(crate) plugin_bytes: Arc<PluginExchange>,
     pub(crate) plugins: Arc<PluginCache>,
     pub(crate) checkpoints: CheckpointPolicy,
     /// Schedules verifications, which replay a group's log with a candidate version.
-    pub(crate) trials: Arc<Trials>,
+    pub(crate) verifications: Arc<VerificationQueue>,
     /// Runs the verifications at a low priority.
     pub(crate) background: Arc<Background>,
     pub(crate) stopping: CancellationToken,

@@ -33,12 +33,12 @@ const SHADOW_LIMITS: ShadowLimits = ShadowLimits {
 const SHADOW_RUN_MAX: Duration = Duration::from_secs(20);
 /// The time limit of a replay while another tenant is waiting. With the default deadline, that tenant waits
 /// for at most 5 seconds.
-const SHARED_REPLAY_MAX: Duration = Duration::from_secs(2);
+const CONTENDED_REPLAY_MAX: Duration = Duration::from_secs(2);
 /// Waiting in the queue and replaying may each take the remaining deadline divided by this, which leaves time
 /// for the response.
-const SHADOW_PART_OF_DEADLINE: u32 = 2;
+const SHADOW_DEADLINE_DIVISOR: u32 = 2;
 /// The polling interval for a plugin that is being fetched.
-const FETCH_PAUSE: Duration = Duration::from_millis(50);
+const FETCH_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The result of [`Versions::verify`].
 #[derive(Debug)]
@@ -84,19 +84,19 @@ impl Versions {
         probe: Bytes,
         deadline: Deadline,
     ) -> Result<Verification, RequestError> {
-        let refused = |why: String| RequestError::UpgradeUnverified {
+        let unverified = |why: String| RequestError::UpgradeUnverified {
             name: name.clone(),
             reference: reference.to_string(),
             why,
         };
         self.catalog.find_record(name, deadline).await?;
         // A rollout starts with the first range.
-        let first = self
+        let first_range = self
             .cluster
             .catalog_state()
             .sharded_named(name)
             .map(|sharded| name.range(sharded.ranges[0].group));
-        let group = self.catalog.find_group(first.as_ref().unwrap_or(name), deadline).await?;
+        let group = self.catalog.find_group(first_range.as_ref().unwrap_or(name), deadline).await?;
         let replica = self.router.leading_replica(group.id)?;
         let published = self.catalog.find(deadline, |state| {
             state.plugin(reference).map(|published| (published.kind, published.digest))
@@ -110,25 +110,25 @@ impl Versions {
             let (name, reference) = (name.clone(), reference.to_string());
             return Err(RequestError::UpgradeRefused { name, reference, why });
         }
-        let trial = self.trials.begin(name.tenant()).ok_or_else(|| {
-            refused("another verification for the same tenant is in progress on this node".to_owned())
+        let slot = self.verifications.reserve(name.tenant()).ok_or_else(|| {
+            unverified("another verification for the same tenant is in progress on this node".to_owned())
         })?;
         let next_code = CodeId { plugin: next_digest, ..replica.shared.progress().plugin };
-        let next = self.plugin_to_try(&group, next_code, deadline).await.map_err(refused)?;
-        let turn = trial.turn(deadline.remaining() / SHADOW_PART_OF_DEADLINE).await;
-        let turn = turn.ok_or_else(|| {
-            refused("timed out waiting for other tenants' verifications on this node".to_owned())
+        let next = self.load_plugin(&group, next_code, deadline).await.map_err(unverified)?;
+        let permit = slot.acquire_permit(deadline.remaining() / SHADOW_DEADLINE_DIVISOR).await;
+        let permit = permit.ok_or_else(|| {
+            unverified("timed out waiting for other tenants' verifications on this node".to_owned())
         })?;
         let running = replica.shared.progress().plugin;
-        let plugin = self.plugin_to_try(&group, running, deadline).await.map_err(refused)?;
+        let plugin = self.load_plugin(&group, running, deadline).await.map_err(unverified)?;
         let run = self
-            .shadow_run(&group, &replica, (running.plugin, plugin), (next_digest, next))
-            .map_err(refused)?;
-        let time = deadline.at_most((deadline.remaining() / SHADOW_PART_OF_DEADLINE).min(SHADOW_RUN_MAX));
+            .prepare_shadow_run(&group, &replica, (running.plugin, plugin), (next_digest, next))
+            .map_err(unverified)?;
+        let replay_deadline = deadline.at_most((deadline.remaining() / SHADOW_DEADLINE_DIVISOR).min(SHADOW_RUN_MAX));
         let stopping = self.stopping.clone();
-        let ran = spawn_blocking_on(&self.background.handle(), move || -> Result<_, ShadowFailure> {
+        let task = spawn_blocking_on(&self.background.handle(), move || -> Result<_, ShadowFailure> {
             // Hold the permit until the replay ends, even if the request was canceled.
-            let _turn = turn;
+            let _permit = permit;
             let probe_replies = match kind {
                 MachineKind::Memory => [None, None],
                 MachineKind::Store => [
@@ -136,23 +136,23 @@ impl Versions {
                     probe_reply(&run.next, run.next_digest, &run.start.limits, &probe)?,
                 ],
             };
-            let mut began: Option<Instant> = None;
+            let mut started: Option<Instant> = None;
             let report = run.run(SHADOW_LIMITS, &mut || {
-                let has_lasted = began.get_or_insert_with(Instant::now).elapsed() >= SHARED_REPLAY_MAX;
-                let is_over = time.remaining().is_zero() || (has_lasted && trial.others_wait());
-                !is_over && !stopping.is_cancelled()
+                let has_used_share = started.get_or_insert_with(Instant::now).elapsed() >= CONTENDED_REPLAY_MAX;
+                let must_stop = replay_deadline.remaining().is_zero() || (has_used_share && slot.has_other_tenants());
+                !must_stop && !stopping.is_cancelled()
             })?;
             Ok(Verification { report, probe_replies })
         });
-        match ran.await {
+        match task.await {
             Ok(Ok(verification)) => Ok(verification),
-            Ok(Err(failure)) => Err(refused(failure.to_string())),
-            Err(error) => Err(refused(format!("the verification task failed: {error}"))),
+            Ok(Err(failure)) => Err(unverified(failure.to_string())),
+            Err(error) => Err(unverified(format!("the verification task failed: {error}"))),
         }
     }
 
     /// Loads the plugin, and fetches it from another node first if necessary. Returns the reason on failure.
-    async fn plugin_to_try(
+    async fn load_plugin(
         &self,
         group: &Group,
         code: CodeId,
@@ -163,30 +163,30 @@ impl Versions {
             match self.plugins.get(code).await {
                 Ok(plugin) => return Ok(plugin),
                 Err(error @ PluginFailure::Missing(_)) => {
-                    if deadline.remaining() <= FETCH_PAUSE {
+                    if deadline.remaining() <= FETCH_POLL_INTERVAL {
                         return Err(error.to_string());
                     }
                     let state = self.cluster.catalog_state();
-                    let from = holders(&state, self.cluster.node(), state.group(group.id), digest);
+                    let sources = holders(&state, self.cluster.node(), state.group(group.id), digest);
                     // The fetch continues after a timeout, so that the next verification finds the plugin.
-                    let bytes = self.bytes.clone();
-                    let fetching = self.tasks.spawn(async move { bytes.fetch(digest, &from).await });
+                    let bytes = self.plugin_bytes.clone();
+                    let fetching = self.tasks.spawn(async move { bytes.fetch(digest, &sources).await });
                     let _ = timeout(deadline.remaining(), fetching).await;
                 }
                 Err(error) => return Err(error.to_string()),
             }
-            sleep(FETCH_PAUSE).await;
+            sleep(FETCH_POLL_INTERVAL).await;
         }
     }
 
     /// Prepares a replay up to the replica's applied index, or returns the reason why no meaningful replay is
     /// possible.
-    fn shadow_run(
+    fn prepare_shadow_run(
         &self,
         group: &Group,
         replica: &LocalReplica,
         (running, plugin): (PluginDigest, Arc<dyn Plugin>),
-        (next_digest, next): (PluginDigest, Arc<dyn Plugin>),
+        (candidate_digest, candidate): (PluginDigest, Arc<dyn Plugin>),
     ) -> Result<ShadowRun, String> {
         let shared = &replica.shared;
         let base = shared.snapshots.latest();
@@ -199,13 +199,13 @@ impl Versions {
         if base.is_none() && shared.progress().durable_index > 0 {
             return Err("the group's leader keeps no local snapshot to replay from".to_owned());
         }
-        let (last, activation) = {
+        let (last_index, activation) = {
             let progress = shared.progress();
             (progress.applied.index, progress.applied.activation.clone())
         };
-        let from = base.as_ref().map_or(0, |base| base.header.point.index);
-        let behind = activation.filter(|activation| activation.index > from);
-        if let Some(activation) = behind.as_ref().filter(|activation| activation.failure.is_none()) {
+        let base_index = base.as_ref().map_or(0, |base| base.header.point.index);
+        let later_activation = activation.filter(|activation| activation.index > base_index);
+        if let Some(activation) = later_activation.as_ref().filter(|activation| activation.failure.is_none()) {
             return Err(format!(
                 "log entry {}, after the group's latest snapshot, changed its plugin version or settings",
                 activation.index
@@ -236,7 +236,7 @@ impl Versions {
             initial,
             checkpoints: self.checkpoints,
         };
-        let idle_activations = behind.map(|activation| activation.index).into_iter().collect();
-        Ok(ShadowRun { start, base, next, next_digest, last, idle_activations })
+        let failed_activations = later_activation.map(|activation| activation.index).into_iter().collect();
+        Ok(ShadowRun { start, base, next: candidate, next_digest: candidate_digest, last: last_index, idle_activations: failed_activations })
     }
 }

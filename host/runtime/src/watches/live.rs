@@ -24,22 +24,22 @@ impl LiveSource {
         let mut messages = Vec::new();
         while messages.is_empty() {
             messages.extend(match self.events.recv().await {
-                Ok(item) => self.message(item),
+                Ok(item) => self.convert_item(item),
                 Err(RecvError::Lagged(count)) => Some(self.reader.overflow(count)),
                 Err(RecvError::Closed) => return Err(watch_ended(self.group)),
             });
         }
-        self.ready(messages)
+        self.drain_ready(messages)
     }
 
     /// Appends the messages that are available without waiting.
-    pub(super) fn ready(
+    pub(super) fn drain_ready(
         &mut self,
         mut messages: Vec<WatchMessage>,
     ) -> Result<Vec<WatchMessage>, RequestError> {
         while messages.len() < BATCH_MESSAGES_MAX {
             messages.extend(match self.events.try_recv() {
-                Ok(item) => self.message(item),
+                Ok(item) => self.convert_item(item),
                 Err(TryRecvError::Lagged(count)) => Some(self.reader.overflow(count)),
                 Err(TryRecvError::Closed) if messages.is_empty() => return Err(watch_ended(self.group)),
                 // The next call reports the end.
@@ -49,7 +49,7 @@ impl LiveSource {
         Ok(messages)
     }
 
-    fn message(&mut self, item: WatchItem) -> Option<WatchMessage> {
+    fn convert_item(&mut self, item: WatchItem) -> Option<WatchMessage> {
         match item {
             WatchItem::Event(event) => self.reader.event(event),
             WatchItem::Gap => Some(self.reader.gap()),

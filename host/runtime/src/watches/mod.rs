@@ -156,7 +156,7 @@ impl Watch {
     /// Returns the next messages that the replica has already applied, or none once the watch has caught up.
     async fn next_applied(&mut self) -> Result<Vec<WatchMessage>, RequestError> {
         match &mut self.source {
-            Source::Live(source) if self.buffered.is_empty() => source.ready(Vec::new()),
+            Source::Live(source) if self.buffered.is_empty() => source.drain_ready(Vec::new()),
             Source::Retained(source) if self.buffered.is_empty() => source.next_applied().await,
             _ => Ok(mem::take(&mut self.buffered)),
         }

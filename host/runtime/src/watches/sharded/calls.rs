@@ -20,8 +20,8 @@ use tokio_stream::wrappers::WatchStream;
 /// The timeout for one replica's first reply.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The bounds of the backoff between attempts.
-const RETRY_PAUSE_MIN: Duration = Duration::from_millis(2);
-const RETRY_PAUSE_MAX: Duration = Duration::from_millis(200);
+const RETRY_BACKOFF_MIN: Duration = Duration::from_millis(2);
+const RETRY_BACKOFF_MAX: Duration = Duration::from_millis(200);
 
 impl Watches {
     /// The ranges of a sharded group in this node's catalog.
@@ -44,20 +44,20 @@ impl Watches {
     /// Sends an idempotent request to the range's replicas until one accepts it, and then a read for each
     /// change of `rounds`. Returns the first reply and a stream of the later ones, or `None` if the range has
     /// been deleted.
-    pub(super) async fn call(
+    pub(super) async fn call_range(
         &self,
         range: GroupId,
         request: Request,
         rounds: Option<&watch::Sender<u64>>,
         deadline: Deadline,
     ) -> Result<Option<(Reply, EventsReplies)>, RequestError> {
-        let (mut pause, mut leader, mut turn) = (Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX), None, 0);
+        let (mut backoff, mut leader, mut attempt_index) = (Backoff::new(RETRY_BACKOFF_MIN, RETRY_BACKOFF_MAX), None, 0);
         loop {
-            let Some(holder) = self.holder(range, turn) else { return Ok(None) };
-            let (node, allowed) = (leader.unwrap_or(holder), deadline.remaining().min(ATTEMPT_TIMEOUT));
-            let timeout_ms = u64::try_from(allowed.as_millis()).unwrap_or(u64::MAX);
+            let Some(candidate) = self.pick_node(range, attempt_index) else { return Ok(None) };
+            let (node, attempt_timeout) = (leader.unwrap_or(candidate), deadline.remaining().min(ATTEMPT_TIMEOUT));
+            let timeout_ms = u64::try_from(attempt_timeout.as_millis()).unwrap_or(u64::MAX);
             let first = EventsRequest { range: range.0, timeout_ms, request: Some(request.clone()) };
-            let failure = match timeout(allowed, self.attempt(node, first, rounds)).await {
+            let failure = match timeout(attempt_timeout, self.call_node(node, first, rounds)).await {
                 Ok(Some((Reply::Failure(failure), _))) => failure,
                 Ok(Some(replies)) => return Ok(Some(replies)),
                 Ok(None) | Err(_) => {
@@ -67,31 +67,31 @@ impl Watches {
             if let Some(error) = wire::final_error(&failure) {
                 return Err(error);
             }
-            if deadline.remaining() <= RETRY_PAUSE_MAX {
+            if deadline.remaining() <= RETRY_BACKOFF_MAX {
                 let why = format!("no replica of this range is available: {}", failure.message);
                 return Err(RequestError::GroupNotReady { group: range, why });
             }
             // Following one redirect at a time keeps stale ones from forming a cycle.
             leader = (leader.is_none() && failure.leader != 0).then_some(NodeId(failure.leader));
             if leader.is_none() {
-                turn += 1;
-                sleep(pause.wait()).await;
+                attempt_index += 1;
+                sleep(backoff.wait()).await;
             }
         }
     }
 
     /// Picks the node for an attempt, round-robin among the range's data replicas: this node first, and
     /// unreachable nodes last.
-    fn holder(&self, range: GroupId, turn: usize) -> Option<NodeId> {
+    fn pick_node(&self, range: GroupId, attempt_index: usize) -> Option<NodeId> {
         let cluster = &self.requests.router.cluster;
         let catalog = cluster.catalog_state();
         let members = catalog.group(range)?.members.iter().filter(|member| !member.role.is_witness());
         let mut nodes: Vec<NodeId> = members.map(|member| member.node).collect();
         nodes.sort_by_cached_key(|node| (*node != cluster.node(), !cluster.is_reachable(*node)));
-        nodes.get(turn.checked_rem(nodes.len())?).copied()
+        nodes.get(attempt_index.checked_rem(nodes.len())?).copied()
     }
 
-    async fn attempt(
+    async fn call_node(
         &self,
         node: NodeId,
         first: EventsRequest,

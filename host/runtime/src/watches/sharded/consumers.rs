@@ -152,7 +152,7 @@ impl Watches {
         deadline: Deadline,
     ) -> Result<Vec<(GroupId, Reply)>, RequestError> {
         let calls = stream::iter(requests).map(|(range, request)| async move {
-            let replies = self.call(range, request, None, deadline).await?;
+            let replies = self.call_range(range, request, None, deadline).await?;
             Ok::<_, RequestError>(replies.map(|(reply, _)| (range, reply)))
         });
         let replies: Vec<_> = calls.buffer_unordered(RANGES_IN_FLIGHT_MAX).try_collect().await?;

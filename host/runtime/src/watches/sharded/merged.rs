@@ -174,7 +174,7 @@ async fn run_feed(
 ) {
     loop {
         let opened =
-            watches.call(range, Request::Open(open.clone()), Some(&rounds), Deadline::after(OUTAGE_MAX));
+            watches.call_range(range, Request::Open(open.clone()), Some(&rounds), Deadline::after(OUTAGE_MAX));
         let (mut reply, mut replies) = match opened.await {
             Ok(Some((first, replies))) => (Some(first), replies),
             Ok(None) => return,
